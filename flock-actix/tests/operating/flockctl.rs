@@ -8,7 +8,8 @@
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
 //! - `flags`: what a restore says of the changes that it discards.
 //! - `transactions`: restores that split one, and the birds that they wait for.
-//! - `canary`: a faulty release and its repair, with processes.
+//! - `canary`: a faulty release and its repair, with processes. `nest_process`: one of these.
+//! - `patches`, `runs`, `killed_runs`, `recipes`: corrections of one bird and of many. `users`: their bird.
 //! - `released`: what scripts for a released version rely on.
 
 mod acting;
@@ -21,15 +22,21 @@ mod failures;
 mod flags;
 mod inbox;
 mod jobs;
+mod killed_runs;
 mod listings;
 mod looking;
+mod nest_process;
 mod outboxes;
+mod patches;
 mod program;
 mod purse;
+mod recipes;
 mod released;
 mod restores;
+mod runs;
 mod sleepers;
 mod stores;
 mod transactions;
 mod upgraded_maps;
+mod users;
 mod views;

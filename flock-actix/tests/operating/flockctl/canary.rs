@@ -1,8 +1,6 @@
 //! A canary with a faulty upgrade, a rollback, a restore and a correct release, with processes and under load.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, BufReader, Read as _};
-use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,19 +10,15 @@ use harness::TempDir;
 use serde_json::Value;
 
 use crate::common::{PATIENCE, wait_until};
-use crate::fixtures::TOKEN;
+use crate::flockctl::nest_process::{Nest, serve_if_asked};
 use crate::flockctl::program::Ctl;
 use crate::flockctl::purse::first::PurseCalls as _;
-use crate::flockctl::purse::{builder, purse};
+use crate::flockctl::purse::purse;
 use crate::flockctl::restores::{copies, put};
 use crate::flockctl::stores::{postgres, sqlite};
 
 /// The load reads all purses, and writes to those with an even id.
 const PURSES: u32 = 60;
-
-/// In these variables, a test that runs itself again as a nest finds its store and its release.
-const STORE: &str = "CANARY_STORE";
-const RELEASE: &str = "CANARY_RELEASE";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_faulty_release_is_repaired_on_sqlite() {
@@ -94,53 +88,6 @@ fn undo(ctl: &Ctl) -> Vec<u32> {
     let report: Value = serde_json::from_str(&run.out).unwrap();
     let id = |left: &Value| left["name"].as_str().unwrap()["purse-".len()..].parse().unwrap();
     report["left"].as_array().unwrap().iter().map(id).collect()
-}
-
-/// Runs a nest until standard input ends, if this process is meant to.
-async fn serve_if_asked() -> bool {
-    let (Ok(store), Ok(release)) = (std::env::var(STORE), std::env::var(RELEASE)) else {
-        return false;
-    };
-    let nest = builder(&store, &release).join().await.unwrap();
-    println!("\nhttp://{}", nest.http_address().unwrap());
-    std::io::stdin().read_to_end(&mut Vec::new()).unwrap();
-    nest.leave().await.unwrap();
-    true
-}
-
-/// A process, which is killed when it is dropped.
-struct Nest {
-    process: Child,
-    ctl: Ctl,
-}
-
-impl Nest {
-    fn start(store: &str, release: &str) -> Self {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["canary::a_faulty_release_is_repaired_on_sqlite", "--nocapture"]);
-        command
-            .env(STORE, store)
-            .env(RELEASE, release)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut nest = Self { process: command.spawn().unwrap(), ctl: Ctl::default() };
-        let mut lines = BufReader::new(nest.process.stdout.as_mut().unwrap()).lines();
-        let url = lines.find_map(|line| line.ok().filter(|it| it.starts_with("http://")));
-        nest.ctl =
-            nest.ctl.with("FLOCK_URL", url.expect("the nest starts")).with("FLOCK_TOKEN", TOKEN);
-        nest
-    }
-
-    fn leave(mut self) {
-        assert!(self.process.wait().unwrap().success());
-    }
-}
-
-impl Drop for Nest {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 /// One caller for each purse.

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use flock_actix::Flock;
 use rustix::pty::{self, OpenptFlags};
@@ -20,6 +20,20 @@ pub(super) struct Run {
     pub(super) code: i32,
     pub(super) out: String,
     pub(super) err: String,
+}
+
+impl Run {
+    pub(super) fn of(command: &mut Command) -> Self {
+        command.output().unwrap().into()
+    }
+}
+
+impl From<Output> for Run {
+    fn from(output: Output) -> Self {
+        let [out, err] =
+            [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+        Self { code: output.status.code().unwrap(), out, err }
+    }
 }
 
 impl Ctl {
@@ -40,9 +54,7 @@ impl Ctl {
     }
 
     pub(super) fn run(&self, arguments: &str) -> Run {
-        let output = self.command(arguments).output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-        Run { code: output.status.code().unwrap(), out, err }
+        Run::of(&mut self.command(arguments))
     }
 
     #[track_caller]
