@@ -134,7 +134,7 @@ impl<B: Durable> EachBird<B> {
         } else {
             plane.side.pause(wait).await;
         }
-        self.next_at = self.next_at + self.interval;
+        self.next_at += self.interval;
         Ok(self.page.next().map(|ListedBird { name, .. }| {
             self.last = Some(name.as_str().into());
             BirdRef::new(name, Some(plane.clone()))
