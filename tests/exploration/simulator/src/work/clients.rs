@@ -142,6 +142,26 @@ impl Clients {
             ledger::note(nest.name(), format_args!("credit {}: {result:?}", credit.id));
             history.borrow_mut().credits[index].1 = Outcome::of(&result);
         });
+        if credit.has_patch() {
+            self.patch(post, credit);
+        }
+    }
+
+    fn patch(&self, post: &Post, credit: Credit) {
+        let history = self.history.clone();
+        let builds = self.builds.clone();
+        let index = self.history().patches.len();
+        self.history().patches.push((credit, Outcome::Unknown));
+        post.with_handle(async move |nest| {
+            let result = match builds.running_on(nest.name()) {
+                Build::Old => wallets::old::mark(&nest, credit).await,
+                Build::New => wallets::new::mark(&nest, credit).await,
+            };
+            ledger::note(nest.name(), format_args!("patch {}: {result:?}", credit.id));
+            let history = &mut *history.borrow_mut();
+            history.patches[index].1 = Outcome::of_patch(&result);
+            history.did.patches += u64::from(result == Ok(true));
+        });
     }
 
     /// Only the tenants' view is checked. Their answers belong to the other scenarios.

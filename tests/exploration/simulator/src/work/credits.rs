@@ -1,4 +1,4 @@
-//! The credits to wallets, and whether each has taken effect once through all builds (invariant I30).
+//! The credits and patches to wallets, and whether each has taken effect once through all builds (invariant I30).
 
 use std::collections::BTreeMap;
 
@@ -49,6 +49,7 @@ pub(crate) struct Statement {
     /// The id of each credit, and whether the old build has taken it.
     pub(super) credits: Vec<(u64, bool)>,
     pub(super) lines: BTreeMap<u64, u64>,
+    pub(super) marks: Vec<u64>,
 }
 
 /// What payers have stored.
@@ -77,6 +78,11 @@ impl Credit {
         1 + self.id % 9
     }
 
+    /// Whether a patch of its wallet races with the credit.
+    pub(super) const fn has_patch(&self) -> bool {
+        self.id.is_multiple_of(3)
+    }
+
     /// Half of the wallets have no map, so that only the version of the state protects them.
     pub(super) const fn has_line(&self) -> bool {
         self.wallet % 2 == 1
@@ -93,6 +99,15 @@ impl Outcome {
             }
             Err(error) if is_refusal(error) => Self::Refused,
             Err(_) => Self::Unknown,
+        }
+    }
+
+    pub(super) fn of_patch(result: &Result<bool, CallError>) -> Self {
+        match result {
+            Ok(true) => Self::Taken,
+            // No other patch sets its mark, so this outcome fits only if it has had no effect.
+            Ok(false) | Err(CallError::NoSuchBird) => Self::Refused,
+            Err(error) => Self::of(&Err(error.clone())),
         }
     }
 
@@ -137,6 +152,21 @@ pub(super) fn check(
     Ok(())
 }
 
+pub(super) fn check_patches(
+    patches: &[(Credit, Outcome)],
+    statements: &[Statement],
+) -> Result<(), String> {
+    for (credit, told) in patches {
+        let is_marked = statements[credit.wallet as usize].marks.contains(&credit.id);
+        if !told.allows(is_marked.into()) {
+            return Err(format!(
+                "the patch beside {credit:?} was told {told:?}; marked: {is_marked}"
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// For a credit through a payer, `told` is the outcome of the call to that payer.
 fn outcome_at_wallet(credit: &Credit, told: Outcome, asked: &Asked) -> Result<Outcome, String> {
     if !matches!(credit.way, Way::AskedBy(_)) {
@@ -162,8 +192,12 @@ mod tests {
     fn is_right(spoil: fn(&mut Asked, &mut Statement)) -> bool {
         let credit = Credit { id: 1, wallet: 1, way: Way::AskedBy(0), is_declined: false };
         let mut asked = Asked { begun: vec![1], ended: vec![(1, Outcome::Taken)] };
-        let mut statement =
-            Statement { balance: 200, credits: vec![(1, true)], lines: [(1, 200)].into() };
+        let mut statement = Statement {
+            balance: 200,
+            credits: vec![(1, true)],
+            lines: [(1, 200)].into(),
+            marks: Vec::new(),
+        };
         spoil(&mut asked, &mut statement);
         check(&[(credit, Outcome::Taken)], &asked, &[Statement::default(), statement]).is_ok()
     }

@@ -19,6 +19,8 @@ pub(super) struct History {
     /// Each purchase, and whether it was acknowledged.
     pub(super) purchases: Vec<(Purchase, bool)>,
     pub(super) credits: Vec<(Credit, Outcome)>,
+    /// Each patch, by the credit beside which it was sent.
+    pub(super) patches: Vec<(Credit, Outcome)>,
     pub(super) queries: Vec<Query>,
     /// From the first nest without views until the views were complete.
     pub(super) rollbacks: Vec<Range<Duration>>,
@@ -68,6 +70,8 @@ tally! {
         jobs_repeated,
         /// Asks that were answered.
         asks,
+        /// Patches that have changed a wallet.
+        patches,
         /// Times of schedules that have fired.
         firings,
         /// Queries of a complete view.

@@ -115,6 +115,9 @@ impl End {
         if let Err(what) = credits::check(&history.credits, &self.asked, &self.statements) {
             ledger::broken("I30", what);
         }
+        if let Err(what) = credits::check_patches(&history.patches, &self.statements) {
+            ledger::broken("I30", what);
+        }
         let balances = (0..).zip(self.statements.iter().map(|it| it.balance));
         let balances: BTreeMap<_, _> = balances.filter(|(_, cents)| *cents > 0).collect();
         if balances != self.balances {

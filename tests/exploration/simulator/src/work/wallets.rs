@@ -7,6 +7,7 @@ pub(super) const BALLAST: usize = 16 << 10;
 /// The birds of one build. They use the `State`, `Line` and `PER_EURO` of the module around them.
 macro_rules! birds {
     () => {
+        use std::collections::BTreeMap;
         use std::time::Duration;
 
         use flock_actix::jobs::{Ask, Done};
@@ -25,6 +26,8 @@ macro_rules! birds {
             /// The id of each credit, and whether the old build has taken it.
             pub(super) credits: Vec<(u64, bool)>,
             pub(super) ballast: String,
+            /// Only patches change these.
+            pub(super) marks: BTreeMap<u64, bool>,
         }
 
         #[derive(Serialize, Deserialize)]
@@ -59,6 +62,7 @@ macro_rules! birds {
                     balance: self.state.read().balance,
                     credits: self.state.read().credits.clone(),
                     lines: self.lines.read().iter().map(|(id, line)| (*id, line.amount)).collect(),
+                    marks: self.state.read().marks.keys().copied().collect(),
                 }
             }
         }
@@ -92,6 +96,13 @@ macro_rules! birds {
         pub(crate) fn add_to(nest: Builder, wallets_idle: Duration) -> Builder {
             let nest = nest.species::<Wallet>().idle_after::<Wallet>(wallets_idle);
             nest.species::<Payer>().idle_after::<Payer>(IDLE_AFTER)
+        }
+
+        /// Patches the credit's id into the marks of its wallet.
+        pub(crate) async fn mark(nest: &Flock, credit: Credit) -> Result<bool, CallError> {
+            let wallet = nest.by_id::<Wallet>(credit.wallet).expect("the id is valid");
+            let json = format!(r#"{{"marks": {{"{}": true}}}}"#, credit.id);
+            nest.patch(&wallet, &json, "a simulation", format!("mark {}", credit.id)).await
         }
 
         /// Calls the credit's wallet, or its payer.
@@ -136,8 +147,8 @@ pub(super) mod new {
         const VERSION: u32 = 2;
 
         fn upgrade(old: OldState) -> anyhow::Result<Self> {
-            let super::old::State { balance, credits, ballast } = old.decode()?;
-            Ok(Self { balance: balance * CENTS, credits, ballast })
+            let super::old::State { balance, credits, ballast, marks } = old.decode()?;
+            Ok(Self { balance: balance * CENTS, credits, ballast, marks })
         }
     }
 

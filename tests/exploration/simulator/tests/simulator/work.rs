@@ -14,6 +14,7 @@ const OPTIONS: &[&str] = &["--work"];
 fn a_scenario_with_work_violates_no_invariant_and_its_seed_replays_it() {
     let result = run_work_scenario(1, None);
     assert_holds(1, OPTIONS, &result);
+    assert!(result.did.patches > 0, "{:?}", result.did);
     assert_same(&result.trace, &run_work_scenario(1, None).trace);
 }
 
