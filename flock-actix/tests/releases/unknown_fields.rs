@@ -94,3 +94,31 @@ async fn the_check_before_a_rollback_tells_what_is_kept_lost_and_stranded() {
     assert_eq!(report.birds_with(Verdict::Unreadable), 1);
     assert_says(report, &["`note` in a list of the state", "Courier", "FAILED"]);
 }
+
+#[actix::test]
+async fn a_patch_keeps_them_and_so_does_its_undoing() {
+    let site = Site::memory().unwrap();
+    fill(&site).await;
+    let nest = kept::nest::<old::Lot>(&site).await;
+    let patch = |key, entry: Option<&str>, changes| {
+        let map = entry.map(|_| "offers");
+        let body = json!({
+            "name": "lot-1", "map": map, "entry": entry, "changes": changes, "reason": "T-1", "key": key, "apply": true,
+        });
+        kept::api(&nest, "patch", &body.to_string())["undo"].clone()
+    };
+    patch("a", None, r#"{"reserve": {"cents": 5}}"#);
+    patch("b", Some("7"), r#"{"cents": 71}"#);
+    let undo = patch("c", Some("7"), r#"{"cents": 72}"#);
+    kept::api(
+        &nest,
+        "restore",
+        &json!({ "name": "lot-1", "copy": undo, "apply": true }).to_string(),
+    );
+    nest.leave().await.unwrap();
+
+    let nest = site.nest::<new::Lot>().await;
+    let (state, offers) = lot::<new::Lot>(&nest).show().await.unwrap();
+    assert_eq!(state.reserve, new::Bid { cents: 5, note: Some("mint".into()) });
+    assert_eq!(offers, [new::Bid { cents: 71, ..noted(70) }]);
+}

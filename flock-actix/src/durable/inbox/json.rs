@@ -1,10 +1,12 @@
 //! The message `flock.json`: the name of a method, a zero, and its arguments as JSON. Only the bird's nest
 //! reads these, so the sender needs none of the species' types.
 
+use bytes::Bytes;
 use flock_proto::MessageId;
 
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::delivery::boxed_call::BoxedCall;
+use crate::durable::calls::claims::Encode as _;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
@@ -12,10 +14,25 @@ use crate::runtime::panics::caught;
 
 pub(crate) const JSON: MessageId = MessageId::of("flock.json");
 
+/// Has the same payload. The bird only checks that it could make the call.
+pub(crate) const DRY_RUN: MessageId = MessageId::of("flock.dry-run");
+
 /// The body of a message `flock.terms` that calls this method.
 pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
     let payload = [method, "\0", args].concat();
     Wrapped { terms, message: JSON, payload: payload.as_bytes() }.write()
+}
+
+/// Like [`wrap`], for a [`DRY_RUN`].
+#[cfg(feature = "http")]
+pub(crate) fn wrap_dry_run(method: &str, args: &str) -> Vec<u8> {
+    let payload = [method, "\0", args].concat();
+    Wrapped { terms: Terms::Fresh, message: DRY_RUN, payload: payload.as_bytes() }.write()
+}
+
+/// Returns the answer to a [`DRY_RUN`].
+pub(crate) fn check(payload: &[u8], handlers: &Handlers) -> Result<Bytes, CallError> {
+    read(payload, handlers).and_then(|_| ().encode())
 }
 
 /// If the call wraps JSON, makes it wrap the method's own message.

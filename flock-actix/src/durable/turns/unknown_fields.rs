@@ -56,6 +56,11 @@ impl UnknownFields {
         self.sealed.contains_key(key)
     }
 
+    /// The entry as the store has it, if it has unknown fields.
+    pub(super) fn whole_entry(&self, key: &[u8]) -> Option<Bytes> {
+        Some(codec::with_version(self.version, self.sealed.get(key)?.unknown.payload().clone()))
+    }
+
     /// Forgets what the open turn has prepared.
     pub(super) fn discard(&mut self) {
         self.prepared.clear();
