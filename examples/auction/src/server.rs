@@ -34,5 +34,6 @@ async fn serve(flock: Flock, http: &str) -> Result<()> {
     let server = server.bind(http)?;
     println!("http://{}", server.addrs()[0]);
     server.run().await?;
-    Ok(flock.leave().await?)
+    flock.leave().await?;
+    Ok(())
 }
