@@ -45,6 +45,8 @@ pub struct FailingWork<Name = String, Kind = String, Awaited = String> {
     /// The type of the job, or the wire name of the message.
     #[serde(rename = "type")]
     pub type_name: String,
+    /// The key by which a job is limited, such as its tenant.
+    pub limit_key: Option<String>,
     /// `None` if they aren't counted.
     pub attempts: Option<u32>,
     pub error: String,

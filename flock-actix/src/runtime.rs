@@ -7,6 +7,7 @@ pub(crate) mod bugs;
 pub(crate) mod cached;
 mod callers;
 pub(crate) mod clock;
+pub(crate) mod handler_times;
 pub(crate) mod heap;
 pub(crate) mod host;
 pub(crate) mod job_threads;

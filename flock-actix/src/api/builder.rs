@@ -741,6 +741,7 @@ impl Builder {
         }
         let watchdog = Watchdog::new(threads.arbiters());
         let _ = plane.gauges.threads.set(watchdog.gauges());
+        let _ = plane.stats.workers.set(watchdog.activities());
         executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
         executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();

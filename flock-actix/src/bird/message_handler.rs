@@ -15,7 +15,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use crate::bird::any_actor::{Fired, NotHandled};
 use crate::bird::field_rules::decode_message;
 use crate::bird::handlers::{Accepted, Handlers};
-use crate::bird::method::{Returned, warn_of_unheard_error};
+use crate::bird::method::{Returned, handler_id, warn_of_unheard_error};
 use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::shared::Shared;
 use crate::bird::stored_part::{self, StoredField};
@@ -274,12 +274,18 @@ fn fire<B: Hears<M>, M: Wire>(
     if const { B::METHOD.is_some() } {
         return Ok(Fired::Method(call_method(bird, ctx, message).error));
     }
-    let response = call_handler(bird, ctx, message);
+    let mut response = Some(call_handler(bird, ctx, message));
     if const { B::ANSWERS_AT_ONCE } {
-        return Ok(fired_at_once(&ready_answer::<M>(&mut Some(response))));
+        return Ok(fired_at_once(&ready_answer::<M>(&mut response)));
+    }
+    responses::time::<B, M::Result>(handler_id::<B, M>(), &mut response);
+    if spans::are_on() {
+        responses::instrument::<B, M::Result>(&mut response);
     }
     let (to, from) = oneshot::channel();
-    response.handle(ctx, Some(to));
+    if let Some(response) = response {
+        response.handle(ctx, Some(to));
+    }
     Ok(fired_later(from))
 }
 
@@ -313,7 +319,7 @@ fn call_method<B: Hears<M>, M: Wire>(
     message: M,
 ) -> Returned<M::Result> {
     let Some(method) = B::METHOD else { unreachable!("the message has no method") };
-    activity::handling(B::ID, || method(bird, message, ctx))
+    activity::handling(handler_id::<B, M>(), || method(bird, message, ctx))
 }
 
 #[inline]
@@ -322,7 +328,7 @@ fn call_handler<B: Hears<M>, M: Wire>(
     ctx: &mut Context<B>,
     message: M,
 ) -> <B as Handler<M>>::Result {
-    activity::handling(B::ID, || B::handle(bird, message, ctx))
+    activity::handling(handler_id::<B, M>(), || B::handle(bird, message, ctx))
 }
 
 #[inline]
@@ -397,6 +403,7 @@ fn run_handler<B: Hears<M>, M: Wire>(
     if let Some(blame) = shared.lazy.get().and_then(|it| it.blame.take()) {
         blame.watch::<B, M::Result>(&mut response);
     }
+    responses::time::<B, M::Result>(handler_id::<B, M>(), &mut response);
     let span = spans::are_on().then(|| responses::instrument::<B, M::Result>(&mut response));
     let undone = match &shared.engine {
         Some(engine) if B::DURABLE => {

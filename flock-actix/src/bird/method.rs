@@ -1,11 +1,12 @@
 //! Methods: handlers whose turn is undone if they return an error.
 
 use actix::{ActorContext, Context, Message, MessageResult};
-use flock_proto::Shown;
+use flock_proto::{Shown, SpeciesId};
 
 use crate::bird::{Hears, Wire};
 use crate::durable::door::Engine;
 use crate::runtime::activity;
+use crate::runtime::handler_times::HandlerId;
 
 /// Calls a method of the species `B` with the arguments in a message.
 pub type Method<B, M> = fn(&mut B, M, &mut Context<B>) -> Returned<<M as Message>::Result>;
@@ -27,15 +28,24 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
     ctx: &mut Context<B>,
 ) -> MessageResult<M> {
     // Within another handler, the method is a plain function, and part of that handler's turn.
-    if !B::DURABLE || activity::message().is_some() || !Engine::begin_own_turn() {
+    if activity::message().is_some() {
         return MessageResult(method(bird, message, ctx).answer);
     }
+    let id = handler_id::<B, M>();
+    if !B::DURABLE || !Engine::begin_own_turn() {
+        return MessageResult(activity::timed(id, || method(bird, message, ctx)).answer);
+    }
     let was_running = !ctx.state().stopping();
-    let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
+    let Returned { answer, error } = activity::handling(id, || method(bird, message, ctx));
     if let Some(why) = Engine::end_own_turn(error, was_running && ctx.state().stopping()) {
         warn_of_unheard_error(B::SPECIES, B::NAME, &why);
     }
     MessageResult(answer)
+}
+
+#[inline(always)]
+pub(super) const fn handler_id<B: Hears<M>, M: Wire>() -> HandlerId {
+    const { (SpeciesId::of(B::SPECIES), B::ID) }
 }
 
 #[cold]

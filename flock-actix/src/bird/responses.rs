@@ -1,15 +1,24 @@
-//! Wraps the future that a handler has returned, to trace it or to watch who wakes it.
+//! Wraps the future that a handler has returned, to time it, to trace it or to watch who wakes it.
 
 use std::any::Any;
 use std::future::poll_fn;
-use std::task::Context;
+use std::task::{Context, Poll};
 
 use actix::{Actor, ResponseActFuture, ResponseFuture};
 use tracing::{Instrument, Span};
 
 use crate::durable::calls::answers::Undone;
 use crate::durable::door::Engine;
+use crate::runtime::activity;
 use crate::runtime::around::{self, PollWith};
+use crate::runtime::handler_times::HandlerId;
+
+/// If `response` is a future in an `Option`, adds the time of its polls to that of its handler.
+pub(super) fn time<B: Actor, R: 'static>(handler: HandlerId, response: &mut dyn Any) {
+    if cfg!(feature = "metrics") {
+        each_poll::<B, R>(response, move |poll, task| activity::timed(handler, || poll(task)));
+    }
+}
 
 /// Attaches the current span to the future that a handler returned, and returns the span.
 /// `response` must be the handler's result, wrapped in an `Option`. An `AtomicResponse` doesn't get
@@ -41,16 +50,23 @@ pub(super) fn watch_for_undoing<B: Actor, R: 'static>(
     }
     let undone = engine.watch_for_undoing();
     let shared = undone.clone();
-    let watch = move |poll: PollWith<'_, R>, task: &mut Context<'_>| {
+    each_poll::<B, R>(response, move |poll, task| {
         poll(&mut Context::from_waker(&shared.waker(task.waker())))
-    };
-    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
-        let mut future = response.take()?;
-        *response = Some(Box::pin(poll_fn(move |task| {
-            watch(&mut |task| future.as_mut().poll(task), task)
-        })));
-    } else {
-        around::each_poll::<B, R>(response.downcast_mut()?, watch);
-    }
+    });
     Some(undone)
+}
+
+/// If `response` is a future of either kind in an `Option`, polls it through `wrapper`.
+fn each_poll<B: Actor, R: 'static>(
+    response: &mut dyn Any,
+    mut wrapper: impl FnMut(PollWith<'_, R>, &mut Context<'_>) -> Poll<R> + Unpin + 'static,
+) {
+    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
+        let Some(mut future) = response.take() else { return };
+        *response = Some(Box::pin(poll_fn(move |task| {
+            wrapper(&mut |task| future.as_mut().poll(task), task)
+        })));
+    } else if let Some(response) = response.downcast_mut() {
+        around::each_poll::<B, R>(response, wrapper);
+    }
 }

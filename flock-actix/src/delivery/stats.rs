@@ -1,12 +1,13 @@
 //! What the data plane counts for metrics.
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_proto::{CallId, Histogram, MessageId, SpeciesId};
 
 use crate::collections::SortedMap;
+use crate::runtime::activity::Activity;
 use crate::runtime::lock;
 
 /// The number of shards for call counters. Threads use different shards to avoid contention.
@@ -29,6 +30,8 @@ pub(crate) struct Stats {
     pub(crate) thread_lag: Mutex<SortedMap<&'static str, Histogram>>,
     /// For each blocked worker thread: what blocks it, and how long it has been blocked.
     pub(crate) blocked: Mutex<Vec<(String, Duration)>>,
+    /// The record of each worker thread, which has the times of its handlers.
+    pub(crate) workers: OnceLock<Vec<Arc<Activity>>>,
 }
 
 /// One shard of the call counters. Aligned to avoid false sharing.

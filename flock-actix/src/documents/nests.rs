@@ -175,6 +175,10 @@ pub struct CallFigures {
     pub calls_per_second: Option<f64>,
     pub failures_per_second: Option<f64>,
     pub p99_seconds: Option<f64>,
+    /// How long the handlers have occupied their threads. `None` from version 0.1.6 and older, as is the next.
+    pub handler_seconds: Option<f64>,
+    /// The longest run of the last five to ten minutes.
+    pub longest_handler_seconds: Option<f64>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]

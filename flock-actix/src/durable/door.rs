@@ -27,6 +27,7 @@ use crate::durable::calls::methods;
 use crate::durable::calls::terms::Wrapped;
 use crate::durable::flags::own::OwnFlags;
 use crate::durable::handle::EngineHandle;
+use crate::durable::inbox::json;
 use crate::durable::jobs::runner::JobRunner;
 use crate::durable::life::footprint::Footprint;
 use crate::durable::life::loaded::Loaded;
@@ -395,6 +396,13 @@ impl Engine {
     #[inline]
     pub(crate) fn message_in(envelope: &Envelope) -> MessageId {
         Wrapped::of(envelope).map_or_else(|| envelope.info().message, |it| it.message)
+    }
+
+    /// Like [`Self::message_in`], but for a row of the inbox, the id of the method that it names.
+    #[inline]
+    pub(crate) fn method_in(&self, envelope: &Envelope) -> MessageId {
+        let of_wrapped = |wrapped| json::message_in(&wrapped, self.handlers);
+        Wrapped::of(envelope).map_or_else(|| envelope.info().message, of_wrapped)
     }
 
     /// Set on a nest whose birds stay awake.

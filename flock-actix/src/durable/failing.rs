@@ -135,6 +135,7 @@ impl FailingWork {
             name: job.name.as_str().into(),
             id: job.key.clone(),
             type_name: type_name(&job.message).into(),
+            limit_key: job.limit_key.clone(),
             attempts: Some(match job.stage {
                 Stage::Ended { failures, .. } => failures,
                 _ => job.attempts,
@@ -158,6 +159,7 @@ impl FailingWork {
             name: returned.as_ref().map_or(&reminder.name, |it| &it.to).as_str().into(),
             id: reminder.name.as_str().into(),
             type_name: compact(reminder.value.as_ref().map_or("Reminder", |it| &it.message)),
+            limit_key: None,
             attempts: Some(reminder.failures()),
             error: reminder
                 .error

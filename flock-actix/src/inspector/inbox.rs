@@ -37,7 +37,8 @@ impl Inspector {
             let failure = row.failure()?;
             Some(json!({
                 "bird": row.bird, "kind": WorkKind::Inbox, "name": row.method, "type": row.method,
-                "id": row.id.number.to_string(), "attempts": failure.failures, "error": failure.error,
+                "id": row.id.number.to_string(), "limit_key": null,
+                "attempts": failure.failures, "error": failure.error,
                 "since_ms": row.inserted_at / 1000, "next_attempt_ms": failure.retry_at.map(|it| it / 1000),
                 "waits_for": failure.retry_at.is_none().then_some(Awaited::Operator),
             }))

@@ -14,7 +14,7 @@ use crate::delivery::species::Sleep;
 use crate::documents::nests::{self, CallFigures, Named};
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, Window, is_failure};
-use crate::monitor::census::{Calls, Census, Kind};
+use crate::monitor::census::{Calls, Census, Kind, handler_times};
 
 /// The figures by the wire name of each species.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -71,6 +71,12 @@ impl Windows {
             };
             all.insert(species.name.into(), figures);
         }
+        for ([species, message], time) in handler_times(flock.plane()) {
+            let Some(species) = all.get_mut(species) else { continue };
+            let figures = species.messages.entry(message.into()).or_default();
+            figures.handler_seconds = Some(time.total.as_secs_f64());
+            figures.longest_handler_seconds = Some(time.longest.as_secs_f64());
+        }
         for (&[species, message], calls) in kinds {
             let tally = Tally::of(calls);
             let failures = calls.by_outcome().into_iter().filter(|(how, _)| is_failure(how));
@@ -78,11 +84,11 @@ impl Windows {
                 (tally.count, self.0.entry([species, message]).or_default().add(now, tally));
             let figures = CallFigures {
                 calls,
-                handled: 0,
                 failures: btree_map(failures.map(|(how, count)| (how.into(), count))),
                 calls_per_second: rates.as_ref().map(|it| it.per_second),
                 failures_per_second: rates.as_ref().map(|it| it.failures_per_second),
                 p99_seconds: rates.and_then(|it| it.p99_seconds),
+                ..CallFigures::default()
             };
             all.entry(species.into())
                 .or_default()
@@ -163,6 +169,9 @@ impl CallFigures {
         self.failures_per_second =
             both(self.failures_per_second, more.failures_per_second, f64::add);
         self.p99_seconds = both(self.p99_seconds, more.p99_seconds, f64::max);
+        self.handler_seconds = both(self.handler_seconds, more.handler_seconds, f64::add);
+        self.longest_handler_seconds =
+            both(self.longest_handler_seconds, more.longest_handler_seconds, f64::max);
     }
 }
 

@@ -11,6 +11,7 @@ use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::delivery::stats::{CallRoute, CallStats};
 use crate::error::CallError;
 use crate::flock::Flock;
+use crate::runtime::handler_times::HandlerTime;
 use crate::runtime::lock;
 
 /// The core lists this many birds at a time, and does its other work between batches.
@@ -193,4 +194,17 @@ impl Flock {
         let flock = self.without_keeper();
         self.plane().side.thread.get()?.unblock(move || work(&flock)).await?
     }
+}
+
+/// The time of each handler that has run on this nest, by the wire names of its species and its message.
+pub(crate) fn handler_times(plane: &DataPlane) -> SortedMap<Kind, HandlerTime> {
+    let mut sums = SortedMap::new();
+    for worker in plane.stats.workers.get().into_iter().flatten() {
+        worker.times.add_to(&mut sums);
+    }
+    let named = sums.into_iter().filter_map(|((species, message), time)| {
+        let species = plane.species(species)?;
+        Some(([species.name, (species.message)(message)?], time))
+    });
+    named.collect()
 }

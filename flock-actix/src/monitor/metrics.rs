@@ -22,7 +22,7 @@ use crate::durable::storage::outage::Operation;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::memory::{Budget, Usage};
-use crate::monitor::census::{Calls, Census};
+use crate::monitor::census::{Calls, Census, handler_times};
 use crate::monitor::health::Problem;
 use crate::monitor::metrics::writer::Writer;
 use crate::runtime::{lock, process};
@@ -78,6 +78,7 @@ impl Collector for NestCollector {
         health(out, flock)?;
         process(out, plane)?;
         calls(out, plane)?;
+        handlers(out, plane)?;
         feeds(out, Feeds::of(plane))?;
         memory(out, &plane.memory)?;
         if let Some(storage) = flock.storage() {
@@ -175,6 +176,17 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;
     let rows = [(["cast"], plane.losses.lost_casts()), (["answer"], plane.losses.lost_answers())];
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
+}
+
+fn handlers(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
+    const LABELS: [&str; 2] = ["species", "message"];
+    let times = handler_times(plane);
+    let all = || times.iter().map(|(&[species, name], time)| ([shown(plane, species), name], time));
+    let rows = all().map(|(labels, time)| (labels, time.total.as_secs_f64()));
+    out.counters("handler_seconds", "How long handlers have occupied their thread.", LABELS, rows)?;
+    let rows = all().map(|(labels, time)| (labels, time.longest.as_secs_f64()));
+    let help = "The longest run of each handler in the last 5 to 10 minutes.";
+    out.gauges("longest_handler_seconds", help, LABELS, rows)
 }
 
 fn feeds(out: &mut Writer<'_>, feeds: &Feeds) -> fmt::Result {

@@ -1,11 +1,13 @@
-//! Records what each worker thread is doing, for the watchdog. Every call updates the record, so an
-//! update must be cheap: it takes a few relaxed stores to memory that no other thread writes.
+//! Records what each worker thread is doing, for the watchdog, and times its handlers. Every call updates
+//! the record, so an update must be cheap: it takes a few relaxed stores to memory that no other thread writes.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use flock_proto::{MessageId, SpeciesId};
+
+use crate::runtime::handler_times::{HandlerId, HandlerTimes, Start};
 
 thread_local! {
     static ACTIVITY: OnceCell<Arc<Activity>> = const { OnceCell::new() };
@@ -23,6 +25,7 @@ pub(crate) struct Activity {
     message: AtomicU64,
     /// The sequence number of the last watchdog ping that this thread answered.
     pub(crate) answered: AtomicU64,
+    pub(crate) times: HandlerTimes,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,12 +92,42 @@ impl RunningBird {
 }
 
 #[inline]
-pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
+pub(crate) fn handling<R>(handler: HandlerId, run: impl FnOnce() -> R) -> R {
     // `ACTIVITY.with` around `run` would be compiled again for each message.
-    begin_message(message);
-    let result = run();
+    begin_message(handler.1);
+    let result = timed(handler, run);
     end_message();
     result
+}
+
+/// Adds the time of `run` to that of the handler, also if it panics.
+#[inline]
+pub(crate) fn timed<R>(handler: HandlerId, run: impl FnOnce() -> R) -> R {
+    let _timer = cfg!(feature = "metrics").then(|| Timer { handler, start: Start::now() });
+    run()
+}
+
+struct Timer {
+    handler: HandlerId,
+    start: Start,
+}
+
+impl Drop for Timer {
+    #[inline]
+    fn drop(&mut self) {
+        if !self.start.is_now() {
+            add_time(self.handler, self.start);
+        }
+    }
+}
+
+#[cold]
+fn add_time(handler: HandlerId, start: Start) {
+    let _ = ACTIVITY.try_with(|activity| {
+        if let Some(activity) = activity.get() {
+            activity.times.add(handler, start);
+        }
+    });
 }
 
 #[inline]

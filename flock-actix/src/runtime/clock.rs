@@ -126,6 +126,37 @@ fn uptime() -> u64 {
     START.elapsed().as_micros() as u64
 }
 
+/// A monotonic time in nanoseconds that is cheap to read, but advances only every 1 to 10 ms.
+#[cfg(target_os = "linux")]
+#[inline]
+pub(super) fn coarse_nanos() -> u64 {
+    nanos(rustix::time::ClockId::MonotonicCoarse)
+}
+
+/// The same time with its full precision.
+#[cfg(target_os = "linux")]
+pub(super) fn exact_nanos() -> u64 {
+    nanos(rustix::time::ClockId::Monotonic)
+}
+
+#[cfg(target_os = "linux")]
+#[inline]
+fn nanos(clock: rustix::time::ClockId) -> u64 {
+    let now = rustix::time::clock_gettime(clock);
+    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+}
+
+/// Other systems have no cheaper clock. Whole milliseconds at least leave most runs with nothing to record.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn coarse_nanos() -> u64 {
+    uptime() / 1000 * 1_000_000
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn exact_nanos() -> u64 {
+    uptime() * 1000
+}
+
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use crate::runtime::clock::*;

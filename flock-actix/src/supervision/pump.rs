@@ -186,7 +186,7 @@ impl Pump {
     #[inline(always)]
     fn run(&self, envelope: Envelope, engine: Option<&Engine>, actor: &mut dyn AnyActor) {
         let message = || match engine {
-            Some(_) => Engine::message_in(&envelope),
+            Some(engine) => engine.method_in(&envelope),
             None => envelope.info().message,
         };
         self.handlers.count(&self.entry.home, message);

@@ -43,6 +43,10 @@ impl Watchdog {
         self.0.iter().map(|it| ThreadGauge::new(it.thread.clone(), it.activity.clone())).collect()
     }
 
+    pub(crate) fn activities(&self) -> Vec<Arc<Activity>> {
+        self.0.iter().map(|worker| worker.activity.clone()).collect()
+    }
+
     /// Checks the workers until the nest is shut down.
     pub(crate) async fn watch(self, plane: Weak<DataPlane>) {
         let Self(mut workers) = self;

@@ -29,6 +29,7 @@ mod purse;
 mod released;
 mod restores;
 mod sleepers;
+mod slow;
 mod stores;
 mod transactions;
 mod upgraded_maps;

@@ -56,6 +56,8 @@ async fn shows_calls(board: &mut Board, nest: &Flock) {
         longest = longest.max(begun.elapsed().as_secs_f64());
     }
     board.shows("Call time, p99", "", nap.as_secs_f64()..=longest * 4.0 / 3.0);
+    board.shows("Longest run of each method", "clerk Nap", SOME_TIME);
+    board.shows("Thread time of each method", "clerk Nap", 0.0..=1.0);
     // All errors of this kind occur between two scrapes.
     for _ in 0..20 {
         counter(nest, "nobody").send(Add(1)).await.unwrap_err();

@@ -16,6 +16,10 @@ pub(crate) enum Mail {
     Throttled(String),
     /// The job fails three times, and then pauses for an hour.
     Failed(String),
+    /// The job has a limit key, and fails in the same way.
+    FailedFor {
+        tenant: String,
+    },
     /// The job gives up.
     Refused(String),
 }
@@ -23,12 +27,17 @@ pub(crate) enum Mail {
 impl Job for Mail {
     type Output = ();
 
+    fn limit_key(&self) -> Option<String> {
+        if let Self::FailedFor { tenant } = self { Some(tenant.clone()) } else { None }
+    }
+
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
         let pause = if attempt.number() < 3 { Duration::ZERO } else { HOUR };
         match self {
             Self::Accepted => Ok(()),
             Self::Throttled(why) => Err(AttemptError::not_now(HOUR, why)),
             Self::Failed(why) => Err(AttemptError::retry_after(pause, why)),
+            Self::FailedFor { .. } => Err(AttemptError::retry_after(pause, "status 503")),
             Self::Refused(why) => Err(AttemptError::permanent(why)),
         }
     }

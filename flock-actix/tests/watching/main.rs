@@ -26,6 +26,7 @@ mod problems;
 mod proxy;
 mod refusals;
 mod shop;
+mod slow_methods;
 mod transactions;
 mod views;
 #[allow(dead_code, reason = "the tests of logs use the rest")]

@@ -18,17 +18,24 @@ pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
     Wrapped { terms, message: JSON, payload: payload.as_bytes() }.write()
 }
 
+/// The id of the wrapped message, as it will be after [`translate`].
+#[inline]
+pub(crate) fn message_in(wrapped: &Wrapped<'_>, handlers: &Handlers) -> MessageId {
+    if wrapped.message != JSON {
+        return wrapped.message;
+    }
+    let found = split(wrapped.payload).and_then(|(name, _)| method_named(handlers, name));
+    found.map_or(JSON, |(accepted, _)| accepted.id)
+}
+
 /// If the call wraps JSON, makes it wrap the method's own message.
 pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(), CallError> {
     let Some(wrapped) = Wrapped::read(&call.body).filter(|it| it.message == JSON) else {
         return Ok(());
     };
-    let text = str::from_utf8(wrapped.payload).ok().and_then(|it| it.split_once('\0'));
-    let (name, args) = text.ok_or(CallError::NotHeard)?;
-    let open = || handlers.all().filter_map(|it| Some((it, it.inbox?)));
-    let is_meant = |(it, method): &(&Accepted, InboxMethod)| method.name == name || it.name == name;
-    let Some((accepted, method)) = open().find(is_meant) else {
-        let mut names: Vec<_> = open().map(|(_, it)| it.name).collect();
+    let (name, args) = split(wrapped.payload).ok_or(CallError::NotHeard)?;
+    let Some((accepted, method)) = method_named(handlers, name) else {
+        let mut names: Vec<_> = methods(handlers).map(|(_, method)| method.name).collect();
         names.dedup();
         return Err(CallError::NotDecodable(format!(
             "the species {} has no method {name:?} with `#[message(inbox)]`; it has {names:?}",
@@ -44,4 +51,17 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     call.body.clear();
     call.body.extend_from_slice(&body);
     Ok(())
+}
+
+/// The method's name, and its arguments.
+fn split(payload: &[u8]) -> Option<(&str, &str)> {
+    str::from_utf8(payload).ok()?.split_once('\0')
+}
+
+fn methods(handlers: &Handlers) -> impl Iterator<Item = (&'static Accepted, InboxMethod)> {
+    handlers.all().filter_map(|accepted| Some((accepted, accepted.inbox?)))
+}
+
+fn method_named(handlers: &Handlers, name: &str) -> Option<(&'static Accepted, InboxMethod)> {
+    methods(handlers).find(|(accepted, method)| method.name == name || accepted.name == name)
 }

@@ -49,6 +49,7 @@ pub(crate) fn as_work(stall: Stall) -> FailingWork {
         kind: WorkKind::Message,
         name: stall.to.as_str().into(),
         id: stall.number.to_string(),
+        limit_key: None,
         type_name: stall.message,
         attempts: None,
         error: stall.why.to_string(),

@@ -31,7 +31,7 @@ function buttons({ bird, kind, name, id, can_retry, can_drop }) {
 
 const COLUMNS = [
   ["Bird", (it) => whole(birdLink(it.bird))],
-  ["Work", (it) => whole(title(it.kind, it.name), it.kind !== "inbox" && html("small", {}, it.type))],
+  ["Work", (it) => whole(title(it.kind, it.name), it.kind !== "inbox" && html("small", {}, it.type), it.limit_key && html("small", {}, `limit key ${it.limit_key}`))],
   ["Age", (it) => duration(Math.max(1, Math.round((Date.now() - it.since_ms) / 1000))), "number"],
   ["Attempts", (it) => number(it.attempts), "number"],
   ["Last error", (it) => it.error, "error"],

@@ -4,8 +4,14 @@ import { byId, html, remark, show, table } from "./dom.js";
 import { duration, link, number } from "./format.js";
 import { sleepersLink } from "./sleepers.js";
 
-/** The overview shows this many messages of a species: those that fail, and then the busiest. */
+/** The overview shows this many messages of a species: those that are slow or fail, and then the busiest. */
 const MAX_MESSAGES = 4;
+
+/** A run of this many seconds is slow, as in `flockctl status`. */
+const SLOW_RUN = 0.1;
+
+const isSlow = (calls) => calls.longest_handler_seconds >= SLOW_RUN;
+const meanRun = ({ handled, handler_seconds }) => (handled && handler_seconds ? handler_seconds / handled : null);
 
 const failures = (calls) => Object.values(calls.failures).reduce((sum, count) => sum + count, 0);
 
@@ -39,13 +45,15 @@ const COLUMNS = [
   ["Calls/s", ofCalls((it) => number(it.calls_per_second)), "number"],
   ["Failed/s", ofCalls((it) => html("span", { class: it.failures_per_second ? "bad" : "" }, number(it.failures_per_second))), "number"],
   ["p99", ofCalls((it) => duration(it.p99_seconds)), "number"],
+  ["Mean run", ofCalls((calls) => duration(meanRun(calls))), "number"],
+  ["Longest run", ofCalls((calls) => html("span", { class: isSlow(calls) ? "bad" : "" }, duration(calls.longest_handler_seconds || null))), "number"],
   ["Handled", ofCalls((it) => number(it.handled)), "number"],
   ["Calls", ofCalls((it) => number(it.calls)), "number"],
   ["Failed", ofCalls(failed), "number"],
 ];
 
 function rows(species, most) {
-  const ranked = species.messages.toSorted((a, b) => (failures(b) > 0) - (failures(a) > 0) || Math.max(b.calls, b.handled) - Math.max(a.calls, a.handled));
+  const ranked = species.messages.toSorted((a, b) => isSlow(b) - isSlow(a) || (failures(b) > 0) - (failures(a) > 0) || Math.max(b.calls, b.handled) - Math.max(a.calls, a.handled));
   const shown = species.messages.filter((message) => ranked.indexOf(message) < most);
   const more = species.messages.length - shown.length;
   return [species, ...shown, ...(more ? [{ more }] : [])];

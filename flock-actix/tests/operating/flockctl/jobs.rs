@@ -173,3 +173,14 @@ async fn the_status_names_an_outage_once_and_the_list_counts_its_jobs() {
     let list = ctl.until("jobs", |it| row(&it.out, "Mail").ends_with(&["30", "0", "4"]));
     assert!(list.out.contains("LAST ERROR") && !list.out.contains('\x1b'), "{list:?}");
 }
+
+#[tokio::test]
+async fn a_failing_job_is_listed_with_its_limit_key() {
+    let flock =
+        TestFlock::with(1, |nest| nest.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>())
+            .await;
+    send(flock.nest(0), 0..1, Mail::FailedFor { tenant: "acme\x1b[2J".into() }).await;
+    let list = Ctl::of(flock.nest(0)).until("failing", |run| run.out.contains("reader-0")).out;
+    assert!(list.contains("LIMIT KEY") && !list.contains('\x1b'), "{list}");
+    assert!(row(&list, "reader-0")[4].starts_with("acme"), "{list}");
+}

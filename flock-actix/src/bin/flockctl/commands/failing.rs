@@ -23,6 +23,7 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
     if work.is_empty() {
         return output.line("no job, reminder or message fails");
     }
+    let has_keys = work.iter().any(|work| work.limit_key.is_some());
     let rows = work.into_iter().map(|it| {
         let next =
             it.next_attempt_ms.map(time).or(it.waits_for.map(|it| format!("waits for {it}")));
@@ -30,12 +31,15 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         let work = format!("{} {}", it.kind, it.name);
         let [bird, work, type_name, next, error] =
             [it.bird, work, it.type_name, next.unwrap_or_default(), it.error].map(Field::text);
-        vec![bird, work, type_name, attempts, next, error]
+        let mut row = vec![bird, work, type_name];
+        row.extend(has_keys.then(|| Field::text(it.limit_key.as_deref().unwrap_or("-"))));
+        row.extend([attempts, next, error]);
+        row
     });
-    output.table(
-        &["BIRD", "WORK", "TYPE", "ATTEMPTS", "NEXT ATTEMPT", "LAST ERROR"],
-        rows.collect(),
-    )?;
+    let mut heads = vec!["BIRD", "WORK", "TYPE"];
+    heads.extend(has_keys.then_some("LIMIT KEY"));
+    heads.extend(["ATTEMPTS", "NEXT ATTEMPT", "LAST ERROR"]);
+    output.table(&heads, rows.collect())?;
     if more {
         let all =
             species.iter().map(|it| format!("{} of {}", count(it.birds as u64, "bird"), it.name));

@@ -83,6 +83,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         output.section("Busiest birds", &heads, busiest.collect())?;
         show_waits(output, &cluster.waited_for)?;
         species::suggest_staying_awake(output, &all_species)?;
+        species::show_slow_methods(output, &all_species)?;
     }
     if cluster.problems.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) }
 }

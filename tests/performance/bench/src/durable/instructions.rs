@@ -29,7 +29,7 @@ pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     let (remote, local) = (count("remote")?, count("local")?);
     let (read, method) = (count("durable")?, count("method")?);
     figures.at_most("a remote call", remote, 5200.0);
-    figures.at_most("a local call", local, 3000.0);
+    figures.at_most("a local call", local, 3050.0);
     figures.show("a local read of a durable bird", read);
     figures.at_most("a durable read ÷ a local call", read / local, 1.3);
     figures.show("the same read by a method", method);
