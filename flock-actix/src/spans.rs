@@ -7,7 +7,9 @@
 //! |---|---|---|
 //! | `flock.call` | a call, until the caller has the outcome | `bird`, `species`, `message_type`, `outcome` |
 //! | `flock.cast` | sending a message that has no answer | `bird`, `species`, `message_type` |
-//! | `flock.handle` | a handler, until its answer is ready. Its parent is `flock.call`. With the feature `otel`, the parent can also be `flock.cast`. | `nest`, `bird`, `species`, `message_type` |
+//! | `flock.handle` | a handler, until its answer is ready. Its parent is `flock.call`, `flock.reminder` or `flock.inbox`. With the feature `otel`, the parent can also be `flock.cast`. | `nest`, `bird`, `species`, `message_type` |
+//! | `flock.reminder` | one firing of a reminder, until its handler has finished | `bird`, `reminder`, `outcome` |
+//! | `flock.inbox` | one attempt to deliver a row of the inbox | `bird`, `method`, `row`, `outcome` |
 //! | `flock.hatch` | one attempt to hatch a bird | `nest`, `bird`, `species`, `attempt`, `outcome` |
 //! | `flock.transaction` | a transaction with all its attempts. Its calls are below it. | `operation`, `bird`, `birds`, `outcome` |
 //! | `flock.job` | one attempt at a job. It is in the trace of the call that has started the job, also after a restart. | `bird`, `job`, `attempt`, `outcome` |
@@ -53,6 +55,11 @@ pub(crate) enum Parent {
 }
 
 impl Parent {
+    /// The current span, if spans are on.
+    pub(crate) fn current() -> Option<Self> {
+        are_on().then(|| Self::Local(Span::current()))
+    }
+
     /// The context to send to another nest. `None` if the span isn't part of an OpenTelemetry trace.
     pub(crate) fn context(&self) -> Option<TraceContext> {
         match self {
@@ -105,8 +112,7 @@ pub(crate) fn handler(
 /// The current span in the form that a job stores: the ids of trace and span, the flags, and
 /// `tracestate`. `None` if it isn't part of an OpenTelemetry trace.
 pub(crate) fn current() -> Option<Bytes> {
-    let current = are_on().then(|| Parent::Local(Span::current()))?;
-    let TraceContext { trace, span, flags, state } = current.context()?;
+    let TraceContext { trace, span, flags, state } = Parent::current()?.context()?;
     let state = if state.len() <= MAX_STORED_STATE { state.as_bytes() } else { &[] };
     Some([&trace[..], &span, &[flags], state].concat().into())
 }
@@ -149,6 +155,30 @@ pub(crate) fn result(
     if are_on() { span() } else { Span::none() }
 }
 
+pub(crate) fn reminder(bird: &BirdName, reminder: &str) -> Span {
+    debug_span!(
+        parent: None,
+        "flock.reminder",
+        bird = bird.as_str(),
+        reminder,
+        outcome = Empty,
+        otel.status_code = Empty
+    )
+}
+
+pub(crate) fn inbox_row(bird: &str, method: &str, row: i64) -> Span {
+    debug_span!(
+        parent: None,
+        "flock.inbox",
+        bird,
+        method,
+        row,
+        outcome = Empty,
+        otel.kind = "consumer",
+        otel.status_code = Empty
+    )
+}
+
 /// `bird` is the one on which the transaction was begun.
 pub(crate) fn transaction(operation: &str, bird: &BirdName, birds: usize) -> Span {
     debug_span!(
@@ -182,7 +212,7 @@ pub(crate) fn join(flock: &str, nest: Option<&str>) -> Span {
     debug_span!("flock.join", flock, nest, outcome = Empty, otel.status_code = Empty)
 }
 
-/// Records the outcome of a call, an attempt, a hatch or a join. `failure` is `None` after a success.
+/// Records the outcome of a span that has this field. `failure` is `None` after a success.
 pub(crate) fn finish(span: &Span, failure: Option<&str>) {
     span.record("outcome", failure.unwrap_or("ok"));
     if failure.is_some() {

@@ -2,13 +2,14 @@
 //! subscriber.
 
 use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
 
 use crate::common::{Add, Counter, PATIENCE, counter, lone, seed, start_on};
 use crate::own_process::is_own_process;
 use actix::prelude::*;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
-use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Call, Hatch, Hatching, Stored, bird, species};
+use flock_actix::testing::{MemoryStore, TestFlock};
+use flock_actix::{Bird, BirdRef, Call, Hatch, Hatching, Reminder, Stored, bird, species};
 use opentelemetry::trace::{SpanId, Status, TracerProvider};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData};
 use tracing::{Instrument, info_span};
@@ -64,6 +65,31 @@ impl Order {
     fn charged(&mut self, _: Done<Charge>) {
         self.0.delete();
     }
+
+    #[message(inbox)]
+    fn ship(&mut self) {
+        self.0.remind("arrival", Duration::ZERO).unwrap();
+    }
+
+    fn arrive(&mut self, _: Reminder) {
+        drop(info_span!("signature"));
+    }
+}
+
+/// Has its reminders in memory.
+struct Alarm;
+
+#[species("alarm", id = u64)]
+impl Alarm {
+    async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
+        let set = bird.reminders().remind("bell", SystemTime::now());
+        actix::spawn(async { set.await.unwrap() });
+        Ok(Self)
+    }
+
+    fn ring(&mut self, _: Reminder) {}
+
+    fn wake(&self) {}
 }
 
 const WARNINGS: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/warnings.log");
@@ -136,7 +162,12 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     wait_for("flock.hatch", "bird", &name).await;
 
     // The attempt at a job and the method that takes its result belong to the call that has started it.
-    let shop = TestFlock::with(1, |nest| nest.species::<Order>()).await;
+    let store = MemoryStore::new();
+    let inbox = store.clone();
+    let host = move |nest: flock_actix::Builder| {
+        nest.store(store.clone()).species::<Order>().species::<Alarm>()
+    };
+    let shop = TestFlock::with(1, host).await;
     shop.nest(0).by_id::<Order>(1).unwrap().pay().await.unwrap();
     let call = wait_for("flock.handle", "message_type", "Pay").await.span_context;
     let attempt = wait_for("flock.job", "job", "Charge").await;
@@ -147,6 +178,23 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
         );
     }
     assert_eq!(chain(&spans(), "flock.job"), ["flock.job", "request"]);
+
+    // Rows of the inbox and reminders begin traces of their own, with their names.
+    inbox.insert_into_inbox("test", "order-2", "ship", "{}").commit();
+    let row = wait_for("flock.inbox", "method", "ship").await;
+    let handler = wait_for("flock.handle", "message_type", "Ship").await;
+    assert_eq!(handler.parent_span_id, row.span_context.span_id());
+    assert_eq!(
+        attribute(&wait_for("flock.reminder", "reminder", "arrival").await, "outcome"),
+        "ok"
+    );
+    assert_eq!(
+        chain(&spans(), "flock.reminder"),
+        ["flock.reminder", "flock.handle nest-0", "signature"]
+    );
+    shop.nest(0).by_id::<Alarm>(1).unwrap().wake().await.unwrap();
+    let bell = wait_for("flock.reminder", "reminder", "bell").await.span_context.span_id();
+    assert!(spans().iter().any(|span| span.name == "flock.handle" && span.parent_span_id == bell));
 
     // A healthy flock logs no warning. The log has a per-layer filter, which must lose neither the
     // program's warnings nor Flock's.

@@ -11,6 +11,7 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::error::CallError;
+use crate::spans::Parent;
 
 impl DataPlane {
     /// Sends the call at once, and returns a future for its answer.
@@ -28,16 +29,29 @@ impl DataPlane {
     pub(crate) fn call_decoding<R: Send + 'static>(
         self: &Arc<Self>,
         name: &str,
+        info: CallInfo,
+        body: &[u8],
+        within: Duration,
+        decode: DecodeAnswer<R>,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+        self.call_traced(name, info, body, within, decode, None)
+    }
+
+    /// Like [`Self::call_decoding`], with a parent for the handler's span.
+    pub(crate) fn call_traced<R: Send + 'static>(
+        self: &Arc<Self>,
+        name: &str,
         mut info: CallInfo,
         body: &[u8],
         within: Duration,
         decode: DecodeAnswer<R>,
+        parent: Option<Parent>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
         let answer = self.pending.add(&mut info, decode, within, None, None);
         if let Some(envelope) =
             answer.as_ref().and_then(|_| self.own_envelope(name, &info, body, within))
         {
-            self.dispatch_or_fail(name, envelope);
+            self.dispatch_or_fail(name, parent.into_iter().fold(envelope, Envelope::traced));
         }
         async move {
             let answer = answer.ok_or(CallError::Overloaded)?;

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use flock_proto::wire::ReminderEntry;
 use flock_proto::{Event, Firing, Input, MessageId};
+use serde::de::DeserializeOwned;
+use tracing::Instrument;
 
 use crate::codec;
 use crate::delivery::call_info::CallInfo;
@@ -12,6 +14,7 @@ use crate::delivery::{DataPlane, firings};
 use crate::error::CallError;
 use crate::reminders::due::{EncodedDue, Retry};
 use crate::reminders::reminder::Reminder;
+use crate::spans::{self, Parent};
 
 /// A reminder whose handler takes longer than this fires again.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
@@ -31,7 +34,10 @@ pub(crate) fn remind(
             let reminder = fired.key.clone();
             plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });
         };
-        let outcome = match deliver(&plane, &fired).await {
+        let span = spans::reminder(&fired.bird, fired.key.as_str());
+        let delivered = deliver(&plane, &fired).instrument(span.clone()).await;
+        spans::finish(&span, (!matches!(delivered, Ok(Ok(())))).then_some("failed"));
+        let outcome = match delivered {
             Ok(Ok(())) => Firing::Handled,
             Ok(Err(retry)) => {
                 failed(retry.reason());
@@ -65,11 +71,20 @@ async fn deliver(
     let Some(value) = &entry.value else {
         let message = species.reminder.ok_or(CallError::NotHeard)?;
         let body = codec::encode_for(species.name, plane.members.format(), &reminder)?.0.to_vec();
-        return plane.call_encoded(bird, info(message), &body, HANDLE_WITHIN).await.map(Ok);
+        return call(plane, bird, info(message), &body).await.map(Ok);
     };
     let Reminder { name, due, every } = reminder;
     let attempt = value.errors.saturating_add(1);
     let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
     let body = codec::encode_for(species.name, plane.members.format(), &due)?.0.to_vec();
-    plane.call_encoded(bird, info(MessageId::of(&value.message)), &body, HANDLE_WITHIN).await
+    call(plane, bird, info(MessageId::of(&value.message)), &body).await
+}
+
+async fn call<R: DeserializeOwned + Send + 'static>(
+    plane: &Arc<DataPlane>,
+    bird: &str,
+    info: CallInfo,
+    body: &[u8],
+) -> Result<R, CallError> {
+    plane.call_traced(bird, info, body, HANDLE_WITHIN, DataPlane::decode, Parent::current()).await
 }

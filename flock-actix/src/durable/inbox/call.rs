@@ -15,6 +15,7 @@ use crate::durable::calls::terms::TERMS;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
+use crate::spans::Parent;
 use crate::store::Status;
 
 /// Makes one attempt, and returns the encoded answer. `body` comes from [`wrap`](super::json::wrap).
@@ -65,7 +66,8 @@ async fn try_each(
         let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
         let within = plane.settings.call_deadline;
         let undecoded = |_: &Arc<DataPlane>, answer: &[u8]| Ok(Bytes::copy_from_slice(answer));
-        match plane.call_decoding(bird.as_str(), info, body, within, undecoded).await {
+        let parent = Parent::current();
+        match plane.call_traced(bird.as_str(), info, body, within, undecoded, parent).await {
             Err(CallError::NoSuchBird | CallError::WrongSpecies { .. }) => {}
             outcome => return Some(outcome),
         }

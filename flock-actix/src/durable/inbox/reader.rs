@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, Time};
 use tokio::time::sleep;
+use tracing::Instrument;
 
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
@@ -30,6 +31,7 @@ use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
+use crate::spans;
 use crate::store::StoreError;
 use crate::store::inbox::{InboxRow, InboxStore, Pick, RowId, Setback};
 
@@ -240,7 +242,9 @@ async fn deliver(
     let bird = BirdName::new(&row.bird)
         .map_err(|why| Failure::Final(format!("no bird can have this name: {why}")))?;
     let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);
-    let outcome = call::send(plane, Some(storage), &bird, &body).await;
+    let span = spans::inbox_row(&row.bird, &row.method, row.id.number);
+    let outcome = call::send(plane, Some(storage), &bird, &body).instrument(span.clone()).await;
+    spans::finish(&span, outcome.as_ref().err().map(CallError::label));
     outcome.map(drop).map_err(|error| match Refusal::of(&error) {
         Refusal::Other(CallError::NoQuorum) => Failure::NotHere,
         Refusal::Other(CallError::Leaving) if plane.is_closed() => Failure::NotHere,

@@ -4,6 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
+use flock_proto::BirdName;
+use tracing::Span;
+
 use crate::bird::any_actor::{AnyActor, Fired, NotHandled, PollResult};
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::codec::{self, Format};
@@ -22,6 +25,7 @@ use crate::error::CallError;
 use crate::in_flight::InFlight;
 use crate::reminders::due::EncodedDue;
 use crate::reminders::reminder::Reminder;
+use crate::spans::{self, Parent};
 
 pub(crate) struct ReminderRunner {
     handlers: &'static Handlers,
@@ -73,7 +77,9 @@ impl ReminderRunner {
             return Poll::Ready(());
         };
         let flight = in_flight.begin();
-        let fired = self.start(&due, actor, plane);
+        let bird = turns.gate().name();
+        let span = spans::reminder(bird, due.name.as_str());
+        let fired = span.in_scope(|| self.start(&due, bird, actor, plane));
         #[cfg(feature = "testing")]
         let flight = (flight, plane.settings.system_clock.begin_reminder(turns.gate().name()));
         let may_await = matches!(fired, Ok(Fired::Handler(_)));
@@ -88,7 +94,7 @@ impl ReminderRunner {
             }
             Err(why) => known(Some(NotHandled::Unfinished(why))),
         };
-        turns.parts().reminders.await_outcome(result, task);
+        turns.parts().reminders.await_outcome(traced(result, span), task);
         turns.end(End::Keep);
         Poll::Ready(())
     }
@@ -96,16 +102,34 @@ impl ReminderRunner {
     fn start(
         &self,
         reminder: &StoredReminder,
+        bird: &BirdName,
         actor: &mut dyn AnyActor,
         plane: &Arc<DataPlane>,
     ) -> Result<Fired, String> {
         let (handler, body) = message_of(self.handlers, reminder)?;
         self.handlers.count(plane, || handler.id);
+        let species = self.handlers.shown_as;
+        let _span = Parent::current().map(|parent| {
+            spans::handler(Some(&parent), &plane.name, bird, species, handler.name).entered()
+        });
         actor.fire(handler.id, plane, &body).map_err(|error| match error {
             CallError::NotDecodable(why) => unreadable("its value", handler.name, &why),
             error => error.to_string(),
         })
     }
+}
+
+/// Ends the span with the outcome of the firing.
+fn traced(mut result: PollResult, mut span: Span) -> PollResult {
+    if span.is_disabled() {
+        return result;
+    }
+    Box::new(move |task| {
+        let outcome = ready!(result(task));
+        let span = std::mem::replace(&mut span, Span::none());
+        spans::finish(&span, outcome.is_err().then_some("failed"));
+        Poll::Ready(outcome)
+    })
 }
 
 fn known(failure: Option<NotHandled>) -> PollResult {
