@@ -317,6 +317,8 @@ pub mod __private {
     pub use crate::durable::inbox::arguments::exact_json;
     pub use crate::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]
+    pub use crate::durable::storage::work_pause::set_work_paused;
+    #[cfg(feature = "ctl")]
     pub use crate::inspector::plain::plain_json;
     pub use crate::versions::versioned::{Registered, StateType};
     pub use flock_proto::MessageId;

@@ -152,6 +152,7 @@ struct Opened {
     store: Option<Arc<dyn Store>>,
     views: OwnViews,
     paused_jobs: std::collections::BTreeSet<String>,
+    is_work_paused: bool,
     #[cfg(feature = "http")]
     site: Arc<crate::http::Site>,
 }
@@ -597,6 +598,7 @@ impl Builder {
             let address = networked.then(|| advertised.clone());
             self.enter_directory(store, &threads.executors, &name, address).await?;
         }
+        let is_work_paused = self.read_work_pause(store.clone(), &threads.executors).await?;
         let paused_jobs = self.read_pauses(store.clone(), &threads.executors).await;
         let (joining, joined) = oneshot::channel();
         let is_in_simulator = self.host.is_in_simulator();
@@ -609,6 +611,7 @@ impl Builder {
             store,
             views,
             paused_jobs,
+            is_work_paused,
             #[cfg(feature = "http")]
             site: http.site.clone(),
         };
@@ -664,7 +667,8 @@ impl Builder {
             let clocks = Clocks::new(clock, system_clock);
             let core = core.clone();
             let client = Client::new(self.flock.clone(), store, clocks, move |it| core.event(it));
-            Storage::new(client, self.directory.clone(), self.settings.keep_copies_for)
+            let keep_copies_for = self.settings.keep_copies_for;
+            Storage::new(client, self.directory.clone(), keep_copies_for, opened.is_work_paused)
         });
         let feeds = Box::new(Feeds::new(storage.clone()));
         let (view, settings) = (nest.view(), self.settings);

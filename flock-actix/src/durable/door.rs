@@ -425,7 +425,8 @@ impl Engine {
 
     /// Whether something still has to be committed, delivered or run.
     pub(crate) fn has_work(&self) -> bool {
-        !self.turns.is_committed() || self.turns.machine().has_work()
+        let is_paused = self.turns.gate().storage().is_work_paused;
+        !self.turns.is_committed() || (self.turns.machine().has_work() && !is_paused)
     }
 
     /// Whether the bird was woken for a slot that it hasn't got yet. If it fell asleep now, the slot would

@@ -40,11 +40,14 @@ use crate::durable::tasks::Tasks;
 /// Starts the tasks that wake birds. They end when the nest shuts down.
 pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
-    thread.spawn(due::wake_when_due(pace.clone(), Lull::new(pace.clone(), core.clone())));
-    thread.spawn(core.clone().until_closed(suspects::wake_after_pauses(pace.clone())));
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
     thread.spawn(core.clone().until_closed(spot_checks::keep_checking(storage.clone())));
+    if storage.is_work_paused {
+        return;
+    }
+    thread.spawn(due::wake_when_due(pace.clone(), Lull::new(pace.clone(), core.clone())));
+    thread.spawn(core.clone().until_closed(suspects::wake_after_pauses(pace.clone())));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if !species.schedules.is_empty() {
             thread.spawn(scheduled::keep_running(plane.clone(), species.name));

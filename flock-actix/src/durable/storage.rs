@@ -13,7 +13,7 @@
 //!
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
 //! - `key_filter`: the receipts that needn't be read. `key_listing`: makes that filter for a bird with many.
-//! - `notes`: small values that belong to the whole flock.
+//! - `notes`: small values that belong to the whole flock. `work_pause`: the one that pauses all its work.
 //! - `history`: whether the store still has what it has confirmed.
 //! - `spot_checks`: whether the birds that are awake still match their rows.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
@@ -38,6 +38,7 @@ pub(crate) mod spot_checks;
 pub(crate) mod trust;
 pub(crate) mod version;
 pub(super) mod warned;
+pub(crate) mod work_pause;
 
 use std::any::Any;
 use std::fmt;
@@ -81,6 +82,8 @@ pub(crate) struct Storage {
     spot_checks: SpotChecks,
     pub(crate) committer: Arc<Committer>,
     pub(crate) keep_copies_for: Duration,
+    /// See [`work_pause`].
+    pub(crate) is_work_paused: bool,
 
     // What each feature keeps for the whole nest.
     pub(super) outboxes: Backlog,
@@ -101,6 +104,7 @@ impl Storage {
         client: Client,
         directory: Option<Arc<Directory>>,
         keep_copies_for: Duration,
+        is_work_paused: bool,
     ) -> Arc<Self> {
         let client = Arc::new(client);
         let history = History::new(client.clone());
@@ -113,6 +117,7 @@ impl Storage {
             committer: Committer::new(client.clone(), history.clone()),
             deaths: Deaths::new(client.clocks.clone()),
             keep_copies_for,
+            is_work_paused,
             history,
             spot_checks: SpotChecks::default(),
             client,
@@ -173,7 +178,12 @@ impl Storage {
         let system = crate::runtime::clock::SystemClock::default();
         let clocks = Clocks::new(crate::runtime::clock::Clock::start(&system), system);
         let store = Arc::new(crate::store::memory::MemoryStore::new());
-        Self::new(Client::new("test".into(), store, clocks, drop), None, Duration::from_secs(3600))
+        Self::new(
+            Client::new("test".into(), store, clocks, drop),
+            None,
+            Duration::from_secs(3600),
+            false,
+        )
     }
 }
 

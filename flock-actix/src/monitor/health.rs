@@ -367,6 +367,10 @@ pub enum Problem {
         /// Whether transactions are refused with [`CallError::Busy`](crate::CallError::Busy).
         is_shedding: bool,
     },
+    /// The nest has started on a store that `flockctl store pause` has paused. It answers calls, but runs no
+    /// job or reminder, delivers no outbox message or row of the inbox, and wakes no bird by itself. So
+    /// the erasure of a bird with messages or claims ends with [`MessagesLeft`](crate::RequestError::MessagesLeft).
+    WorkPaused,
 }
 
 impl Flock {
@@ -443,7 +447,7 @@ impl Flock {
 }
 
 fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(storage.is_work_paused.then_some(Problem::WorkPaused));
     if let Some(it) = storage.committer.held_up() {
         all.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
     }
@@ -461,7 +465,7 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
     all.extend(stalled(&outbox::stalls(storage)));
     let found = storage.failing.each(|name, found| {
         let species = shown(plane, name);
-        [fails(species, found), waits(species, found)]
+        [fails(species, found), waits(species, found).filter(|_| !storage.is_work_paused)]
     });
     all.extend(found.into_iter().flatten().flatten());
     if let Some((rows, it)) = inbox::problem(storage) {

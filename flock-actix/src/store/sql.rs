@@ -11,6 +11,10 @@ use crate::store::{DueQuery, Status, StoreError, StoreErrorKind, Write};
 /// because that format only adds tables, which older builds can ignore.
 pub(super) const FORMAT: i32 = 1;
 
+/// A further number in that table while all work is paused. Versions up to 0.1.6 would ignore the pause, and
+/// this makes them refuse the store.
+const PAUSED_FORMAT: i32 = 1001;
+
 /// How long an operation may go without progress, including every wait for a lock or a connection.
 pub(super) const OPERATION_LIMIT: Duration = Duration::from_secs(5);
 
@@ -38,7 +42,7 @@ pub(super) fn time_for(writes: &[Write]) -> Duration {
 /// Refuses tables of another version.
 pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
     let text = match found {
-        FORMAT => return Ok(()),
+        FORMAT | PAUSED_FORMAT => return Ok(()),
         ..FORMAT => format!("its format is {found}, which no version of Flock has written"),
         _ => format!(
             "its format is {found}, but this build knows only format {FORMAT}. Run the newer \
@@ -46,6 +50,16 @@ pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
         ),
     };
     Err(StoreError::misconfigured(text))
+}
+
+/// The statement that adds or removes [`PAUSED_FORMAT`].
+#[cfg(feature = "ctl")]
+pub(super) fn mark_as_paused(is_paused: bool) -> String {
+    if is_paused {
+        format!("INSERT INTO flock_format VALUES ({PAUSED_FORMAT}) ON CONFLICT DO NOTHING")
+    } else {
+        format!("DELETE FROM flock_format WHERE version = {PAUSED_FORMAT}")
+    }
 }
 
 pub(super) fn log_opening(is_new: bool, store: impl std::fmt::Display) {

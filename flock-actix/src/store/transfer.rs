@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 pub use crate::store::items::{Counts, Item, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::source::{Database, StoreSource};
-use crate::store::{StoreError, postgres, sqlite};
+use crate::store::{StoreError, postgres, sql, sqlite};
 
 /// One transaction. Dropping it rolls it back. Its methods may block the thread.
 #[derive(Debug)]
@@ -50,6 +50,15 @@ impl Session {
         match &self.0 {
             Connection::Sqlite(it) => it.create_inbox(flock),
             Connection::Postgres(it) => it.create_inbox(flock).await,
+        }
+    }
+
+    /// Keeps the versions of Flock that don't know the pause of all work from opening the store, or lets them.
+    pub async fn mark_as_paused(&self, is_paused: bool) -> Result<(), StoreError> {
+        let statement = sql::mark_as_paused(is_paused);
+        match &self.0 {
+            Connection::Sqlite(transaction) => transaction.execute(&statement),
+            Connection::Postgres(transaction) => transaction.execute(&statement).await,
         }
     }
 

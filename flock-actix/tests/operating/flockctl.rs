@@ -5,6 +5,7 @@
 //! - `listings`: birds that wake, fall asleep or move while they are listed.
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
+//! - `staging`: the pause of all work on a copy of a store. `slow`: a slow method in `status`.
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
 //! - `flags`: what a restore says of the changes that it discards.
 //! - `transactions`: restores that split one, and the birds that they wait for.
@@ -30,6 +31,7 @@ mod released;
 mod restores;
 mod sleepers;
 mod slow;
+mod staging;
 mod stores;
 mod transactions;
 mod upgraded_maps;

@@ -12,7 +12,9 @@ use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::pauses;
+use crate::durable::storage::work_pause::is_work_paused;
 use crate::durable::unique_values::bird::Claim;
+use crate::monitor::health::Problem;
 use crate::runtime::threads::Executors;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
@@ -178,6 +180,22 @@ impl Builder {
             with_patience(|| inbox.open(&flock)).await
         });
         opened.await.unwrap_or(Err(StartError::Closed))
+    }
+
+    /// Reads whether all work is paused. A nest that can't tell doesn't start.
+    pub(super) async fn read_work_pause(
+        &self,
+        store: Option<Arc<dyn Store>>,
+        executors: &Executors,
+    ) -> Result<bool, StartError> {
+        let Some(store) = store else { return Ok(false) };
+        let flock = self.flock.clone();
+        let read = async move { with_patience(|| is_work_paused(&*store, &flock)).await };
+        let is_paused = executors.at(None).spawn(read).await.unwrap_or(Err(StartError::Closed))?;
+        if is_paused {
+            tracing::warn!("{}", Problem::WorkPaused);
+        }
+        Ok(is_paused)
     }
 
     /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, the nest

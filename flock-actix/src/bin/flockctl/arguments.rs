@@ -359,6 +359,23 @@ pub(crate) enum Store {
         #[arg(long, value_name = "URL")]
         store: Option<String>,
     },
+    /// Make a copy of production harmless: pause all jobs, reminders, outboxes and inboxes
+    ///
+    /// Run this before any nest starts on the copy. It is refused while nests run. Nests still answer
+    /// calls, and wake no bird by themselves. Those of version 0.1.6 and older don't start.
+    Pause(Pause),
+    /// Undo `store pause`, for the nests that start from now on
+    Resume(Pause),
+}
+
+#[derive(Args)]
+pub(crate) struct Pause {
+    /// The copy's URL. FLOCK_STORE doesn't count, because it may name production
+    #[arg(long, value_name = "URL")]
+    pub(crate) store: String,
+    /// Don't ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Args)]

@@ -109,7 +109,9 @@ impl JobRunner {
         // An operator may have dropped a job since it was marked.
         let has = |key: &str| self.turns.parts().jobs.all().list.iter().any(|it| it.key == key);
         self.marked.retain(|it| has(&it.original.key));
-        if self.turns.parts().jobs.all().list.is_empty() || self.entry.phase() != BirdPhase::Running
+        if self.turns.parts().jobs.all().list.is_empty()
+            || self.entry.phase() != BirdPhase::Running
+            || self.turns.gate().storage().is_work_paused
         {
             self.waiters.clear();
             return true;

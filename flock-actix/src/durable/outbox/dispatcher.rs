@@ -41,6 +41,9 @@ struct Dispatcher {
 /// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
 /// the one in which it has read its row.
 pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
+    if turns.gate().storage().is_work_paused {
+        return;
+    }
     let shared = Rc::new(Shared { checked: Cell::new(era), will_tidy: Cell::new(false) });
     let weak = Rc::downgrade(turns);
     let plane = Arc::downgrade(plane);

@@ -53,6 +53,9 @@ pub(crate) async fn deliver(
     storage: &Arc<Storage>,
     name: &BirdName,
 ) -> Option<()> {
+    if storage.is_work_paused {
+        return None;
+    }
     let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.reads.load(name).await.ok()??)?;
     let mut attempts = JoinSet::new();

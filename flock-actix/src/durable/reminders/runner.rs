@@ -47,8 +47,9 @@ impl ReminderRunner {
             schedules.apply(turns);
         }
         let due_at = turns.parts().reminders.due_at();
-        self.lookout.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
-            || due_at.is_some_and(|at| self.alarm.poll(at, turns, task))
+        let is_due = self.lookout.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
+            || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
+        is_due && !turns.gate().storage().is_work_paused
     }
 
     /// Fires the earliest reminder, if it is due and no other is being handled. Until its handler's last

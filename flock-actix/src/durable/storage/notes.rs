@@ -46,18 +46,26 @@ pub(crate) fn are_kept(store: &dyn Store) -> bool {
 }
 
 pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), StoreError> {
-    let name = owner();
-    let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
-    let row = Row::new(name, OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
+    let writes = [write(storage.reads.load(&owner()).await?, notes)];
+    let commit = storage
+        .client
+        .run_with(Operation::Commit, Effort::Small(0), |store, flock| store.commit(flock, &writes));
+    check_accepted(&commit.await?)
+}
+
+/// `stored` is the row that the store has for the [`owner`].
+pub(super) fn write(stored: Option<Row>, notes: Vec<Note>) -> Write {
+    let marker = stored.filter(|row| row.status == Status::Deleted);
+    let row = Row::new(owner(), OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
     let mut write = Write::new(marker.map(|it| it.stamp), row);
     for Note { key, value, life } in notes {
         write.changes.receipts.insert(key, Receipt { value, life });
     }
-    let writes = [write];
-    let commit = storage
-        .client
-        .run_with(Operation::Commit, Effort::Small(0), |store, flock| store.commit(flock, &writes));
-    if commit.await? == [true] {
+    write
+}
+
+pub(super) fn check_accepted(accepted: &[bool]) -> Result<(), StoreError> {
+    if accepted == [true] {
         return Ok(());
     }
     let why = format!("the store has refused a note; no bird may have the name {OWNER}");
@@ -83,6 +91,6 @@ pub(crate) async fn page(
     timeout(READ_WITHIN, store.list_receipts(flock, &owner(), keys, PAGE)).await.map_err(late)?
 }
 
-fn owner() -> BirdName {
+pub(super) fn owner() -> BirdName {
     BirdName::new(OWNER).expect("the constant is a valid name")
 }

@@ -199,6 +199,10 @@ impl Problem {
                      `flockctl jobs resume {job_type}`"
                 ))
             }
+            Self::WorkPaused => Wording::plain(
+                "all jobs, reminders, outbox messages and rows of the inbox are paused, as for a copy of \
+                 production. To let them run, run `flockctl store resume`, and then restart each nest",
+            ),
             Self::JobLimitsIgnored { job_type, nest } => Wording::plain(format!(
                 "the nest {} ignores the limits of the jobs {}, because it runs another build. \
                  Finish the deploy",

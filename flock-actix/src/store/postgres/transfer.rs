@@ -145,6 +145,11 @@ impl Transaction {
         .await
     }
 
+    pub(in crate::store) async fn execute(&self, statement: &str) -> Result<(), StoreError> {
+        let db = self.connection.client();
+        self.run(async { Ok(db.batch_execute(statement).await?) }).await
+    }
+
     pub(in crate::store) async fn has_nests(&self, flock: &str) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT FROM flock_nests
                    WHERE flock = $1 AND announced_at > now() - make_interval(secs => $2))";

@@ -49,6 +49,10 @@ impl Transaction {
         self.run(|db| inbox::create(db, flock))
     }
 
+    pub(in crate::store) fn execute(&self, statement: &str) -> Result<(), StoreError> {
+        self.run(|db| Ok(db.execute_batch(statement)?))
+    }
+
     pub(in crate::store) fn count(&self, table: Table) -> Result<Vec<(String, i64)>, StoreError> {
         self.run(|db| {
             let exists = match table.is_of_views() {

@@ -1,6 +1,6 @@
-//! `store export`, `store import` and `store schema`, which work on the database and need no nest.
+//! The commands of `store`, which work on the database and need no nest.
 //!
-//! - `export`, `import`, `schema`: the three commands.
+//! - `export`, `import`, `schema`: the commands of these names. `pause`: `pause` and `resume`.
 //! - `plain`: writes an export for other tools.
 //! - `lines`: the format of an export. `checksums`: the end of each line.
 //! - `input`: reads the lines of a file that may be anything.
@@ -12,6 +12,7 @@ mod import;
 mod input;
 mod lines;
 mod one_bird;
+mod pause;
 mod plain;
 mod schema;
 
@@ -31,6 +32,8 @@ pub(super) fn run(output: &Output, command: Store) -> Result {
         match command {
             Store::Export(wanted) => export::run(output, wanted).await,
             Store::Import(wanted) => import::run(output, wanted).await,
+            Store::Pause(wanted) => pause::pause(output, wanted).await,
+            Store::Resume(wanted) => pause::resume(output, wanted).await,
             Store::Schema { store } => schema::run(output, environment::store(store)?).await,
         }
     })
