@@ -28,6 +28,7 @@ use crate::check::reader::{Build, Reader};
 pub use crate::check::report::{Finding, Report, SpeciesReport, Verdict};
 use crate::check::scan::Scan;
 pub use crate::check::views::{ViewReport, ViewVerdict};
+use crate::durable::views::widening;
 use crate::store::{StoreError, StoreErrorKind, StoreSource};
 use crate::versions::{OldState, rollback};
 
@@ -134,9 +135,14 @@ impl Check {
 
     async fn run(mut self) -> Result<Report, StoreError> {
         let refusal = |why| StoreError::new(StoreErrorKind::Misconfigured, why);
-        let build = self.build.map_err(refusal)?;
+        let mut build = self.build.map_err(refusal)?;
         let lacking = || refusal("the check needs a store; call `Builder::store`".to_owned());
         let store = self.store.ok_or_else(lacking)?.into_store()?;
+        scan::patiently(|| store.open_for_reading()).await?;
+        // The scan reports a store whose views can't be read.
+        if let Ok(views) = widening::fit(&build.views, &*store, &self.flock).await {
+            build.views = views;
+        }
         Scan::new(&*store, &self.flock, &build, &mut *self.on_progress).run().await
     }
 }

@@ -345,6 +345,7 @@ pub mod __private {
         pub use crate::durable::views::key::shape;
         pub use crate::durable::views::long_keys::shorten;
         pub use crate::durable::views::row::Rows;
+        pub use crate::durable::views::spelling::{FieldSpelling, Spelling};
         pub use crate::store::views::{Column, ColumnType, Index};
     }
 }

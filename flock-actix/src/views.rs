@@ -42,12 +42,28 @@
 //! started. It comes last, and stays after a rollback. Only in SQLite does a nest of 0.1.5 remove it again.
 //!
 //! A table's column is filled about 10 s after the last nest with other columns has gone. A removed optional
-//! column then becomes `NULL`. Raise `version` to drop it, or to change its type.
+//! column then becomes `NULL`. Raise `version` to drop it, or to change its type other than by widening.
 //!
 //! A row that lacks a column has the field's default in Rust. So the check refuses such a column if birds
 //! have stored other values, as after removing a `skip`.
 //!
 //! With `extends`, the old build reads the wider rows, so its row must not have `deny_unknown_fields`.
+//!
+//! # Wider columns
+//!
+//! A view keeps its version and its rows if its row only gets wider numbers: an integer of up to 64 bits that
+//! holds all values of the old one, or `f64` for `f32`. That includes keys, a table's id, and numbers in an `Option`
+//! or a list, except for `Vec<u8>`. An integer of 128 bits is stored in a form that narrower types can't read.
+//!
+//! A nest finds the old version by trying up to 100,000 narrower rows, and counts all widenings since the view
+//! was last filled. That covers any two columns, and all in a row with five integers. Beyond that, or if the
+//! function or the state's version changes too, [the check](crate::Builder::check) offers a `continues`.
+//!
+//! If the new build stores a value that the old type can't hold, the old build's queries that reach this row
+//! fail with [`ViewError::UnreadableRow`], also after a rollback.
+//!
+//! In PostgreSQL, a `bigint` that becomes `numeric` has the type of the build whose nest has started last. It
+//! gets new indexes. As long as it is `bigint`, a value beyond that type is `NULL`.
 //!
 //! # Changed views in SQL
 //!
@@ -65,7 +81,8 @@
 //! So the order of the columns depends on the view's history. Name them in your queries. A rollback counts
 //! as one while the store still has the old version, which is for an hour.
 //!
-//! While the change can't be made, SQL keeps the old version, whose queries fail once a bird has changed.
+//! While the change can't be made, SQL keeps the old version. Its queries fail once a bird has changed, unless
+//! the columns are only wider.
 //! Health names the dependent objects, the session that is reading the view, or the missing permission, and
 //! the nest tries again every 5 s. Each attempt can make readers wait for half a second.
 //!

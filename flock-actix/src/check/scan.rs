@@ -65,7 +65,6 @@ impl<'a> Scan<'a> {
 
     pub(super) async fn run(mut self) -> Result<Report, StoreError> {
         let Self { store, flock, build, .. } = self;
-        patiently(|| store.open_for_reading()).await?;
         let (listed, mut gaps) = (patiently(|| store.species(flock)).await?, Vec::new());
         if listed.is_none() {
             gaps.push("species that this build lacks, as the store has no `Store::species`".into());
@@ -215,7 +214,9 @@ impl<'a> Scan<'a> {
     }
 }
 
-async fn patiently<'a, T>(read: impl Fn() -> StoreFuture<'a, T>) -> Result<T, StoreError> {
+pub(super) async fn patiently<'a, T>(
+    read: impl Fn() -> StoreFuture<'a, T>,
+) -> Result<T, StoreError> {
     let begun = Instant::now();
     loop {
         match read().await {

@@ -11,7 +11,7 @@ use crate::durable::format::record::Record;
 use crate::durable::views::backfill;
 use crate::durable::views::comparison::stored_rows::StoredRows;
 use crate::durable::views::comparison::{Comparison, Outcome};
-use crate::durable::views::continuation::{Continuation, Continues, OUTDATED, OUTDATED_EXTENDS};
+use crate::durable::views::continuation::{Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::OwnView;
 use crate::error::amounts::Count;
 use crate::store::views::{ListedView, StoredRow, ViewStore};
@@ -226,7 +226,7 @@ impl<'a> ViewCheck<'a> {
             true => Some("continues"),
             false => own.extends.contains(&version).then_some("extends"),
         };
-        let text = Some(Continuation::new(version, flock, self.view.shape).to_string());
+        let text = Some(comparison.text());
         if let Some(why) = comparison.misleading_default(store).await? {
             let shares_rows = version == own.id || option.is_some();
             return Ok(self.report(if shares_rows { Refused } else { Filled }, why));

@@ -12,6 +12,7 @@
 //! - `indexes`: builds a view's indexes and statistics.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
+//! - `widening`: the same for wider numbers, without an option. `spelling`: recognises the narrower row.
 //! - `backfill`: gives a table's stored rows their new columns. `column_change`: how the columns differ.
 //! - `left_out`: the birds that only a withdrawn build can read. `withdrawn`: the fields that it has left.
 //! - `operators`: what operators read.
@@ -38,7 +39,9 @@ pub(crate) mod query;
 mod recompute;
 pub(crate) mod row;
 mod sample;
+pub(crate) mod spelling;
 pub(crate) mod table;
 mod throttle;
 pub(crate) mod upkeep;
+pub(crate) mod widening;
 mod withdrawn;

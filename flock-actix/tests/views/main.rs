@@ -41,5 +41,6 @@ mod values;
 #[path = "../common/waiting.rs"]
 mod waiting;
 mod wallets;
+mod widening;
 
 use harness::PATIENCE;

@@ -178,15 +178,17 @@ pub(super) fn check_name(name: &LitStr) -> Result<()> {
 
 pub(super) fn continuation(text: &LitStr) -> Result<TokenStream> {
     let read = |text: &str| {
+        let is_widened = text.ends_with("-widened");
+        let text = text.strip_suffix("-widened").unwrap_or(text);
         let (id, rest) =
             text.split_once('-').filter(|(id, rest)| (id.len(), rest.len()) == (16, 17))?;
         let (flock, code) = rest.split_once('-')?;
         let id = u64::from_str_radix(id, 16).ok()?;
         let flock = u32::from_str_radix(flock, 16).ok()?;
         let code = u32::from_str_radix(code, 16).ok()?;
-        Some(
-            quote!(::flock_actix::__private::views::Continuation { id: #id, flock: #flock, code: #code }),
-        )
+        Some(quote!(::flock_actix::__private::views::Continuation {
+            id: #id, flock: #flock, code: #code, is_widened: #is_widened
+        }))
     };
     let remedy =
         "this text comes from `Builder::check`; remove it, run the check, and copy what it prints";

@@ -9,13 +9,14 @@ use crate::views::spelled;
 use crate::views::table::serde_options::SerdeOptions;
 
 /// Constants of `ViewRow`. `columns` has the `Field` of each field. A table's id is a hash of
-/// `REQUIRED_SHAPE`, so a change here makes all tables fill again.
+/// `REQUIRED_SHAPE`, so a change here makes all tables fill again. `Spelling::hash` repeats both hashes.
 pub(super) fn constants(
     of_row: &[Attribute],
     fields: &[Field],
     columns: &[TokenStream],
 ) -> TokenStream {
-    let shape = quote!(::flock_actix::__private::views::shape);
+    let private = quote!(::flock_actix::__private::views);
+    let shape = quote!(#private::shape);
     let mut required: Vec<_> =
         fields.iter().zip(columns).filter(|(it, _)| !is_optional(it)).collect();
     required.sort_by_key(|(it, _)| it.ident.clone());
@@ -25,11 +26,25 @@ pub(super) fn constants(
         let code = spelled(&quote!(#(#serde)* #ident: #ty));
         quote!(#shape(#code, &[#column.shape, #column.kind as u64]))
     });
+    let positions = required
+        .iter()
+        .filter_map(|(wanted, _)| fields.iter().position(|field| field.ident == wanted.ident));
+    let spellings = fields.iter().zip(columns).map(|(Field { attrs, ident, ty, .. }, column)| {
+        let serde = named(attrs, "serde");
+        let head = spelled(&quote!(#(#serde)* #ident:));
+        let ty = spelled(ty);
+        quote!(#private::FieldSpelling { head: #head, ty: #ty, shape: #column.shape })
+    });
     let serde = named(of_row, "serde");
     let code = spelled(&quote!(#(#serde)*));
     let denies_unknown = SerdeOptions::read(of_row).find("deny_unknown_fields").is_some();
     quote! {
         const REQUIRED_SHAPE: u64 = #shape(#code, &[Self::KEY_SHAPE, #(#shapes),*]);
+        const SPELLING: #private::Spelling = #private::Spelling {
+            attributes: #code,
+            fields: &[#(#spellings),*],
+            required: &[#(#positions),*],
+        };
         const HAS_OPTIONAL_FIELDS: bool = #has_optional;
         const DENIES_UNKNOWN_FIELDS: bool = #denies_unknown;
     }

@@ -14,6 +14,7 @@ use crate::durable::format::record;
 use crate::durable::jobs::pauses;
 use crate::durable::storage::work_pause::is_work_paused;
 use crate::durable::unique_values::bird::Claim;
+use crate::durable::views::widening;
 use crate::monitor::health::Problem;
 use crate::runtime::threads::Executors;
 use crate::store::ddl::Wanted;
@@ -123,12 +124,21 @@ impl Builder {
     /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.
     pub async fn pending_ddl(mut self) -> Result<String, StartError> {
         self.apply_settings();
-        let views = self.check_views(true)?.iter().map(|it| it.kept.declaration.clone()).collect();
+        let mut views = self.check_views(true)?;
         let has_inbox = self.species.values().any(|it| it.has_inbox);
-        let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
         let none = || StartError::Store(StoreError::new(StoreErrorKind::Misconfigured, none));
         let store = self.chosen.store.ok_or_else(none)?;
+        // A database that has no tables yet can't be opened. The script's own reads report any other cause.
+        if !views.is_empty()
+            && let Ok(opened) = store.clone().into_store()
+            && opened.open_for_reading().await.is_ok()
+            && let Ok(fitted) = widening::fit(&views, &*opened, &self.flock).await
+        {
+            views = fitted;
+        }
+        let views = views.iter().map(|view| view.kept.declaration.clone()).collect();
+        let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 

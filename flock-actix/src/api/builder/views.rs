@@ -8,6 +8,7 @@ use crate::api::builder::store::with_patience;
 use crate::durable::views::continuation::{Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::{Home, OwnView, View};
 use crate::durable::views::upkeep::OwnViews;
+use crate::durable::views::widening;
 use crate::runtime::threads::Executors;
 use crate::store::Store;
 use crate::{Builder, StartError};
@@ -40,21 +41,20 @@ impl Builder {
             };
             return Err(StartError::BadView { view: view.kept.declaration.name, why: why.into() });
         }
-        let own = OwnViews::new(own, nest);
-        if let Some(first) = self.views.first() {
-            let store = store.ok_or_else(|| StartError::NoStore(first().species))?;
-            let (views, flock) = (own.clone(), self.flock.clone());
-            let declared = async move {
-                if let Some((view, why)) =
-                    with_patience(|| views.unfit_table(&*store, &flock)).await?
-                {
-                    return Err(StartError::BadView { view, why });
-                }
-                with_patience(|| views.declare(&*store, &flock)).await
-            };
-            executors.at(None).spawn(declared).await.unwrap_or(Err(StartError::Closed))?;
-        }
-        Ok(own)
+        let Some(first) = self.views.first() else { return Ok(OwnViews::new(own, nest)) };
+        let store = store.ok_or_else(|| StartError::NoStore(first().species))?;
+        let flock = self.flock.clone();
+        let nest = nest.clone();
+        let declared = async move {
+            let fitted = with_patience(|| widening::fit(&own, &*store, &flock)).await?;
+            let views = OwnViews::new(fitted, &nest);
+            if let Some((view, why)) = with_patience(|| views.unfit_table(&*store, &flock)).await? {
+                return Err(StartError::BadView { view, why });
+            }
+            with_patience(|| views.declare(&*store, &flock)).await?;
+            Ok(views)
+        };
+        executors.at(None).spawn(declared).await.unwrap_or(Err(StartError::Closed))
     }
 
     pub(super) fn check_views(&self, backfills: bool) -> Result<Vec<OwnView>, StartError> {

@@ -18,6 +18,7 @@ use crate::collections::{SortedMap, SortedSet};
 use crate::durable::views::backfill::FILL_ANEW;
 use crate::durable::views::column_change::ColumnChange;
 use crate::durable::views::comparison::stored_rows::{StoredFields, StoredRows, reread};
+use crate::durable::views::continuation::Continuation;
 use crate::durable::views::definition::OwnView;
 use crate::store::views::{FoundRow, StoredRow};
 use crate::store::{Bounds, Row, Store, StoreError};
@@ -28,6 +29,7 @@ pub(crate) struct Comparison<'a> {
     view: &'a OwnView,
     pub(crate) with: StoredRows<'a>,
     stored_fields: Option<StoredFields>,
+    columns: ColumnChange,
     made_fields: BTreeSet<String>,
     birds: SortedMap<BirdName, Balance>,
 }
@@ -66,13 +68,22 @@ pub(crate) enum Outcome {
 
 impl<'a> Comparison<'a> {
     pub(crate) async fn begin(view: &'a OwnView, with: StoredRows<'a>) -> Result<Self, StoreError> {
+        let stored_columns = with.views.columns(with.flock, with.version).await?;
         Ok(Self {
+            columns: ColumnChange::new(stored_columns, view.kept.declaration.columns),
             view,
             with,
             stored_fields: with.fields(view).await?,
             made_fields: BTreeSet::new(),
             birds: SortedMap::new(),
         })
+    }
+
+    /// The text for `continues` or `extends`.
+    pub(crate) fn text(&self) -> String {
+        let is_widened = !self.columns.widened.is_empty();
+        Continuation::new(self.with.version, self.with.flock, self.view.shape, is_widened)
+            .to_string()
     }
 
     /// Call this for each bird of the view's species, before its rows.
@@ -118,9 +129,7 @@ impl<'a> Comparison<'a> {
     }
 
     pub(crate) async fn finish(mut self, store: &dyn Store) -> Result<Outcome, StoreError> {
-        let StoredRows { views, flock, version } = self.with;
-        let own = self.view.kept.declaration.columns;
-        let columns = ColumnChange::new(views.columns(flock, version).await?, own);
+        let columns = std::mem::take(&mut self.columns);
         let Some(with_rows) = self.subtract_stored_rows().await? else {
             return Ok(Outcome::Unknown("the stored version is incomplete"));
         };

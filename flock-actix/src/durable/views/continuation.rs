@@ -12,7 +12,7 @@ use std::fmt;
 use crate::durable::views::key::shape;
 use crate::store::views::ViewId;
 
-/// The three parts of the text.
+/// The parts of the text.
 #[derive(Clone, Copy, Debug)]
 pub struct Continuation {
     /// The id of the version in the store.
@@ -21,6 +21,8 @@ pub struct Continuation {
     pub flock: u32,
     /// A part of the hash of the view that the check has compared.
     pub code: u32,
+    /// Whether a column has a wider type in SQL than in that version.
+    pub is_widened: bool,
 }
 
 /// What a view's `continues` means in one flock.
@@ -41,8 +43,9 @@ pub(crate) const OUTDATED: &str = "it has changed since its `continues` was writ
                                    remove `continues`";
 
 impl Continuation {
-    pub(crate) const fn new(ViewId(id): ViewId, flock: &str, code: u64) -> Self {
-        Self { id: id.cast_unsigned(), flock: shape(flock, &[]) as u32, code: code as u32 }
+    pub(crate) const fn new(ViewId(id): ViewId, flock: &str, code: u64, is_widened: bool) -> Self {
+        let flock = shape(flock, &[]) as u32;
+        Self { id: id.cast_unsigned(), flock, code: code as u32, is_widened }
     }
 }
 
@@ -70,6 +73,7 @@ pub(super) fn extended(all: &[Continuation], flock: &str, code: u64) -> Option<V
 
 impl fmt::Display for Continuation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{:08x}-{:08x}", self.id, self.flock, self.code)
+        let suffix = if self.is_widened { "-widened" } else { "" };
+        write!(f, "{:016x}-{:08x}-{:08x}{suffix}", self.id, self.flock, self.code)
     }
 }

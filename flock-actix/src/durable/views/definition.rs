@@ -16,13 +16,16 @@ use crate::codec::{self, Format};
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
+use crate::durable::views::backfill;
 use crate::durable::views::continuation::{self, Continuation, Continues};
 use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::kept::{Backfill, Function, KeptView, Source};
 use crate::durable::views::key::shape;
-use crate::durable::views::row::{Rows, ViewRow};
+use crate::durable::views::row::{Keys, Rows, ViewRow};
+use crate::durable::views::spelling::{Fields, Spelling};
+use crate::durable::views::widening::Widening;
 use crate::store::Store;
-use crate::store::views::{Column, Declaration, Index, ViewId};
+use crate::store::views::{Column, ColumnType, Declaration, Index, ViewId};
 use crate::versions::{OldState, versioned};
 
 /// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
@@ -72,7 +75,7 @@ pub(super) struct Decoders {
 pub struct Definition {
     pub(crate) name: &'static str,
     pub(crate) species: &'static str,
-    columns: &'static [Column],
+    pub(super) columns: &'static [Column],
     indexes: &'static [Index],
     id_column: Option<&'static str>,
     field_types: fn() -> Vec<FieldType>,
@@ -80,14 +83,23 @@ pub struct Definition {
     shape: u64,
     /// The same without the optional columns.
     required_shape: u64,
+    /// The parts of these two hashes.
+    code: u64,
+    key_shape: u64,
+    pub(super) spelling: Spelling,
+    pub(super) widening: Widening,
+    define: fn() -> Self,
     has_optional_columns: bool,
     is_table: bool,
     continues: &'static [Continuation],
     extends: &'static [Continuation],
     source: Result<Source, String>,
-    function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
+    function: Box<MakeFunction>,
     pub(super) decoders: Decoders,
 }
+
+/// Makes the function that writes these columns.
+type MakeFunction = dyn FnOnce(&[Column]) -> Box<Function> + Send + Sync;
 
 /// Where a view is kept.
 #[derive(Clone, Copy)]
@@ -100,6 +112,11 @@ pub(crate) struct Home<'a> {
 impl<'a> Home<'a> {
     pub(crate) fn new(flock: &'a str, store: &dyn Store) -> Self {
         Self { flock, backfills: store.views().is_some_and(|it| it.backfills()) }
+    }
+
+    /// The id that a view with this [hash](Definition::shape) has here.
+    pub(super) const fn id_of(self, view: u64) -> ViewId {
+        ViewId(shape(self.flock, &[view]).cast_signed())
     }
 }
 
@@ -115,6 +132,7 @@ pub(crate) struct OwnView {
     pub(crate) is_table: bool,
     /// If this is a backfill, its table.
     pub(super) backfilled: Option<Declaration>,
+    pub(super) define: fn() -> Definition,
 }
 
 impl Definition {
@@ -178,14 +196,19 @@ impl Definition {
             indexes: &[],
             id_column: None,
             field_types: R::field_types,
-            shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
-            required_shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::REQUIRED_SHAPE]),
+            shape: shape_of(R::NAME, B::SPECIES, code, R::SHAPE),
+            required_shape: shape_of(R::NAME, B::SPECIES, code, R::REQUIRED_SHAPE),
+            code,
+            key_shape: R::KEY_SHAPE,
+            spelling: R::SPELLING,
+            widening: Widening::default(),
+            define: R::definition,
             has_optional_columns: R::HAS_OPTIONAL_FIELDS,
             is_table: false,
             continues: &[],
             extends: &[],
             source,
-            function: Box::new(move || erase(rows)),
+            function: Box::new(move |columns| erase(rows, columns)),
             decoders: Decoders {
                 rules,
                 version,
@@ -233,7 +256,7 @@ impl Definition {
         self
     }
 
-    const fn shares_rows(&self, home: Home<'_>) -> bool {
+    pub(super) const fn shares_rows(&self, home: Home<'_>) -> bool {
         self.is_table && home.backfills
     }
 
@@ -244,8 +267,35 @@ impl Definition {
     pub(super) fn id(&self, home: Home<'_>) -> ViewId {
         match Continues::of(self.continues, home.flock, self.shape(home)) {
             Continues::Version(id) => id,
-            _ => ViewId(shape(home.flock, &[self.shape(home)]).cast_signed()),
+            _ => self.widening.id.unwrap_or_else(|| home.id_of(self.shape(home))),
         }
+    }
+
+    /// Whether it has a `continues` or an `extends`.
+    pub(super) const fn names_versions(&self) -> bool {
+        !self.continues.is_empty() || !self.extends.is_empty()
+    }
+
+    /// Looks for this view with a narrower row, by its [hash](Self::shape). See [`Spelling::find_narrower`].
+    pub(super) fn find_narrower(
+        &self,
+        fields: Fields,
+        is_wanted: impl Fn(u64) -> bool,
+    ) -> Option<Vec<&'static str>> {
+        self.spelling.find_narrower((self.columns, self.key_shape), fields, |row| {
+            is_wanted(shape_of(self.name, self.species, self.code, row))
+        })
+    }
+
+    /// Gives the widened ones among these columns their type. A text of the check doesn't say which they are.
+    fn widened(&self, columns: &'static [Column]) -> &'static [Column] {
+        let may_all_be = self.continues.iter().chain(self.extends).any(|text| text.is_widened);
+        let widen = |column: &Column| {
+            let is_widened = column.kind == ColumnType::Numeric
+                && (may_all_be || self.widening.columns.contains(&column.name));
+            Column { kind: if is_widened { ColumnType::Widened } else { column.kind }, ..*column }
+        };
+        leaked_if_changed(columns, columns.iter().map(widen).collect())
     }
 
     /// `None` if `extends` is outdated.
@@ -255,15 +305,13 @@ impl Definition {
 
     pub(super) fn backfill(&self, home: Home<'_>) -> Option<Backfill> {
         self.shares_rows(home).then(|| Backfill {
-            id: ViewId(
-                shape("backfill", &[self.id(home).0.cast_unsigned(), self.shape]).cast_signed(),
-            ),
+            id: backfill::id_for(self.id(home), self.shape),
             has_optional_columns: self.has_optional_columns,
         })
     }
 
     pub(crate) fn at(self, home: Home<'_>) -> Result<OwnView, String> {
-        let Self { name, species, columns, indexes, decoders, is_table, .. } = self;
+        let Self { name, is_table, .. } = self;
         (self.field_types)().iter().for_each(|field| field.warn(name));
         if is_table && !home.backfills {
             tracing::warn!(
@@ -271,6 +319,15 @@ impl Definition {
                  `ViewStore::backfills`, or pass it on to the store that you wrap"
             );
         }
+        self.into_view(home)
+    }
+
+    /// Like [`Self::at`], without its warnings.
+    pub(super) fn into_view(self, home: Home<'_>) -> Result<OwnView, String> {
+        let Self { name, species, decoders, is_table, define, .. } = self;
+        let columns = self.widened(self.columns);
+        let indexes = self.indexes.iter().map(|index| Index::of(self.widened(index.columns)));
+        let indexes = leaked_if_changed(self.indexes, indexes.collect());
         let shape = self.shape(home);
         let continues = Continues::of(self.continues, home.flock, shape);
         let extends = self.extended(home);
@@ -290,7 +347,7 @@ impl Definition {
             },
             backfill: self.backfill(home),
             source: self.source?,
-            function: (self.function)().into(),
+            function: (self.function)(columns).into(),
         });
         Ok(OwnView {
             kept,
@@ -300,6 +357,7 @@ impl Definition {
             has_outdated_extends,
             is_table,
             backfilled: None,
+            define,
         })
     }
 }
@@ -316,8 +374,20 @@ pub fn id_of<B: ById>(name: &BirdName) -> Result<B::Args, String> {
         .ok_or_else(|| "the bird's name has no id; let the function take a `BirdName`".into())
 }
 
-fn erase<K: 'static, V: 'static, R: ViewRow>(function: Typed<K, V, R>) -> Box<Function> {
-    let keys: Vec<_> = R::COLUMNS.iter().map(Column::key).collect();
+const fn shape_of(view: &str, species: &str, code: u64, row: u64) -> u64 {
+    shape(view, &[shape(species, &[]), code, row])
+}
+
+/// A declaration needs static lists. This leaks a few bytes for each start of a nest with a widened column.
+fn leaked_if_changed<T: PartialEq>(original: &'static [T], changed: Vec<T>) -> &'static [T] {
+    if changed == original { original } else { changed.leak() }
+}
+
+fn erase<K: 'static, V: 'static, R: ViewRow>(
+    function: Typed<K, V, R>,
+    columns: &[Column],
+) -> Box<Function> {
+    let keys: Vec<_> = columns.iter().map(Keys::of).collect();
     Box::new(move |input, known| {
         let rows = function(input.name, typed(input.key)?, typed(input.value)?)?;
         if let Some(known) = known

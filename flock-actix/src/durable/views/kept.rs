@@ -7,6 +7,7 @@ use flock_proto::BirdName;
 
 use crate::collections::SortedMap;
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::views::widening::QueriedVersions;
 use crate::error::advice::Advice;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::cached::Cached;
@@ -71,6 +72,7 @@ pub(crate) struct SpeciesViews {
 pub(crate) struct NestViews {
     species: OnceLock<SortedMap<&'static str, Arc<SpeciesViews>>>,
     pub(super) troubles: Mutex<SortedMap<(&'static str, Trouble), Advice>>,
+    pub(super) queried: QueriedVersions,
     /// Of all views of the flock, for operators.
     pub(super) progress: Cached<SortedMap<ViewId, Progress>>,
 }

@@ -5,13 +5,14 @@ use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::durable::transactions::scope;
 use crate::durable::views::cursor::Cursor;
-use crate::durable::views::definition::{Home, View};
+use crate::durable::views::definition::{Definition, Home, View};
 use crate::durable::views::key::{Text, ViewKey};
 use crate::durable::views::long_keys::{kept_if_shortened, shorten};
 use crate::durable::views::row::{FIRST_BYTE, ViewRow};
@@ -280,8 +281,10 @@ impl<V: View, Keys> Query<V, Keys> {
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
         let home = self.home()?;
-        self.until_complete(V::definition().id(home)).await?;
-        match V::definition().backfill(home).filter(|it| it.has_optional_columns) {
+        self.find_version().await?;
+        let definition = self.definition()?;
+        self.until_complete(definition.id(home)).await?;
+        match definition.backfill(home).filter(|it| it.has_optional_columns) {
             Some(backfill) => self.until_complete(backfill.id).await,
             None => Ok(()),
         }
@@ -348,6 +351,20 @@ impl<V: View, Keys> Query<V, Keys> {
         Ok(Home::new(&storage.flock, &*storage.store))
     }
 
+    /// The view, with the narrower version that it shares if this nest knows of one.
+    fn definition(&self) -> Result<Definition, ViewError> {
+        let storage = self.selection.nest.storage().ok_or(ViewError::NoStore)?;
+        Ok(storage.views.queried.apply(V::definition(), self.home()?))
+    }
+
+    /// Looks which version of the view the store has for this build. Returns whether there is one.
+    async fn find_version(&self) -> Result<bool, ViewError> {
+        let nest = &self.selection.nest;
+        let listed = ask(nest, Duration::ZERO, (), |views, flock, ()| views.list(flock)).await?;
+        let storage = nest.storage().ok_or(ViewError::NoStore)?;
+        Ok(storage.views.queried.find(&V::definition(), self.home()?, &listed))
+    }
+
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
         let Selection { positions, incomparable, descends, after, .. } = &self.selection;
         for prefix in incomparable {
@@ -367,15 +384,16 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     async fn read_within(&self, positions: Range<Vec<u8>>, take: Take) -> Result<Found, ViewError> {
-        let Selection { nest, is_partial, .. } = &self.selection;
-        let Range { start, end } = positions;
-        let home = self.home()?;
-        let definition = V::definition();
-        let read = Read { view: definition.id(home), positions: start.into()..end.into(), take };
-        let question = (read, definition.extended(home).unwrap_or_default());
-        let found = ask(nest, Duration::ZERO, question, |views, flock, (read, extended)| {
-            Box::pin(read_best(views, flock, read, extended))
-        });
+        let is_partial = self.selection.is_partial;
+        let positions = positions.start.into()..positions.end.into();
+        // Without a store, there is no outage that could end.
+        self.home()?;
+        let found = async {
+            match self.read_version(&positions, take).await? {
+                None if self.find_version().await? => self.read_version(&positions, take).await,
+                found => Ok(found),
+            }
+        };
         scope::note_query();
         let found = found.await.and_then(|found| match found {
             None => Err(ViewError::Unknown(V::NAME)),
@@ -389,6 +407,21 @@ impl<V: View, Keys> Query<V, Keys> {
             ViewError::Store(cause) => scope::note_outage(cause),
             error => scope::note_outage(error),
         })
+    }
+
+    async fn read_version(
+        &self,
+        positions: &Range<Bytes>,
+        take: Take,
+    ) -> Result<Option<Found>, ViewError> {
+        let home = self.home()?;
+        let definition = self.definition()?;
+        let read = Read { view: definition.id(home), positions: positions.clone(), take };
+        let question = (read, definition.extended(home).unwrap_or_default());
+        ask(&self.selection.nest, Duration::ZERO, question, |views, flock, (read, extended)| {
+            Box::pin(read_best(views, flock, read, extended))
+        })
+        .await
     }
 }
 

@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
@@ -11,6 +12,7 @@ use crate::codec::{self, Format};
 use crate::durable::views::field::Json;
 use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::kept::{Digest, Input};
+use crate::durable::views::spelling::Spelling;
 use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
 
@@ -54,6 +56,10 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     const REQUIRED_SHAPE: u64 = Self::SHAPE;
 
+    /// What these two hashes are made of.
+    #[doc(hidden)]
+    const SPELLING: Spelling = Spelling { attributes: "", fields: &[], required: &[] };
+
     #[doc(hidden)]
     const HAS_OPTIONAL_FIELDS: bool = false;
 
@@ -72,6 +78,18 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     fn field_types() -> Vec<FieldType> {
         Vec::new()
+    }
+}
+
+/// The [keys](Column::key) of one column in a row's JSON.
+pub(super) struct Keys {
+    own: String,
+    narrow: Option<String>,
+}
+
+impl Keys {
+    pub(super) fn of(column: &Column) -> Self {
+        Self { own: column.key(), narrow: column.narrow().as_ref().map(Column::key) }
     }
 }
 
@@ -96,12 +114,8 @@ impl<R: ViewRow> Rows<R> {
         })
     }
 
-    /// `keys` has the [key](Column::key) of each column.
-    pub(super) fn encode(
-        &self,
-        input: Input<'_>,
-        keys: &[String],
-    ) -> Result<Vec<StoredRow>, String> {
+    /// `keys` has those of each column.
+    pub(super) fn encode(&self, input: Input<'_>, keys: &[Keys]) -> Result<Vec<StoredRow>, String> {
         let (most, source) = match input.source {
             [] => (MAX_ROWS_OF_STATE, "a state"),
             _ => (MAX_ROWS_OF_ENTRY, "an entry"),
@@ -139,13 +153,18 @@ fn with_remedy<R: ViewRow>(why: &str, row: &R) -> String {
     format!("{why}; leave out its largest field, `{name}`: in a table, with `#[table(skip)]`")
 }
 
-fn json(cells: Vec<Json>, keys: &[String]) -> Result<String, String> {
+fn json(cells: Vec<Json>, keys: &[Keys]) -> Result<String, String> {
     let mut json = Vec::with_capacity(128);
-    for (key, cell) in keys.iter().zip(cells) {
+    for (Keys { own: key, narrow }, cell) in keys.iter().zip(cells) {
+        let integer = cell.as_ref().ok().and_then(Value::as_i64);
         // A key is an identifier with its type, and needs no escapes.
         let _ = write!(json, "{}\"{key}\":", if json.is_empty() { '{' } else { ',' });
         let written = cell.and_then(|cell| serde_json::to_writer(&mut json, &cell));
         written.map_err(|why| format!("the field {key} doesn't fit its column: {why}"))?;
+        if let Some(narrow) = narrow {
+            // A larger number would fail the cast in an older index, and with it the commit.
+            let _ = write!(json, ",\"{narrow}\":{}", Value::from(integer));
+        }
     }
     json.push(b'}');
     String::from_utf8(json).map_err(|why| why.to_string())

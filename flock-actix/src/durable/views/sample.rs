@@ -8,6 +8,7 @@ use flock_proto::BirdName;
 
 use crate::codec::field_digests;
 use crate::collections::SortedMap;
+use crate::durable::views::comparison::stored_rows::reread;
 use crate::durable::views::query::beginning_with;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::row::FIRST_BYTE;
@@ -61,11 +62,17 @@ async fn differs(
     positions.extend(
         rows.keys().take(4).filter(|it| !positions.contains(it)).cloned().collect::<Vec<_>>(),
     );
+    // A build whose floats have another width may have written the stored rows.
+    let has_floats = (source.view.define)().spelling.has_floats();
     for position in positions {
         let Some(found) = read(source, &position, Take::First(1)).await? else { break };
         let fits = match (found.rows.first(), rows.get(&position)) {
             (Some(stored), Some(made)) => {
-                digest(&stored.value) == digest(made) || have_other_fields(&stored.value, made)
+                let is_made = |value: &[u8]| digest(value) == digest(made);
+                is_made(&stored.value)
+                    || have_other_fields(&stored.value, made)
+                    || (has_floats
+                        && reread(&source.view, &stored.value).is_ok_and(|value| is_made(&value)))
             }
             (stored, made) => stored.is_none() && made.is_none(),
         };

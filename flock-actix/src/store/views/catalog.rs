@@ -87,6 +87,9 @@ pub enum ColumnType {
     Json,
     /// A string with a decimal number, such as `-12.50` or `1E+30`.
     Decimal,
+    /// A `Numeric` that was an `Integer` in an earlier build. A row has it under the key of either type or of
+    /// both, so SQL must read the first of these two that isn't `null`.
+    Widened,
 }
 
 impl Column {
@@ -96,7 +99,7 @@ impl Column {
         let kind = match self.kind {
             ColumnType::Bool => "bool",
             ColumnType::Integer => "int",
-            ColumnType::Numeric => "num",
+            ColumnType::Numeric | ColumnType::Widened => "num",
             ColumnType::Float => "float",
             ColumnType::Text => "text",
             ColumnType::Uuid => "uuid",
@@ -106,6 +109,11 @@ impl Column {
             ColumnType::Decimal => "dec",
         };
         [self.name, ":", kind].concat()
+    }
+
+    /// For a [widened](ColumnType::Widened) column, returns the one that earlier builds have.
+    pub fn narrow(&self) -> Option<Self> {
+        (self.kind == ColumnType::Widened).then_some(Self { kind: ColumnType::Integer, ..*self })
     }
 }
 

@@ -25,10 +25,11 @@ impl Index {
 
     /// The index for a table's id. `None` if one of `requested` serves as well, or the type can have none.
     pub(crate) fn for_id(all: &'static [Column], name: &str, requested: &[Self]) -> Option<Self> {
-        use ColumnType::{Bool, Date, Integer, Numeric, Text, Time, Uuid};
+        use ColumnType::{Bool, Date, Integer, Numeric, Text, Time, Uuid, Widened};
         let id = all.iter().find(|column| column.name == name)?;
         let is_served = requested.iter().any(|index| index.columns.first() == Some(id));
-        let is_possible = matches!(id.kind, Bool | Integer | Numeric | Text | Uuid | Time | Date);
+        let is_possible =
+            matches!(id.kind, Bool | Integer | Numeric | Widened | Text | Uuid | Time | Date);
         (is_possible && !is_served).then(|| Self::of(std::slice::from_ref(id)))
     }
 

@@ -95,14 +95,22 @@ impl Dialect {
 
     /// The column's expression, with its name. That is an identifier of Rust, and so has no quotes.
     pub(in crate::store) fn select_item(&self, column: &Column) -> String {
-        format!("{} AS \"{}\"", (self.column)(column.kind, "r.columns", &column.key()), column.name)
+        format!("{} AS \"{}\"", self.value(column, "r.columns"), column.name)
+    }
+
+    /// The column's expression. `json` is the name of the column with the JSON.
+    pub(in crate::store) fn value(&self, column: &Column, json: &str) -> String {
+        let value = (self.column)(column.kind, json, &column.key());
+        match column.narrow() {
+            Some(narrow) => format!("coalesce({value}, {})", self.value(&narrow, json)),
+            None => value,
+        }
     }
 
     /// The parts of an index on `flock_view_rows`. Its expressions are those of the database views.
     pub(in crate::store) fn index(&self, index: &Index) -> IndexSql {
-        let keys: Vec<_> = index.columns.iter().map(Column::key).collect();
-        let value = |(it, key): (&Column, &String)| (self.column)(it.kind, "columns", key);
-        let values: Vec<_> = index.columns.iter().zip(&keys).map(value).collect();
+        let value = |column| self.value(column, "columns");
+        let values: Vec<_> = index.columns.iter().map(value).collect();
         IndexSql {
             name: name_for_columns("flock_view_rows_by", index.columns),
             values: format!("({})", values.join("), (")),
@@ -113,7 +121,10 @@ impl Dialect {
 
 /// Names an object that depends only on these columns. With a prefix of 18 bytes, it fits [`MAX_NAME`].
 pub(in crate::store) fn name_for_columns(prefix: &str, columns: &[Column]) -> String {
-    let keys: Vec<_> = columns.iter().map(Column::key).collect();
+    let key = |column: &Column| {
+        column.key() + &column.narrow().as_ref().map(Column::key).unwrap_or_default()
+    };
+    let keys: Vec<_> = columns.iter().map(key).collect();
     let fields: Vec<_> = columns.iter().map(|column| column.name).collect();
     let fields = name_in_sql(&fields.join("_"));
     let hash = xxh3_64(keys.join(" ").as_bytes()) >> 16;

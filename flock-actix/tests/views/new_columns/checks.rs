@@ -71,7 +71,7 @@ table!(
     u32,
 );
 table!(renamed, "meters", #[table(name = total)] Option<u32>,);
-table!(retyped, "meters", Option<u64>,);
+table!(retyped, "meters", Option<u128>,);
 table!(
     same_table,
     "readings",

@@ -75,6 +75,6 @@ impl StoredRows<'_> {
 }
 
 /// A stored row as a query of this view returns it.
-pub(super) fn reread(view: &OwnView, stored: &[u8]) -> Result<Bytes, String> {
+pub(in crate::durable::views) fn reread(view: &OwnView, stored: &[u8]) -> Result<Bytes, String> {
     caught(|| (view.decoders.row)(stored)).map_err(|it| format!("reading a row {it}"))?
 }

@@ -27,7 +27,9 @@ pub(super) const DIALECT: Dialect = Dialect {
         match kind {
             ColumnType::Bool => format!("{text}::boolean"),
             ColumnType::Integer => format!("{text}::bigint"),
-            ColumnType::Numeric | ColumnType::Decimal => format!("{text}::numeric"),
+            ColumnType::Numeric | ColumnType::Widened | ColumnType::Decimal => {
+                format!("{text}::numeric")
+            }
             ColumnType::Float => format!("{text}::float8"),
             ColumnType::Text => text,
             ColumnType::Uuid => format!("{text}::uuid"),

@@ -66,7 +66,7 @@ impl LackingStatistics {
         let mut statements = vec![format!("LOCK {table} IN SHARE UPDATE EXCLUSIVE MODE")];
         statements.extend(self.columns.iter().map(|column| {
             let name = name(column);
-            let value = (DIALECT.column)(column.kind, "columns", &column.key());
+            let value = DIALECT.value(column, "columns");
             let value = with_schema(&value, schema);
             format!("CREATE STATISTICS IF NOT EXISTS {schema}.{name} ON ({value}) FROM {table}")
         }));

@@ -37,7 +37,7 @@ pub(super) const DIALECT: Dialect = Dialect {
                 format!("strftime('%Y-%m-%d %H:%M:%f', {value} / 1000 / 1e3, 'unixepoch')")
             }
             ColumnType::Date => format!("date({value} * 86400, 'unixepoch')"),
-            ColumnType::Numeric | ColumnType::Json => value,
+            ColumnType::Numeric | ColumnType::Widened | ColumnType::Json => value,
         }
     },
     // Only a trigger can raise an error. But the error for a bad path quotes the path. As a condition of

@@ -1,0 +1,130 @@
+//! A view whose row has wider numbers than a version in the store goes on with that version.
+//!
+//! Rows and keys encode an integer in the same way for each type. So both builds write the same rows under the
+//! same id, and nothing is filled. Only SQL can tell: a `u64` has another type there than a `u32`, and another
+//! key in the row's JSON. Such a column is [`ColumnType::Widened`], and is written under both keys.
+//!
+//! Each nest works this out from the store when it starts. `spelling` recognises the narrower version.
+
+use std::sync::Mutex;
+
+use crate::collections::SortedMap;
+use crate::durable::views::backfill;
+use crate::durable::views::column_change::ColumnChange;
+use crate::durable::views::definition::{Definition, Home, OwnView};
+use crate::durable::views::spelling::Fields;
+use crate::runtime::lock;
+use crate::store::views::{ColumnType, ListedView, ViewId, ViewStore};
+use crate::store::{Store, StoreError};
+
+/// What a view takes over from a narrower version.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Widening {
+    /// Set if that version has another id.
+    pub(super) id: Option<ViewId>,
+    /// The columns that are `Numeric` now, and `Integer` in its rows.
+    pub(super) columns: Vec<&'static str>,
+}
+
+/// The versions that this nest's queries have found, by the id that their view has by itself. A nest can query
+/// views that it doesn't keep, so it learns these only when a query misses that id.
+#[derive(Default)]
+pub(super) struct QueriedVersions(Mutex<SortedMap<ViewId, Found>>);
+
+struct Found {
+    /// The versions that the store had. While they stay the same, so does the result.
+    among: Vec<ViewId>,
+    id: Option<ViewId>,
+}
+
+/// Returns the views as they must be to go on with the narrower versions in this store.
+pub(crate) async fn fit(
+    own: &[OwnView],
+    store: &dyn Store,
+    flock: &str,
+) -> Result<Vec<OwnView>, StoreError> {
+    let Some(views) = store.views().filter(|_| !own.is_empty()) else { return Ok(own.to_vec()) };
+    let home = Home::new(flock, store);
+    let listed = views.list(flock).await?;
+    let mut fitted = Vec::new();
+    for view in own {
+        let mut definition = (view.define)();
+        definition.widening = narrower_version(&definition, home, &listed).unwrap_or_default();
+        let optional = optional_columns(&definition, home, views, &listed).await?;
+        definition.widening.columns.extend(optional);
+        fitted.push(if definition.widening == Widening::default() {
+            view.clone()
+        } else {
+            definition.into_view(home).expect("the same definition has made `view`")
+        });
+    }
+    Ok(fitted)
+}
+
+/// `None` if the store has the view's own version, or none that is only narrower.
+fn narrower_version(view: &Definition, home: Home<'_>, listed: &[ListedView]) -> Option<Widening> {
+    let mut versions = versions_of(view.name, listed);
+    if view.names_versions() || versions.contains(&view.id(home)) {
+        return None;
+    }
+    let fields = if view.shares_rows(home) { Fields::Required } else { Fields::All };
+    versions.sort_by_key(|id| listed.iter().any(|version| version.id == *id && version.is_shown));
+    versions.into_iter().rev().find_map(|id| {
+        let columns = view.find_narrower(fields, |shape| home.id_of(shape) == id)?;
+        Some(Widening { id: Some(id), columns })
+    })
+}
+
+/// The widened ones among a table's optional columns, which are no part of its id.
+async fn optional_columns(
+    table: &Definition,
+    home: Home<'_>,
+    views: &dyn ViewStore,
+    listed: &[ListedView],
+) -> Result<Vec<&'static str>, StoreError> {
+    let id = table.id(home);
+    let may_have_one = table.backfill(home).is_some_and(|backfill| backfill.has_optional_columns)
+        && table.columns.iter().any(|column| column.kind == ColumnType::Numeric);
+    if !may_have_one || !versions_of(table.name, listed).contains(&id) {
+        return Ok(Vec::new());
+    }
+    // Each row that has such a column has its narrow key, whichever build has written it.
+    let mut columns =
+        ColumnChange::new(views.columns(home.flock, id).await?, table.columns).widened;
+    for (column, field) in table.columns.iter().zip(table.spelling.fields) {
+        columns.retain(|name| *name != column.name || !field.has_128_bits());
+    }
+    // The table may have no such row yet. A build that runs has its backfill, though.
+    let mut backfills = versions_of(&backfill::name_for(table.name), listed);
+    backfills.retain(|other| table.backfill(home).is_some_and(|own| own.id != *other));
+    if !backfills.is_empty() {
+        let is_listed = |shape| backfills.contains(&backfill::id_for(id, shape));
+        columns.extend(table.find_narrower(Fields::All, is_listed).into_iter().flatten());
+    }
+    Ok(columns)
+}
+
+/// The active ones, the oldest first.
+fn versions_of(name: &str, listed: &[ListedView]) -> Vec<ViewId> {
+    let versions = listed.iter().filter(|version| version.is_active && version.name == name);
+    versions.map(|version| version.id).collect()
+}
+
+impl QueriedVersions {
+    /// Gives the view the version that an earlier query has found.
+    pub(super) fn apply(&self, mut view: Definition, home: Home<'_>) -> Definition {
+        view.widening.id = lock(&self.0).get(&view.id(home)).and_then(|found| found.id);
+        view
+    }
+
+    /// Looks for the version of a view as the program defines it. Returns whether there is one to query.
+    pub(super) fn find(&self, view: &Definition, home: Home<'_>, listed: &[ListedView]) -> bool {
+        let own = view.id(home);
+        let among = versions_of(view.name, listed);
+        let known = lock(&self.0).get(&own).filter(|last| last.among == among).map(|last| last.id);
+        let id = known.unwrap_or_else(|| narrower_version(view, home, listed)?.id);
+        let exists = among.contains(&id.unwrap_or(own));
+        lock(&self.0).insert(own, Found { among, id });
+        exists
+    }
+}
