@@ -146,5 +146,9 @@ mod tests {
         let longest = [8, 9, 10].map(|period| runs.read(period).longest.as_millis());
         assert_eq!(longest, [300, 1, 0]);
         assert_eq!(runs.read(10).total, Duration::from_millis(305));
+
+        // Nobody looks in the period between.
+        runs.add(Duration::from_millis(300), LEAST_COARSE, 10);
+        assert_eq!(runs.read(12).longest, Duration::ZERO);
     }
 }

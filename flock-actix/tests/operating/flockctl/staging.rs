@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Job};
-use flock_actix::{Builder, Flock, Hatching, Problem, Reminder, Stored, species};
+use flock_actix::{Builder, Flock, Hatching, Problem, Reminder, RequestError, Stored, species};
 use harness::{Postgres, TempDir};
 use serde::{Deserialize, Serialize};
 
@@ -240,8 +240,8 @@ async fn a_paused_copy_does_nothing_until_it_is_resumed(databases: Databases) {
     nest.by_id::<Till>(6).unwrap().sell().await.unwrap();
     nest.by_id::<Till>(7).unwrap().close().await.unwrap();
     // An erasure would deliver the bird's outbox.
-    let erased = nest.erase("till-7").deadline(Duration::from_secs(3)).await;
-    assert!(erased.is_err(), "its message is left");
+    let erased = nest.erase("till-7").deadline(Duration::from_secs(5)).await;
+    assert!(matches!(erased, Err(RequestError::MessagesLeft(1))), "{erased:?}");
 
     // A nest that starts later, on a copy without the pause, shows that the first has had time for the work.
     let (unpaused, its_outside) = next_release(control).await;
