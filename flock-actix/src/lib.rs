@@ -316,6 +316,8 @@ pub mod __private {
     pub use crate::durable::inbox::arguments::exact_json;
     pub use crate::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]
+    pub use crate::durable::storage::work_pause::set_work_paused;
+    #[cfg(feature = "ctl")]
     pub use crate::inspector::plain::plain_json;
     pub use crate::versions::versioned::{Registered, StateType};
     pub use flock_proto::MessageId;
@@ -342,6 +344,7 @@ pub mod __private {
         pub use crate::durable::views::key::shape;
         pub use crate::durable::views::long_keys::shorten;
         pub use crate::durable::views::row::Rows;
+        pub use crate::durable::views::spelling::{FieldSpelling, Spelling};
         pub use crate::store::views::{Column, ColumnType, Index};
     }
 }

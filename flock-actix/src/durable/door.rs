@@ -409,6 +409,13 @@ impl Engine {
         json::read(payload, handlers).map(drop).map_err(|error| error.text().to_owned())
     }
 
+    /// Like [`Self::message_in`], but for a row of the inbox, the id of the method that it names.
+    #[inline]
+    pub(crate) fn method_in(&self, envelope: &Envelope) -> MessageId {
+        let of_wrapped = |wrapped| json::message_in(&wrapped, self.handlers);
+        Wrapped::of(envelope).map_or_else(|| envelope.info().message, of_wrapped)
+    }
+
     /// Set on a nest whose birds stay awake.
     #[inline]
     pub(crate) fn uses(&self) -> Option<&Arc<Uses>> {
@@ -429,7 +436,8 @@ impl Engine {
 
     /// Whether something still has to be committed, delivered or run.
     pub(crate) fn has_work(&self) -> bool {
-        !self.turns.is_committed() || self.turns.machine().has_work()
+        let is_paused = self.turns.gate().storage().is_work_paused;
+        !self.turns.is_committed() || (self.turns.machine().has_work() && !is_paused)
     }
 
     /// Whether the bird was woken for a slot that it hasn't got yet. If it fell asleep now, the slot would

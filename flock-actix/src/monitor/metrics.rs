@@ -22,7 +22,7 @@ use crate::durable::storage::outage::Operation;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::memory::{Budget, Usage};
-use crate::monitor::census::{Calls, Census};
+use crate::monitor::census::{Calls, Census, handler_times};
 use crate::monitor::health::Problem;
 use crate::monitor::metrics::writer::Writer;
 use crate::runtime::{lock, process};
@@ -78,6 +78,7 @@ impl Collector for NestCollector {
         health(out, flock)?;
         process(out, plane)?;
         calls(out, plane)?;
+        handlers(out, plane)?;
         feeds(out, Feeds::of(plane))?;
         memory(out, &plane.memory)?;
         if let Some(storage) = flock.storage() {
@@ -177,6 +178,17 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
 }
 
+fn handlers(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
+    const LABELS: [&str; 2] = ["species", "message"];
+    let times = handler_times(plane);
+    let all = || times.iter().map(|(&[species, name], time)| ([shown(plane, species), name], time));
+    let rows = all().map(|(labels, time)| (labels, time.total.as_secs_f64()));
+    out.counters("handler_seconds", "How long handlers have occupied their thread.", LABELS, rows)?;
+    let rows = all().map(|(labels, time)| (labels, time.longest.as_secs_f64()));
+    let help = "The longest run of each handler in the last 5 to 10 minutes.";
+    out.gauges("longest_handler_seconds", help, LABELS, rows)
+}
+
 fn feeds(out: &mut Writer<'_>, feeds: &Feeds) -> fmt::Result {
     out.gauge("sockets", "Open WebSockets on this nest.", feeds.streams.open_sockets.count())?;
     let counts = &feeds.counts;
@@ -208,6 +220,7 @@ fn memory(out: &mut Writer<'_>, budget: &Budget) -> fmt::Result {
 fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     let counters = &storage.client.counters;
     out.gauge("store_up", "1 if the store works.", u32::from(storage.client.problem().is_none()))?;
+    out.gauge("work_paused", "1 if all work is paused.", u32::from(storage.is_work_paused))?;
     let times = *lock(&counters.commit_times);
     out.histograms("store_commit_seconds", "Durations of commits.", [], [([], times)])?;
     let rows = [(["read"], &counters.rows_read), (["written"], &counters.rows_written)];

@@ -12,7 +12,10 @@ use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::pauses;
+use crate::durable::storage::work_pause::is_work_paused;
 use crate::durable::unique_values::bird::Claim;
+use crate::durable::views::widening;
+use crate::monitor::health::Problem;
 use crate::runtime::threads::Executors;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
@@ -121,12 +124,21 @@ impl Builder {
     /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.
     pub async fn pending_ddl(mut self) -> Result<String, StartError> {
         self.apply_settings();
-        let views = self.check_views(true)?.iter().map(|it| it.kept.declaration.clone()).collect();
+        let mut views = self.check_views(true)?;
         let has_inbox = self.species.values().any(|it| it.has_inbox);
-        let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
         let none = || StartError::Store(StoreError::new(StoreErrorKind::Misconfigured, none));
         let store = self.chosen.store.ok_or_else(none)?;
+        // A database that has no tables yet can't be opened. The script's own reads report any other cause.
+        if !views.is_empty()
+            && let Ok(opened) = store.clone().into_store()
+            && opened.open_for_reading().await.is_ok()
+            && let Ok(fitted) = widening::fit(&views, &*opened, &self.flock).await
+        {
+            views = fitted;
+        }
+        let views = views.iter().map(|view| view.kept.declaration.clone()).collect();
+        let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 
@@ -178,6 +190,22 @@ impl Builder {
             with_patience(|| inbox.open(&flock)).await
         });
         opened.await.unwrap_or(Err(StartError::Closed))
+    }
+
+    /// Reads whether all work is paused. A nest that can't tell doesn't start.
+    pub(super) async fn read_work_pause(
+        &self,
+        store: Option<Arc<dyn Store>>,
+        executors: &Executors,
+    ) -> Result<bool, StartError> {
+        let Some(store) = store else { return Ok(false) };
+        let flock = self.flock.clone();
+        let read = async move { with_patience(|| is_work_paused(&*store, &flock)).await };
+        let is_paused = executors.at(None).spawn(read).await.unwrap_or(Err(StartError::Closed))?;
+        if is_paused {
+            tracing::warn!("{}", Problem::WorkPaused);
+        }
+        Ok(is_paused)
     }
 
     /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, the nest
