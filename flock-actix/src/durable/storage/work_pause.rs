@@ -27,7 +27,7 @@ pub(crate) async fn is_work_paused(store: &dyn Store, flock: &str) -> Result<boo
     Ok(values.iter().flatten().any(|value| **value != RESUMED))
 }
 
-/// Pauses or resumes the work of the nests that start from now on.
+/// Pauses or resumes the work of the nests that start from now on. Needs the feature `ctl`.
 ///
 /// # Errors
 /// The store fails.

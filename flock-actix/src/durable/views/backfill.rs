@@ -12,23 +12,17 @@ use std::sync::{Arc, Mutex};
 use crate::durable::views::column_change::ColumnChange;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::kept::KeptView;
-use crate::durable::views::key::shape;
 use crate::durable::views::recompute::Recompute;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::StoreError;
-use crate::store::views::{ColumnType, Declaration, ListedView, ViewId, ViewStore};
+use crate::store::views::{ColumnType, Declaration, ListedView, ViewStore};
 
 pub(super) const FILL_ANEW: &str = "To fill the table anew, raise `version` in `#[table]`";
 
 /// The name of a table's backfill. The dot keeps it apart from the names of users' views.
 pub(crate) fn name_for(table: &str) -> String {
     format!("{table}.columns")
-}
-
-/// The id of a table's backfill. `all_columns` is the hash of the table with its optional columns.
-pub(super) const fn id_for(ViewId(table): ViewId, all_columns: u64) -> ViewId {
-    ViewId(shape("backfill", &[table.cast_unsigned(), all_columns]).cast_signed())
 }
 
 /// The backfill of a table, as a view for the upkeep.

@@ -16,14 +16,12 @@ use crate::codec::{self, Format};
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
-use crate::durable::views::backfill;
 use crate::durable::views::continuation::{self, Continuation, Continues};
 use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::kept::{Backfill, Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Keys, Rows, ViewRow};
 use crate::durable::views::spelling::{Fields, Spelling};
-use crate::durable::views::widening::Widening;
 use crate::store::Store;
 use crate::store::views::{Column, ColumnType, Declaration, Index, ViewId};
 use crate::versions::{OldState, versioned};
@@ -100,6 +98,15 @@ pub struct Definition {
 
 /// Makes the function that writes these columns.
 type MakeFunction = dyn FnOnce(&[Column]) -> Box<Function> + Send + Sync;
+
+/// What a view takes over from a narrower version.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Widening {
+    /// Set if that version has another id.
+    pub(super) id: Option<ViewId>,
+    /// The columns that are `Numeric` now, and `Integer` in its rows.
+    pub(super) columns: Vec<&'static str>,
+}
 
 /// Where a view is kept.
 #[derive(Clone, Copy)]
@@ -305,7 +312,7 @@ impl Definition {
 
     pub(super) fn backfill(&self, home: Home<'_>) -> Option<Backfill> {
         self.shares_rows(home).then(|| Backfill {
-            id: backfill::id_for(self.id(home), self.shape),
+            id: Backfill::id_for(self.id(home), self.shape),
             has_optional_columns: self.has_optional_columns,
         })
     }

@@ -7,7 +7,7 @@ use flock_proto::BirdName;
 
 use crate::collections::SortedMap;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::views::widening::QueriedVersions;
+use crate::durable::views::key::shape;
 use crate::error::advice::Advice;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::cached::Cached;
@@ -72,9 +72,19 @@ pub(crate) struct SpeciesViews {
 pub(crate) struct NestViews {
     species: OnceLock<SortedMap<&'static str, Arc<SpeciesViews>>>,
     pub(super) troubles: Mutex<SortedMap<(&'static str, Trouble), Advice>>,
-    pub(super) queried: QueriedVersions,
+    /// By the id that each view has by itself. A nest can query views that it doesn't keep, so it looks for
+    /// these only when a query misses that id.
+    pub(super) queried: Mutex<SortedMap<ViewId, QueriedVersion>>,
     /// Of all views of the flock, for operators.
     pub(super) progress: Cached<SortedMap<ViewId, Progress>>,
+}
+
+/// What a query has learnt of a view that may have been widened.
+#[derive(Clone)]
+pub(super) struct QueriedVersion {
+    /// The versions that the store had. While they stay the same, so does the result.
+    pub(super) among: Vec<ViewId>,
+    pub(super) narrower: Option<ViewId>,
 }
 
 /// What can be wrong with a view.
@@ -87,6 +97,13 @@ pub(crate) enum Trouble {
     NotInSql,
     LacksIndex,
     HasRival,
+}
+
+impl Backfill {
+    /// The id of a table's backfill. `all_columns` is the hash of the table with its optional columns.
+    pub(super) const fn id_for(ViewId(table): ViewId, all_columns: u64) -> ViewId {
+        ViewId(shape("backfill", &[table.cast_unsigned(), all_columns]).cast_signed())
+    }
 }
 
 impl KeptView {

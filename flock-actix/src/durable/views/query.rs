@@ -16,6 +16,7 @@ use crate::durable::views::definition::{Definition, Home, View};
 use crate::durable::views::key::{Text, ViewKey};
 use crate::durable::views::long_keys::{kept_if_shortened, shorten};
 use crate::durable::views::row::{FIRST_BYTE, ViewRow};
+use crate::durable::views::widening;
 use crate::error::ViewError;
 use crate::flock::Flock;
 use crate::store::views::{Found, FoundRow, QUERY_LIMIT, Read, Take, ViewId, ViewStore};
@@ -354,7 +355,7 @@ impl<V: View, Keys> Query<V, Keys> {
     /// The view, with the narrower version that it shares if this nest knows of one.
     fn definition(&self) -> Result<Definition, ViewError> {
         let storage = self.selection.nest.storage().ok_or(ViewError::NoStore)?;
-        Ok(storage.views.queried.apply(V::definition(), self.home()?))
+        Ok(widening::as_queried(&storage.views, V::definition(), self.home()?))
     }
 
     /// Looks which version of the view the store has for this build. Returns whether there is one.
@@ -362,7 +363,7 @@ impl<V: View, Keys> Query<V, Keys> {
         let nest = &self.selection.nest;
         let listed = ask(nest, Duration::ZERO, (), |views, flock, ()| views.list(flock)).await?;
         let storage = nest.storage().ok_or(ViewError::NoStore)?;
-        Ok(storage.views.queried.find(&V::definition(), self.home()?, &listed))
+        Ok(widening::find_for_queries(&storage.views, &V::definition(), self.home()?, &listed))
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {

@@ -6,36 +6,14 @@
 //!
 //! Each nest works this out from the store when it starts. `spelling` recognises the narrower version.
 
-use std::sync::Mutex;
-
-use crate::collections::SortedMap;
 use crate::durable::views::backfill;
 use crate::durable::views::column_change::ColumnChange;
-use crate::durable::views::definition::{Definition, Home, OwnView};
+use crate::durable::views::definition::{Definition, Home, OwnView, Widening};
+use crate::durable::views::kept::{Backfill, NestViews, QueriedVersion};
 use crate::durable::views::spelling::Fields;
 use crate::runtime::lock;
 use crate::store::views::{ColumnType, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
-
-/// What a view takes over from a narrower version.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Widening {
-    /// Set if that version has another id.
-    pub(super) id: Option<ViewId>,
-    /// The columns that are `Numeric` now, and `Integer` in its rows.
-    pub(super) columns: Vec<&'static str>,
-}
-
-/// The versions that this nest's queries have found, by the id that their view has by itself. A nest can query
-/// views that it doesn't keep, so it learns these only when a query misses that id.
-#[derive(Default)]
-pub(super) struct QueriedVersions(Mutex<SortedMap<ViewId, Found>>);
-
-struct Found {
-    /// The versions that the store had. While they stay the same, so does the result.
-    among: Vec<ViewId>,
-    id: Option<ViewId>,
-}
 
 /// Returns the views as they must be to go on with the narrower versions in this store.
 pub(crate) async fn fit(
@@ -98,7 +76,7 @@ async fn optional_columns(
     let mut backfills = versions_of(&backfill::name_for(table.name), listed);
     backfills.retain(|other| table.backfill(home).is_some_and(|own| own.id != *other));
     if !backfills.is_empty() {
-        let is_listed = |shape| backfills.contains(&backfill::id_for(id, shape));
+        let is_listed = |shape| backfills.contains(&Backfill::id_for(id, shape));
         columns.extend(table.find_narrower(Fields::All, is_listed).into_iter().flatten());
     }
     Ok(columns)
@@ -110,21 +88,27 @@ fn versions_of(name: &str, listed: &[ListedView]) -> Vec<ViewId> {
     versions.map(|version| version.id).collect()
 }
 
-impl QueriedVersions {
-    /// Gives the view the version that an earlier query has found.
-    pub(super) fn apply(&self, mut view: Definition, home: Home<'_>) -> Definition {
-        view.widening.id = lock(&self.0).get(&view.id(home)).and_then(|found| found.id);
-        view
-    }
+/// Gives a view the version that an earlier query on this nest has found.
+pub(super) fn as_queried(nest: &NestViews, mut view: Definition, home: Home<'_>) -> Definition {
+    view.widening.id = lock(&nest.queried).get(&view.id(home)).and_then(|found| found.narrower);
+    view
+}
 
-    /// Looks for the version of a view as the program defines it. Returns whether there is one to query.
-    pub(super) fn find(&self, view: &Definition, home: Home<'_>, listed: &[ListedView]) -> bool {
-        let own = view.id(home);
-        let among = versions_of(view.name, listed);
-        let known = lock(&self.0).get(&own).filter(|last| last.among == among).map(|last| last.id);
-        let id = known.unwrap_or_else(|| narrower_version(view, home, listed)?.id);
-        let exists = among.contains(&id.unwrap_or(own));
-        lock(&self.0).insert(own, Found { among, id });
-        exists
-    }
+/// Looks for the version of a view as the program defines it. Returns whether there is one to query.
+pub(super) fn find_for_queries(
+    nest: &NestViews,
+    view: &Definition,
+    home: Home<'_>,
+    listed: &[ListedView],
+) -> bool {
+    let own = view.id(home);
+    let among = versions_of(view.name, listed);
+    let last = lock(&nest.queried).get(&own).cloned().filter(|last| last.among == among);
+    let narrower = match last {
+        Some(last) => last.narrower,
+        None => narrower_version(view, home, listed).and_then(|widening| widening.id),
+    };
+    let exists = among.contains(&narrower.unwrap_or(own));
+    lock(&nest.queried).insert(own, QueriedVersion { among, narrower });
+    exists
 }
