@@ -19,8 +19,8 @@ const MAX_NAMED: usize = 20;
 const NEVER_CHECKED: &str = "\
     Never checked: keyed calls and their answers, rows of the inbox, rows of unchanged views, kept \
     copies, and the code of `hatch`.\n\
-    Nor can the check see a method's new required argument, which fails the old build's calls. Make \
-    it an `Option`.";
+    Nor can the check see a method's new required argument, or a new variant in an answer. Both \
+    fail the old build's calls. Make the argument an `Option`, and use the variant after the deploy.";
 
 /// The result of a [check](super::Check). Its `Display` is a text for people.
 ///
@@ -118,7 +118,7 @@ impl Report {
         let has = |verdict| self.birds_with(verdict) > 0;
         let has_view = |verdict| self.views.iter().any(|it| it.verdict == verdict);
         if has(Verdict::Unreadable) || has(Verdict::Dropped) {
-            (2, "FAILED: this build would drop stored values, or can't read them.")
+            (2, "FAILED: this build can't read some stored values, or would drop them.")
         } else if has(Verdict::Varying) {
             (2, "FAILED: a default or an upgrade gives another value each time.")
         } else if has(Verdict::Irreversible) {

@@ -71,7 +71,7 @@ impl OldState {
             Unfit::Unreadable(why) => Unfit::Unreadable(format!(
                 "{state} can't be read, and stays untouched: {why}; give a new field \
                  `#[serde(default)]` and a renamed one `#[serde(rename = \"its old name\")]`, or \
-                 upgrade the state with `Versioned`"
+                 upgrade the state with `Versioned`. After a rollback, deploy the newer build again"
             )),
         })?;
         self.loss.narrow(loss);

@@ -228,7 +228,8 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
         Ordering::Equal => decoder.read(bytes).map_err(|unfit| match unfit {
             Unfit::Unreadable(why) => Unfit::Unreadable(format!(
                 "{why}; give a new field `#[serde(default)]` and a renamed one \
-                 `#[serde(rename = \"its old name\")]`, or upgrade the type with `Versioned`"
+                 `#[serde(rename = \"its old name\")]`, or upgrade the type with `Versioned`. After a \
+                 rollback, deploy the newer build again"
             )),
             renamed @ Unfit::Renamed(_) => renamed,
         })?,

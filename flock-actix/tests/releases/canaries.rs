@@ -212,6 +212,22 @@ async fn after_a_rollback_or_a_crash_no_bird_waits_for_the_canary() {
 }
 
 #[simulated::test]
+async fn a_call_from_a_canary_that_has_died_meanwhile_is_not_handled_in_part() {
+    let mut canary = Canary::start().await;
+    let id = canary.id_on_old_nest().await;
+    canary.flock.restart_all().await;
+    canary.flock.store().set_delay(Duration::from_secs(1));
+    let lot = canary.nest().by_id::<Lot>(id).unwrap();
+    for bid in [noted(1), Bid { cents: 2, note: None }] {
+        actix::spawn(lot.place(bid).deadline(harness::PATIENCE).into_future());
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    canary.flock.kill(CANARY).await;
+    let (state, _) = canary.old(id).show().deadline(harness::PATIENCE).await.unwrap();
+    assert_eq!(state.bids, [old::Bid { cents: 2 }]);
+}
+
+#[simulated::test]
 async fn a_release_that_adds_and_removes_moves_a_bird_once() {
     let mut canary = Canary::of::<old::Lot, trimmed::Lot>().await;
     let id = canary.id_on_old_nest().await;

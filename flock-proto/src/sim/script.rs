@@ -318,6 +318,7 @@ mod tests {
             mixed: false,
             demand: true,
             releases: true,
+            builds: true,
             seed: 7,
             log_len: 64,
             retire_ms: 0,

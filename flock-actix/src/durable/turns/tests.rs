@@ -149,7 +149,7 @@ impl<'a> Instance<'a> {
             let space = MAPS[n].map(|name| KeySpace::named(name).unwrap()).unwrap_or_default();
             let map =
                 Rc::new(RefCell::new(Entries::new(bird.maps[n].clone(), MAX_BYTES, decode())));
-            (machine.parts.maps.attach(space, map.clone(), None), map)
+            (machine.parts.maps.attach(space, map.clone(), None, None), map)
         });
         machine.on_hatched(&gate);
         let (deletes, event, waiting, fates) = Default::default();
