@@ -148,7 +148,8 @@ impl Load {
         let has_condition = server.release == RELEASE_2;
         let mut lots = self.lots.lock().unwrap();
         lots.insert(id, Lot { bids: 0, has_condition });
-        let other = *lots.keys().rev().take(1 + id * 7 % (2 * VISITS_PER_STEP)).last().unwrap();
+        let other =
+            *lots.keys().rev().take(1 + id * 7 % (2 * VISITS_PER_STEP)).next_back().unwrap();
         lots.entry(other).and_modify(|lot| lot.bids += 1);
         drop(lots);
 

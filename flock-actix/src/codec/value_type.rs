@@ -6,9 +6,11 @@ use serde::de::DeserializeOwned;
 use crate::codec::read::slot::filled;
 use crate::codec::write::value::ValueSlot;
 
+type LendSlot = fn(&mut dyn FnMut(&mut dyn ValueSlot));
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ValueType {
-    lend_slot: fn(&mut dyn FnMut(&mut dyn ValueSlot)),
+    lend_slot: LendSlot,
     pub(crate) version: u32,
 }
 
