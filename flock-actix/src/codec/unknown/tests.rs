@@ -134,7 +134,7 @@ fn the_order_within_an_element_counts() {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(tag = "by")]
+#[serde(tag = "at")]
 enum Payment {
     Card { name: String, bid: Bid },
     Cash { name: String, bid: Bid },
@@ -142,7 +142,7 @@ enum Payment {
 
 #[test]
 fn a_field_of_a_tagged_variant_never_goes_to_another_variant() {
-    let card = json!({"by": "Card", "name": "Ada", "bid": {"cents": 1, "tip": 0}, "saves": false});
+    let card = json!({"at": "Card", "name": "Ada", "bid": {"cents": 1, "tip": 0}, "saves": false});
     let changed = after::<Payment>(
         &card,
         &[|payment| {
@@ -150,7 +150,7 @@ fn a_field_of_a_tagged_variant_never_goes_to_another_variant() {
         }],
     );
     let expected =
-        json!({"by": "Card", "name": "Bob", "bid": {"cents": 2, "tip": 0}, "saves": false});
+        json!({"at": "Card", "name": "Bob", "bid": {"cents": 2, "tip": 0}, "saves": false});
     assert_eq!(changed, (expected, String::new()));
     let replaced = after::<Payment>(
         &card,
@@ -158,14 +158,14 @@ fn a_field_of_a_tagged_variant_never_goes_to_another_variant() {
             *payment = Payment::Cash { name: "Ada".into(), bid: Bid { cents: 1 } };
         }],
     );
-    let cash = json!({"by": "Cash", "name": "Ada", "bid": {"cents": 1}});
+    let cash = json!({"at": "Cash", "name": "Ada", "bid": {"cents": 1}});
     assert_eq!(replaced, (cash, "saves tip".into()));
 }
 
 #[test]
 fn many_tagged_values_in_a_map_keep_their_fields() {
     let card =
-        |name| json!({"by": "Card", "name": name, "bid": {"cents": 1}, "wallet": {"id": name}});
+        |name| json!({"at": "Card", "name": name, "bid": {"cents": 1}, "wallet": {"id": name}});
     let cards: Value =
         (0..200).map(|number| (number.to_string(), card(number.to_string()))).collect();
     assert_eq!(after::<BTreeMap<String, Payment>>(&cards, &[|_| ()]), (cards, String::new()));
@@ -223,7 +223,7 @@ fn untagged_variants_and_flattened_structs_keep_their_own_fields() {
 #[test]
 fn an_alias_a_skipped_field_data_and_a_declared_drop_are_not_unknown() {
     #[derive(Serialize, Deserialize)]
-    #[serde(tag = "by")]
+    #[serde(tag = "at")]
     enum Known {
         Card {
             #[serde(alias = "user")]
@@ -233,7 +233,7 @@ fn an_alias_a_skipped_field_data_and_a_declared_drop_are_not_unknown() {
             data: Value,
         },
     }
-    let stored = json!({"by": "Card", "user": "Ada", "tip": null, "data": {"a": 1}, "fax": "1"});
+    let stored = json!({"at": "Card", "user": "Ada", "tip": null, "data": {"a": 1}, "fax": "1"});
     assert!(find::<Known>(Format::Plain, &stored).1.is_none());
     assert!(find::<Bid>(Format::Plain, &json!({"cents": 1, "fax": "1"})).1.is_none());
 }
