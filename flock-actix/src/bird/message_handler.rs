@@ -23,6 +23,7 @@ use crate::bird::{Bird, Hears, Migration, Wire, field_rules, responses};
 use crate::codec::{self, Value, ValueType};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::builds::names;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
@@ -528,6 +529,7 @@ impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
     }
 
     fn message(&self) -> (&'static str, &dyn Value) {
+        names::note(B::ID, B::NAME);
         (B::SPECIES, &self.message)
     }
 

@@ -320,10 +320,8 @@ impl Post<'_> {
         info: &CallInfo,
         within: Duration,
     ) -> Option<Sent> {
-        if !matches!(self.way, Way::Inbox(_)) {
-            self.callee.note_name();
-        }
         let Self { plane, to, way: Way::Link(route), callee } = *self else { return None };
+        callee.note_name();
         let message = filled(letter.slot().value());
         match plane.encode(callee.kind.species, plane.members.format(), message) {
             Ok(body) if plane.append_call(route, to.name(), info, within, &body.0) => {

@@ -50,7 +50,7 @@ pub(crate) trait TypedMessage: Send {
         species: &'static str,
     );
     fn fail(&mut self, error: CallError);
-    /// The name of the bird's species, and the user's message.
+    /// The name of the bird's species, and the user's message, which is about to leave the nest.
     fn message(&self) -> (&'static str, &dyn Value);
     /// Keeps the drop of the message from failing its call.
     fn disarm(&mut self);

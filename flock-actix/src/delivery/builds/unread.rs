@@ -84,6 +84,10 @@ impl Unread {
         self.note((species, None), Some(what), now);
     }
 
+    fn forget(&self, key: &Key) {
+        lock(&self.0).remove(key);
+    }
+
     /// Returns whether the key is new. `None` keeps what is known about it.
     fn note(&self, key: Key, what: Option<What>, now: Time) -> bool {
         let finding = what.map(|what| Finding { species: key.0, what });
@@ -246,7 +250,9 @@ impl DataPlane {
             } else {
                 let within = plane.settings.call_deadline;
                 let asked = plane.call_service(sender, NAME_OF, &id.0.to_le_bytes(), within).await;
-                asked.ok().flatten()
+                // The next such message asks again.
+                let Ok(name) = asked else { return plane.builds.unread.forget(&key) };
+                name
             };
             let what = name.map(|name| What::Message { method: cut(&name), gap: Gap::Method });
             plane.builds.unread.note(key, what, plane.now());
