@@ -165,7 +165,12 @@ async fn sockets_end_as_a_restart_when_their_streams_are_ended_or_their_nest_lea
     bench.desk(1).shout("calls go on".into()).await.unwrap();
     bob.gets(&[event("calls go on")]).await;
     bench.flock.nest(2).leave().await.unwrap();
-    bob.gets(&[closed(1012)]).await;
+    let mut message = bob.next().await;
+    // The desk's nest may drop the follower first, which then starts again.
+    if message.get("start").is_some() {
+        message = bob.next().await;
+    }
+    assert_eq!(message, closed(1012));
 }
 
 /// Counts how often it is written as JSON.
