@@ -97,14 +97,26 @@ async fn a_second_deploy_finds_the_values_of_the_first(site: &Site) {
     canary::set(&nest, 2, json!({ "fee": 6, "label": "x".repeat(20_000) }), 300).await;
     canary::set(&nest, 3, json!({ "fee": 7 }), 0).await;
     let nest = roll_back(site, nest).await;
-    old::set(&nest, 3, json!({ "label": "without a fee" }), 0).await;
-
     let report = canary::host(site.builder()).check().await.unwrap();
-    assert!(report.views.iter().all(|it| it.verdict == ViewVerdict::Kept), "{report}");
-    let parcels = nest.view::<canary::StateRow>().all().await.unwrap();
-    assert_eq!(Vec::from_iter(parcels.iter().map(|it| it.fee)), [5, 6, 0]);
+    assert!(report.views.iter().all(|view| view.verdict == ViewVerdict::Kept), "{report}");
     let items = nest.view::<canary::ItemRow>().all().await.unwrap();
-    assert_eq!(items.iter().map(|it| it.fee).sum::<u32>(), 2 * 5 + 300 * 6);
+    assert_eq!(items.iter().map(|item| item.fee).sum::<u32>(), 2 * 5 + 300 * 6);
+
+    // The state keeps its fee, but the old build's row lacks it until the next deploy has filled the column.
+    old::set(&nest, 3, json!({ "label": "changed" }), 0).await;
+    assert_eq!(fees(&nest).await, [5, 6, 0]);
+    let report = canary::host(site.builder()).check().await.unwrap().to_string();
+    assert!(report.contains("queries would return the default of `fee`"), "{report}");
+    nest.leave().await.unwrap();
+    let_time_pass(site);
+    let nest = canary::host(site.builder()).local().await.unwrap();
+    assert_eq!(nest.view::<canary::StateRow>().filled().await, Ok(()));
+    assert_eq!(fees(&nest).await, [5, 6, 7]);
+}
+
+async fn fees(nest: &Flock) -> Vec<u32> {
+    let parcels = nest.view::<canary::StateRow>().all().await.unwrap();
+    parcels.iter().map(|parcel| parcel.fee).collect()
 }
 
 on!(memory, sqlite: a_stranded_bird_keeps_its_row_and_holds_up_no_fill);
