@@ -15,6 +15,7 @@
 //!
 //! - `lobby`: where transactions queue for busy birds. `usher`: the task that serves one queue.
 //! - `precedence`: keeps those that go alone from holding up the others.
+//! - `optimistic`: tries all birds of a transaction that meets no other.
 //! - `taking`: waits for birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
 //! - `roster`: the members and their fates. `places`: which member may call which bird.
@@ -50,6 +51,7 @@ mod lobby;
 mod members;
 pub(super) mod nest_transactions;
 pub(crate) mod operators;
+mod optimistic;
 pub(crate) mod orphans;
 mod pacer;
 mod parts;

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::MessageId;
 use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
@@ -49,12 +50,17 @@ pub(super) enum Granted {
 
 /// Waits in the bird's mailbox.
 pub(super) fn take(plan: &Plan, bird: &Named, purpose: Purpose) -> Request {
-    ask(plan, bird, purpose, Vec::new())
+    ask(plan, bird, TERMS, purpose, Vec::new())
+}
+
+/// Like [`try_take`], for a transaction that needs no shared round. The key's bird may answer with a receipt.
+pub(super) fn try_alone(plan: &Plan, bird: &Named) -> Request {
+    ask(plan, bird, TRY, Purpose::Alone, Vec::new())
 }
 
 /// Fails if the bird sleeps, or is held by a transaction that may still wait for others. It keeps these keys.
 pub(super) fn try_take(plan: &Plan, bird: &Named, keys: Vec<Bytes>) -> Request {
-    ask(plan, bird, Purpose::Tried, keys)
+    ask(plan, bird, TRY, Purpose::Tried, keys)
 }
 
 /// How long a try may take. A healthy bird may first have to read its row, or to finish two commits.
@@ -65,7 +71,13 @@ pub(super) fn patience(plane: &DataPlane, storage: &Storage) -> Duration {
 
 type Request = ToTheEnd<Result<Granted, CallError>>;
 
-fn ask(plan: &Plan, bird: &Named, purpose: Purpose, keys: Vec<Bytes>) -> Request {
+fn ask(
+    plan: &Plan,
+    bird: &Named,
+    message: MessageId,
+    purpose: Purpose,
+    keys: Vec<Bytes>,
+) -> Request {
     let plane = &plan.plane;
     let name = bird.name();
     let wrap = |key: &[u8], payload: &[u8]| {
@@ -75,7 +87,6 @@ fn ask(plan: &Plan, bird: &Named, purpose: Purpose, keys: Vec<Bytes>) -> Request
         Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |it| &it.bytes), Dialect::OWN),
         _ => wrap(&[], &RoundRequest { only_reads: plan.key.is_none(), keys }.payload()),
     };
-    let message = if purpose == Purpose::Tried { TRY } else { TERMS };
     let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, message) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
     let taken =

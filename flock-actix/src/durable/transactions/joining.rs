@@ -9,14 +9,14 @@ use tokio::sync::oneshot;
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::finding::Misses;
-use crate::durable::transactions::hold::Purpose;
+use crate::durable::transactions::hold::{Hold, Purpose};
 use crate::durable::transactions::limits::TAKE_WITHIN;
 use crate::durable::transactions::lobby::{LONG_WAIT, Lobby, Reply, Waiter, Wants};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::round::{Round, Seat};
 use crate::durable::transactions::taking::{Begun, greet, greet_later_birds, take_all};
-use crate::durable::transactions::usher;
+use crate::durable::transactions::{optimistic, usher};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
@@ -38,6 +38,7 @@ pub(super) struct Joining {
     pass: Option<Pass>,
     /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
     shed_after: Option<Duration>,
+    is_first_attempt: bool,
     shared_attempts: u32,
     pub(super) misses: Misses,
     /// Set if it must take its birds itself.
@@ -62,6 +63,7 @@ impl Joining {
             shed_after: plan.plane.settings.shed_after.filter(|_| pass.is_some()),
             plan,
             pass,
+            is_first_attempt: true,
             // Another member might hold the bird whose actor polls this transaction.
             shared_attempts: if Turns::current().is_some() { SHARED_ATTEMPTS } else { 0 },
             misses: Misses::default(),
@@ -73,12 +75,18 @@ impl Joining {
 
     pub(super) async fn join(&mut self, pacer: &mut Pacer) -> Result<Begun<Seat>, CallError> {
         let plan = self.plan.clone();
+        if self.may_try()
+            && let Some(begun) = optimistic::try_all(&plan, pacer).await?
+        {
+            return Ok(seat_alone(&plan, begun));
+        }
         loop {
             if !self.may_queue() {
                 pacer.wait(greet_later_birds(&plan, &plan.birds)).await?;
                 // The first of a crowd gets company meanwhile.
                 if !self.may_queue() {
-                    return take_alone(&plan, pacer).await;
+                    let begun = take_all(&plan, &plan.birds, Purpose::Alone, pacer).await?;
+                    return Ok(seat_alone(&plan, begun));
                 }
             }
             match Box::pin(self.queue(pacer)).await? {
@@ -121,6 +129,16 @@ impl Joining {
 
     const fn is_alone(&self) -> bool {
         self.shared_attempts >= SHARED_ATTEMPTS || self.misses.call_for_waiting()
+    }
+
+    /// Only a first attempt tries. A single bird is taken just as fast.
+    fn may_try(&mut self) -> bool {
+        std::mem::take(&mut self.is_first_attempt)
+            && self.plan.birds.len() > 1
+            && !self.avoids_queues
+            && !self.may_queue()
+            && self.plan.storage.nest_before_format(WITH_ROUNDS).is_none()
+            && self.plan.storage.transactions.try_breaker.allows()
     }
 
     fn may_queue(&mut self) -> bool {
@@ -201,11 +219,11 @@ impl Joining {
     }
 }
 
-async fn take_alone(plan: &Arc<Plan>, pacer: &mut Pacer) -> Result<Begun<Seat>, CallError> {
-    Ok(match take_all(plan, &plan.birds, Purpose::Alone, pacer).await? {
+fn seat_alone(plan: &Arc<Plan>, begun: Begun<Vec<Hold>>) -> Begun<Seat> {
+    match begun {
         Begun::Holds(holds) => Begun::Holds(Seat::alone(Round::new(vec![plan.clone()], holds))),
         Begun::Receipt(receipt) => Begun::Receipt(receipt),
-    })
+    }
 }
 
 impl Drop for Joining {

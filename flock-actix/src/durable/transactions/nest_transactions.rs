@@ -7,6 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use flock_proto::Time;
 
 use crate::durable::transactions::desk::Desk;
+use crate::durable::transactions::optimistic::TryBreaker;
 use crate::durable::transactions::queues::Queues;
 use crate::durable::transactions::stats::Stats;
 
@@ -16,6 +17,7 @@ pub(crate) struct NestTransactions {
     /// For `Lobby::of`. The storage can't name that type, whose transactions build on the storage.
     pub(super) lobby: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(super) queues: Queues,
+    pub(super) try_breaker: TryBreaker,
     /// The hashes of found birds that don't answer.
     pub(super) stuck: Mutex<HashSet<u64>>,
     pub(super) stats: Stats,
