@@ -395,11 +395,20 @@ impl BirdEntry {
         if is_away || !state.admit(&mut envelope, &self.home) {
             return Err((envelope, state.phase.clone()));
         }
+        let is_own_call = matches!(&envelope, Envelope::Encoded(call) if call.reply.link.is_none());
         state.inbox.push(envelope);
-        if self.is_asleep() {
-            self.asleep.store(false, Ordering::Relaxed);
-            // Waking the task under the lock is safe, because a task's waker runs no user code. The
-            // waker stays registered.
+        if !self.is_asleep() {
+            return Ok(());
+        }
+        self.asleep.store(false, Ordering::Relaxed);
+        // The waker stays registered.
+        if is_own_call {
+            // These mostly come from another thread. The woken one would run at once, and block on the lock.
+            let waker = state.waker.clone();
+            drop(state);
+            waker.into_iter().for_each(Waker::wake);
+        } else {
+            // That is safe under the lock, because a task's waker runs no user code. It saves a clone.
             state.waker.iter().for_each(Waker::wake_by_ref);
         }
         Ok(())

@@ -101,6 +101,10 @@ impl ReplyTo {
         self.put(outcome.as_deref().map_err(Clone::clone));
     }
 
+    pub(crate) fn send_slice(mut self, answer: &[u8]) {
+        self.put(Ok(answer));
+    }
+
     /// Sends an error in place of an answer.
     pub(crate) fn fail(mut self, error: CallError) {
         if self.counts_if_lost {

@@ -203,6 +203,15 @@ impl Record {
         bytes.first() >= Some(&WITH_MAPS) && Self::decode(bytes).is_ok_and(|record| record.has_map)
     }
 
+    /// Reads the field `transaction`, and skips the others.
+    pub(crate) fn transaction_in(bytes: &[u8]) -> Option<u64> {
+        #[derive(Deserialize)]
+        struct Part {
+            transaction: Option<u64>,
+        }
+        rmp_serde::from_slice::<Part>(bytes.get(1..)?).ok()?.transaction
+    }
+
     /// Decodes a record. The error says what to do.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let why = match bytes {

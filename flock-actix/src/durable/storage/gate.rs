@@ -409,6 +409,11 @@ impl Gate {
 
     /// Returns the write that the committer must make next, and counts it as under way.
     pub(super) fn begin_commit(self: &Arc<Self>) -> Option<Write> {
+        self.begin_flight(|write| write.clone())
+    }
+
+    /// `copy` makes the result from the write that the gate keeps.
+    fn begin_flight(self: &Arc<Self>, copy: fn(&mut Write) -> Write) -> Option<Write> {
         if let Some(why) = self.obstacle() {
             self.close(why.into());
         }
@@ -445,7 +450,7 @@ impl Gate {
             return None;
         }
         flight.may_have_landed = true;
-        Some(flight.write.clone())
+        Some(copy(&mut flight.write))
     }
 
     /// Whether the commit waits [apart](Self::set_apart) from those of other birds.

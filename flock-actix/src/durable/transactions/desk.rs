@@ -1,11 +1,14 @@
 //! Passes the steps of coordinators to the birds that they hold on this nest. They bypass the birds' mailboxes,
 //! in which other calls wait meanwhile.
 
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
 
 use flock_proto::NestId;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::codec::decode;
 use crate::collections::SortedMap;
@@ -22,7 +25,13 @@ pub(crate) struct Desk(Arc<Mutex<Tickets>>);
 #[derive(Default)]
 struct Tickets {
     last: u64,
-    open: SortedMap<u64, mpsc::Sender<Box<Order>>>,
+    open: SortedMap<u64, StepQueue>,
+}
+
+#[derive(Default)]
+struct StepQueue {
+    orders: VecDeque<Order>,
+    bird: Option<Waker>,
 }
 
 pub(super) struct Order {
@@ -36,17 +45,18 @@ pub(super) struct Steps {
     plane: Arc<DataPlane>,
     pub(super) coordinator: NestId,
     pub(super) ticket: u64,
-    orders: mpsc::Receiver<Box<Order>>,
+    /// One timer serves all steps. It is only moved when it has fired too early.
+    timer: Pin<Box<Sleep>>,
 }
 
 impl Desk {
     pub(super) fn open(&self, plane: Arc<DataPlane>, coordinator: NestId) -> Steps {
-        let (to, orders) = mpsc::channel(2 * MAX_CALLS);
+        let timer = Box::pin(sleep_until(Instant::now() + LOOK_EVERY));
         let mut tickets = lock(&self.0);
         tickets.last += 1;
         let ticket = tickets.last;
-        tickets.open.insert(ticket, to);
-        Steps { desk: self.clone(), plane, coordinator, ticket, orders }
+        tickets.open.insert(ticket, StepQueue::default());
+        Steps { desk: self.clone(), plane, coordinator, ticket, timer }
     }
 
     /// Whether no bird is held, and each write that was handed over is settled.
@@ -59,14 +69,26 @@ impl Desk {
             Ok(decoded) => decoded,
             Err(error) => return reply.fail(error),
         };
-        let order = Box::new(Order { step, reply });
-        let sent = match lock(&self.0).open.get(&ticket) {
-            Some(bird) => bird.try_send(order).map_err(|it| it.into_inner()),
-            None => Err(order),
+        let mut tickets = lock(&self.0);
+        let queue = tickets.open.get_mut(&ticket);
+        let Some(queue) = queue.filter(|queue| queue.orders.len() < 2 * MAX_CALLS) else {
+            drop(tickets);
+            return reply.fail(CallError::Interrupted);
         };
-        if let Err(order) = sent {
-            order.reply.fail(CallError::Interrupted);
+        queue.orders.push_back(Order { step, reply });
+        let bird = queue.bird.take();
+        drop(tickets);
+        bird.into_iter().for_each(Waker::wake);
+    }
+
+    fn poll_order(&self, ticket: u64, cx: &Context<'_>) -> Option<Order> {
+        let mut tickets = lock(&self.0);
+        let queue = tickets.open.get_mut(&ticket)?;
+        let order = queue.orders.pop_front();
+        if order.is_none() {
+            queue.bird = Some(cx.waker().clone());
         }
+        order
     }
 }
 
@@ -74,21 +96,31 @@ impl Steps {
     /// Returns the next step, or `None` if the lease has ended or the coordinator's nest has gone.
     pub(super) async fn next(&mut self) -> Option<Order> {
         let end = self.plane.now() + LEASE;
-        loop {
-            if let Ok(order) = timeout(LOOK_EVERY, self.orders.recv()).await {
-                return order.map(|it| *it);
+        let mut look_at = Instant::now() + LOOK_EVERY;
+        poll_fn(|cx| {
+            if let Some(order) = self.desk.poll_order(self.ticket, cx) {
+                return Poll::Ready(Some(order));
             }
-            if self.plane.now() >= end || self.plane.view().member(self.coordinator).is_none() {
-                return None;
+            while self.timer.as_mut().poll(cx).is_ready() {
+                if self.timer.deadline() >= look_at {
+                    let is_gone = self.plane.view().member(self.coordinator).is_none();
+                    if is_gone || self.plane.now() >= end {
+                        return Poll::Ready(None);
+                    }
+                    look_at = Instant::now() + LOOK_EVERY;
+                }
+                self.timer.as_mut().reset(look_at);
             }
-        }
+            Poll::Pending
+        })
+        .await
     }
 }
 
 impl Drop for Steps {
     fn drop(&mut self) {
-        lock(&self.desk.0).open.remove(&self.ticket);
-        while let Ok(order) = self.orders.try_recv() {
+        let queue = lock(&self.desk.0).open.remove(&self.ticket);
+        for order in queue.into_iter().flat_map(|queue| queue.orders) {
             order.reply.fail(CallError::Interrupted);
         }
     }

@@ -111,8 +111,9 @@ pub(super) fn send<R: DeserializeOwned + Send + 'static>(
     step: &Step,
     within: Duration,
 ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-    let body = wire::encode(&(to.ticket, step));
-    plane.send_step(to.nest, to.bird, &body, within, |_, it| wire::read_answer(it))
+    wire::with_encoded(&(to.ticket, step), |body| {
+        plane.send_step(to.nest, to.bird, body, within, |_, answer| wire::read_answer(answer))
+    })
 }
 
 /// Awaits calls that are all under way.

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
-use flock_proto::{CallId, SpeciesId, Time, Timeout};
+use flock_proto::{CallId, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
@@ -119,8 +119,7 @@ impl Pacer {
     fn set_timer(&mut self, at: Time) -> Result<(), CallError> {
         self.cancel_timer();
         let mut info = CallInfo::new(self.plane.me(), SpeciesId(0), HOLD);
-        let elapsed =
-            self.plane.pending_calls().add(&mut info, |_, _| Ok(()), Timeout::At(at), None, None);
+        let elapsed = self.plane.pending_calls().add_timer(&mut info, at);
         self.timer =
             Some(Timer { at, call: info.id, elapsed: elapsed.ok_or(CallError::Overloaded)? });
         Ok(())

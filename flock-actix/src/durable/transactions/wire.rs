@@ -2,6 +2,7 @@
 //!
 //! Structs travel as arrays, so a later version may only append fields, and only for a [`Dialect`] that has them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -213,7 +214,22 @@ struct SentView {
 struct SentRow(Bytes, Bytes, String);
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    rmp_serde::to_vec(value).expect("these types have only plain data")
+    with_encoded(value, <[u8]>::to_vec)
+}
+
+/// Encodes into a buffer of this thread, so that a step allocates nothing.
+pub(super) fn with_encoded<R>(value: &impl Serialize, then: impl FnOnce(&[u8]) -> R) -> R {
+    const MAX_KEPT: usize = 16 << 10;
+    thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
+    // A hold may be dropped while its thread ends, and the buffer is gone.
+    let mut buffer = BUFFER.try_with(Cell::take).unwrap_or_default();
+    buffer.clear();
+    rmp_serde::encode::write(&mut buffer, value).expect("these types have only plain data");
+    let result = then(&buffer);
+    if buffer.capacity() <= MAX_KEPT {
+        let _ = BUFFER.try_with(|kept| kept.set(buffer));
+    }
+    result
 }
 
 /// A refusal has no error code, so it travels as an answer.
@@ -223,7 +239,7 @@ pub(super) fn answer<T: Serialize>(reply: ReplyTo, outcome: Result<T, CallError>
         Err(CallError::Transaction(refusal)) => Err(refusal),
         Err(error) => return reply.fail(error),
     };
-    reply.send(Ok(encode(&answer).into()));
+    with_encoded(&answer, |answer| reply.send_slice(answer));
 }
 
 /// A reply that blames no panic if the instance ends first.
@@ -300,8 +316,7 @@ impl SentWrite {
     /// A turn that changes its bird notes its stamp in the record, but a deletion leaves no record.
     pub(super) fn may_change_bird(&self) -> bool {
         self.status == Status::Deleted
-            || Record::decode(&self.record)
-                .is_ok_and(|it| it.transaction == Some(self.stamp.cast_unsigned()))
+            || Record::transaction_in(&self.record) == Some(self.stamp.cast_unsigned())
     }
 
     pub(super) fn of_bird(self, name: BirdName) -> Write {

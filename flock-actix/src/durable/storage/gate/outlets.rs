@@ -20,7 +20,10 @@ pub(crate) struct Loan(Option<Arc<Gate>>);
 impl Loan {
     /// Returns the write for all that was published. Later versions wait for its verdict.
     pub(crate) fn into_write(mut self) -> Option<Write> {
-        let write = Gate::begin_commit(self.0.as_ref()?)?;
+        // The gate never repeats a lent write, so it needs only the row.
+        let take_changes =
+            |kept: &mut Write| Write { changes: std::mem::take(&mut kept.changes), ..kept.clone() };
+        let write = self.0.as_ref()?.begin_flight(take_changes)?;
         self.0 = None;
         Some(write)
     }

@@ -1,5 +1,7 @@
 //! The arguments of the functions that write view rows, as columns.
 
+use std::fmt::Write as _;
+
 use tokio_postgres::types::{ToSql, Type};
 
 use crate::store::views::{Kept, Sources, StoredRow, ViewId};
@@ -156,7 +158,12 @@ pub(in crate::store::postgres) fn append<'v>(
 ) -> String {
     let first = all.len() + 1;
     all.extend(new);
-    (first..=all.len()).map(|number| format!(", ${number}")).collect()
+    let mut sql = String::with_capacity(", $00".len() * (all.len() + 1 - first));
+    for number in first..=all.len() {
+        // Writing to a `String` can't fail.
+        let _ = write!(sql, ", ${number}");
+    }
+    sql
 }
 
 /// Like [`append`], for arrays of this length. Empty ones become `NULL`, which costs the server less.
