@@ -20,6 +20,7 @@
 //! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
 //! - `roster`: the members and their fates. `places`: which member may call which bird.
 //! - `round`: commits the birds' writes. `group`: these writes in the committer's queue.
+//! - `siblings`: when they wait there for those of other rounds.
 //! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
 //!
 //! On the side of each bird:
@@ -66,6 +67,7 @@ mod round;
 mod round_size;
 pub(crate) mod scope;
 mod seating;
+mod siblings;
 mod stats;
 mod stopwatch;
 mod taking;

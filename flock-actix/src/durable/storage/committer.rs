@@ -4,7 +4,8 @@
 //! batch begins. A change that nobody waits for *lingers* for some milliseconds, to share the next commit.
 //!
 //! That pays because most of a small commit's cost is fixed. The wait ends at once if an answer, an
-//! event, a job or a further message needs the commit, or if 16 birds linger.
+//! event, a job or a further message needs the commit, or if 16 birds linger. Transactions on a busy nest
+//! *gather* in the same way, although their callers wait.
 //!
 //! One bird can make a whole batch fail, for example if its row is locked or damaged. The committer
 //! finds that bird, and moves it to the lane `Apart`, whose failures never count as an outage.

@@ -26,6 +26,9 @@ const LINGER_FOR: Duration = Duration::from_millis(20);
 /// It does so only for this long after an urgent commit. A quieter nest would wait in vain.
 const BUSY_FOR: Duration = Duration::from_millis(100);
 
+/// Transactions stop gathering if no further one arrives for this long. The others may be slow, or wait for their birds.
+const GATHERING_GAP: Duration = Duration::from_millis(3);
+
 /// The greatest [weight](Write::weight) of a small write.
 const SMALL: usize = 64 << 10;
 
@@ -48,6 +51,8 @@ pub(crate) enum Place {
     Last(Lane),
     /// Last among the small writes, for a change that nobody waits for.
     Lingering,
+    /// The same for a transaction that expects others to follow at once. It has arrived at this time.
+    Gathering(Instant),
 }
 
 pub(super) struct Queues<G> {
@@ -58,7 +63,15 @@ pub(super) struct Queues<G> {
     is_urgent: bool,
     busy_until: Option<Instant>,
     lingers_until: Option<Instant>,
+    gathering: Option<Gathering>,
     is_closed: bool,
+}
+
+/// When the first and the last of the gathered transactions have arrived.
+#[derive(Clone, Copy)]
+struct Gathering {
+    first: Instant,
+    last: Instant,
 }
 
 struct Queue<G> {
@@ -102,6 +115,7 @@ impl<G> Queues<G> {
             is_urgent: false,
             busy_until: None,
             lingers_until: None,
+            gathering: None,
             is_closed: false,
         }
     }
@@ -113,14 +127,25 @@ impl<G> Queues<G> {
         }
         let lane = match place {
             Place::First(lane) | Place::Last(lane) => lane,
-            Place::Lingering => Lane::Small,
+            Place::Lingering | Place::Gathering(_) => Lane::Small,
         };
         let gates = &mut self.queues[lane.queue()].gates;
         match place {
             Place::First(_) => gates.push_front(gate),
-            Place::Last(_) | Place::Lingering => gates.push_back(gate),
+            Place::Last(_) | Place::Lingering | Place::Gathering(_) => gates.push_back(gate),
         }
-        self.is_urgent |= lane.is_small() && !matches!(place, Place::Lingering);
+        match place {
+            Place::First(_) | Place::Last(_) => self.is_urgent |= lane.is_small(),
+            Place::Lingering => {}
+            Place::Gathering(last) => {
+                let first = self.gathering.map_or(last, |gathering| gathering.first);
+                let had_begun = self.gathering.replace(Gathering { first, last }).is_some();
+                // A lane has its timer set, or will look when its commit has ended.
+                if had_begun && self.len(lane) < MIN_ROWS_TO_OVERLAP {
+                    return Ok(None);
+                }
+            }
+        }
         Ok(self.ready_beside(lane))
     }
 
@@ -145,11 +170,16 @@ impl<G> Queues<G> {
             self.busy_until = Some(now + BUSY_FOR);
             return None;
         }
-        if !(1..MIN_ROWS_TO_OVERLAP).contains(&self.len(lane)) || self.busy_until? <= now {
+        if !(1..MIN_ROWS_TO_OVERLAP).contains(&self.len(lane)) {
             return None;
         }
+        let until = match self.gathering {
+            Some(Gathering { first, last }) => (first + LINGER_FOR).min(last + GATHERING_GAP),
+            None if self.busy_until? <= now => return None,
+            None => *self.lingers_until.get_or_insert(now + LINGER_FOR),
+        };
         self.under_way[lane as usize] = 0;
-        Some(*self.lingers_until.get_or_insert(now + LINGER_FOR)).filter(|until| now < *until)
+        (now < until).then_some(until)
     }
 
     /// A commit begins beside another only if its batch is at least as large. So overlapping never shrinks batches.
@@ -171,6 +201,7 @@ impl<G> Queues<G> {
         if lane.is_small() && count > 0 && count == gates.len() {
             self.is_urgent = false;
             self.lingers_until = None;
+            self.gathering = None;
         }
         (!self.is_closed).then(|| gates.drain(..count).collect())
     }
@@ -215,6 +246,21 @@ mod tests {
             assert_eq!(next_batch(&mut queues), Some(second));
             assert_eq!(next_batch(&mut queues), None);
         }
+    }
+
+    #[test]
+    fn transactions_gather_until_they_cease_to_arrive_or_one_is_urgent() {
+        let start = Instant::now();
+        let at = |millis| start + Duration::from_millis(millis);
+        let mut queues = Queues::new();
+        let mut arrive = |place, millis| {
+            _ = queues.push((), place);
+            queues.linger(Lane::Small, at(millis))
+        };
+        assert_eq!(arrive(Place::Gathering(at(0)), 0), Some(at(3)));
+        assert_eq!(arrive(Place::Gathering(at(2)), 2), Some(at(5)));
+        assert_eq!(arrive(Place::Gathering(at(19)), 19), Some(at(20)));
+        assert_eq!(arrive(Place::Last(Lane::Small), 19), None);
     }
 
     #[test]

@@ -64,12 +64,13 @@ pub(super) async fn commit(
     names: Arc<[BirdName]>,
     writes: Vec<Write>,
     since: Time,
+    place: Place,
 ) -> Outcome {
     let (to, outcome) = oneshot::channel();
     let state = Mutex::new(State { coordinator: Some(to), ..State::default() });
     let rollbacks = storage.history.rollbacks();
     let group = Group { storage: storage.clone(), names, writes, since, rollbacks, state };
-    storage.committer.enqueue(Arc::new(group), Place::Last(Lane::Small));
+    storage.committer.enqueue(Arc::new(group), place);
     outcome
         .await
         .unwrap_or(Outcome { result: Err(CallError::OutcomeUnknown), suspects: Vec::new() })

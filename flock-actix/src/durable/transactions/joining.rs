@@ -15,6 +15,7 @@ use crate::durable::transactions::lobby::{LONG_WAIT, Lobby, Reply, Waiter, Wants
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::round::{Round, Seat};
+use crate::durable::transactions::siblings::Sibling;
 use crate::durable::transactions::taking::{Begun, greet, greet_later_birds, take_all};
 use crate::durable::transactions::{optimistic, usher};
 use crate::durable::turns::Turns;
@@ -75,10 +76,11 @@ impl Joining {
 
     pub(super) async fn join(&mut self, pacer: &mut Pacer) -> Result<Begun<Seat>, CallError> {
         let plan = self.plan.clone();
-        if self.may_try()
-            && let Some(begun) = optimistic::try_all(&plan, pacer).await?
-        {
-            return Ok(seat_alone(&plan, begun));
+        if self.may_try() {
+            let sibling = Sibling::of(&plan);
+            if let Some(begun) = optimistic::try_all(&plan, pacer).await? {
+                return Ok(seat_alone(&plan, begun, sibling));
+            }
         }
         loop {
             if !self.may_queue() {
@@ -86,7 +88,7 @@ impl Joining {
                 // The first of a crowd gets company meanwhile.
                 if !self.may_queue() {
                     let begun = take_all(&plan, &plan.birds, Purpose::Alone, pacer).await?;
-                    return Ok(seat_alone(&plan, begun));
+                    return Ok(seat_alone(&plan, begun, None));
                 }
             }
             match Box::pin(self.queue(pacer)).await? {
@@ -219,9 +221,11 @@ impl Joining {
     }
 }
 
-fn seat_alone(plan: &Arc<Plan>, begun: Begun<Vec<Hold>>) -> Begun<Seat> {
+fn seat_alone(plan: &Arc<Plan>, begun: Begun<Vec<Hold>>, sibling: Option<Sibling>) -> Begun<Seat> {
     match begun {
-        Begun::Holds(holds) => Begun::Holds(Seat::alone(Round::new(vec![plan.clone()], holds))),
+        Begun::Holds(holds) => {
+            Begun::Holds(Seat::alone(Round::new(vec![plan.clone()], holds, sibling)))
+        }
         Begun::Receipt(receipt) => Begun::Receipt(receipt),
     }
 }

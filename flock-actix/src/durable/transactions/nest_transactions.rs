@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::HashSet;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, OnceLock};
 
 use flock_proto::Time;
@@ -18,6 +19,8 @@ pub(crate) struct NestTransactions {
     pub(super) lobby: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(super) queues: Queues,
     pub(super) try_breaker: TryBreaker,
+    /// See `siblings`.
+    pub(super) siblings: AtomicUsize,
     /// The hashes of found birds that don't answer.
     pub(super) stuck: Mutex<HashSet<u64>>,
     pub(super) stats: Stats,

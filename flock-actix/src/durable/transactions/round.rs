@@ -9,6 +9,7 @@ use flock_proto::Time;
 use tokio::sync::oneshot;
 
 use crate::durable::signals::wake;
+use crate::durable::storage::queues::{Lane, Place};
 use crate::durable::transactions::hold::{Hold, Purpose, ToTheEnd, all};
 use crate::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
 use crate::durable::transactions::members::{Fates, Members};
@@ -16,6 +17,7 @@ use crate::durable::transactions::pacer::{Leases, Pacer};
 use crate::durable::transactions::places::Use;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::roster::{Returned, Roster};
+use crate::durable::transactions::siblings::Sibling;
 use crate::durable::transactions::wire::{Checked, HandOver, Handed, SentWrite, Step, Verdict};
 use crate::durable::transactions::{group, parts};
 use crate::error::{CallError, TransactionRefusal};
@@ -25,6 +27,7 @@ use crate::store::Write;
 /// Dropping this undoes all calls.
 pub(super) struct Round {
     pub(super) roster: Arc<Roster>,
+    sibling: Option<Sibling>,
 }
 
 /// One member's part in a round. Dropping it undoes that member's calls, unless its closure has returned.
@@ -51,6 +54,7 @@ struct Closing {
     needed: Vec<(Hold, Use)>,
     /// Wanted birds that need no write. The next round would get them too early, and try the others in vain.
     idle: Vec<Hold>,
+    sibling: Option<Sibling>,
 }
 
 impl Seat {
@@ -119,8 +123,8 @@ impl Drop for Seat {
 }
 
 impl Round {
-    pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>) -> Self {
-        Self { roster: Arc::new(Roster::new(plans, holds)) }
+    pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>, sibling: Option<Sibling>) -> Self {
+        Self { roster: Arc::new(Roster::new(plans, holds)), sibling }
     }
 
     /// Call this when all members have ended. They may be answered once the returned future has resolved.
@@ -143,7 +147,7 @@ impl Round {
         pacer.wait(commit).await
     }
 
-    fn free_unused_birds(self) -> Closing {
+    fn free_unused_birds(mut self) -> Closing {
         let fates = self.roster.fates();
         let mut needed = Vec::new();
         let mut idle = Vec::new();
@@ -154,7 +158,7 @@ impl Round {
                 idle.push(hold);
             }
         }
-        Closing { roster: self.roster.clone(), fates, needed, idle }
+        Closing { roster: self.roster.clone(), fates, needed, idle, sibling: self.sibling.take() }
     }
 }
 
@@ -172,7 +176,7 @@ impl Closing {
 
     /// Ends a round that only reads. No rival had changed a row when the last bird was taken.
     async fn check(self) -> Result<(), CallError> {
-        let Self { roster, fates, needed, idle } = self;
+        let Self { roster, fates, needed, idle, .. } = self;
         let step = if roster.is_shared() { Step::CheckAll(fates) } else { Step::Check };
         let checks = needed.iter().map(|(hold, _)| hold.send(&step, TAKE_WITHIN)).collect();
         drop(idle);
@@ -253,7 +257,8 @@ impl Closing {
         let plan = self.plan().clone();
         self.needed.iter_mut().for_each(|(hold, _)| hold.put_in_doubt());
         let names = writes.iter().map(|it| it.row.name.clone()).collect();
-        let outcome = group::commit(&plan.storage, names, writes, since).await;
+        let place = self.sibling.take().map_or(Place::Last(Lane::Small), Sibling::into_place);
+        let outcome = group::commit(&plan.storage, names, writes, since, place).await;
         if let Err(CallError::NotStored { .. } | CallError::Transaction(_)) = outcome.result {
             self.roster.set_bytes_in_store(None);
         }

@@ -96,7 +96,7 @@ impl Usher {
             return;
         }
         lobby.note_held(holds.iter().map(|it| &it.bird), self.plane.now());
-        let round = Round::new(members.iter().map(|it| it.plan.clone()).collect(), holds);
+        let round = Round::new(members.iter().map(|it| it.plan.clone()).collect(), holds, None);
         let course = match <[_; 1]>::try_from(members) {
             Ok([only]) => {
                 only.tell(Reply::Seat(Seat::alone(round)));

@@ -1,0 +1,45 @@
+//! Lets transactions that meet no other share a commit. Most of a small commit's cost to the server is fixed.
+//!
+//! The *siblings* of a transaction are the others of its nest that try their birds or have got them that way, and so
+//! will soon commit. While there are many, its writes wait for theirs.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::time::Instant;
+
+use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::transactions::lobby::Lobby;
+use crate::durable::transactions::plan::Plan;
+
+/// With fewer, the nest isn't busy enough to gain from a wait.
+const MIN_SIBLINGS: usize = 8;
+
+/// Counts a transaction as a sibling of the others, until it is dropped.
+pub(super) struct Sibling(Arc<Plan>);
+
+impl Sibling {
+    /// `None` for a transaction that only reads.
+    pub(super) fn of(plan: &Arc<Plan>) -> Option<Self> {
+        plan.key.as_ref()?;
+        plan.storage.transactions.siblings.fetch_add(1, Relaxed);
+        Some(Self(plan.clone()))
+    }
+
+    /// Where the transaction's writes wait. They hurry if another transaction of this nest needs one of its birds.
+    pub(super) fn into_place(self) -> Place {
+        let storage = &self.0.storage;
+        let is_busy = storage.transactions.siblings.load(Relaxed) > MIN_SIBLINGS;
+        if is_busy && Lobby::of(storage).busiest(&self.0).is_none() {
+            Place::Gathering(Instant::now())
+        } else {
+            Place::Last(Lane::Small)
+        }
+    }
+}
+
+impl Drop for Sibling {
+    fn drop(&mut self) {
+        self.0.storage.transactions.siblings.fetch_sub(1, Relaxed);
+    }
+}
