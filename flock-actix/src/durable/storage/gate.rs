@@ -102,8 +102,9 @@ impl Base {
 struct State {
     species: String,
     /// The newest version that no commit has taken yet, and since when one has been waiting.
-    next: Option<(Version, Time)>,
-    flight: Option<Flight>,
+    next: Option<Box<(Version, Time)>>,
+    /// Boxed like `next`, because an idle bird has neither.
+    flight: Option<Box<Flight>>,
     /// Ordered by `needs`.
     held: VecDeque<HeldAnswer>,
     /// Whether the committer has this gate, in its queue or in a batch.
@@ -313,8 +314,11 @@ impl Gate {
         state.held.extend(answers);
         if let Some(version) = version.filter(|_| state.closed.is_none()) {
             state.next = Some(match state.next.take() {
-                Some((earlier, since)) => (version.replacing(earlier), since),
-                None => (version, self.now()),
+                Some(mut next) => {
+                    next.0 = version.replacing(next.0);
+                    next
+                }
+                None => Box::new((version, self.now())),
             });
         }
         self.advance(state);
@@ -346,9 +350,9 @@ impl Gate {
     pub(crate) fn is_full(&self) -> bool {
         let mut state = lock(&self.state);
         let flight = state.flight.as_ref().map(|flight| flight.since);
-        let oldest = flight.or(state.next.as_ref().map(|(_, since)| *since));
+        let oldest = flight.or(state.next.as_deref().map(|(_, since)| *since));
         state.is_stalled = state.held.len() >= MAX_HELD
-            || state.next.as_ref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
+            || state.next.as_deref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
             || oldest.is_some_and(|since| self.now().since(since) >= MAX_LAG);
         state.is_stalled
     }
@@ -423,7 +427,7 @@ impl Gate {
         }
         state.lingers = false;
         if state.flight.is_none() {
-            let (version, since) = state.next.take()?;
+            let (version, since) = *state.next.take()?;
             let (wake_at, record) = version.columns(|| self.storage.clocks.earliest_time());
             let number = version.number;
             let name = self.name.clone();
@@ -435,8 +439,14 @@ impl Gate {
             let may_have_landed = false;
             let is_in_doubt = false;
             let failed_alone = None;
-            state.flight =
-                Some(Flight { number, write, since, may_have_landed, is_in_doubt, failed_alone });
+            state.flight = Some(Box::new(Flight {
+                number,
+                write,
+                since,
+                may_have_landed,
+                is_in_doubt,
+                failed_alone,
+            }));
         }
         let first_look_up = state.first_look_up;
         let flight = state.flight.as_mut()?;
@@ -533,7 +543,7 @@ impl State {
     fn can_wait(&self) -> bool {
         self.flight.is_none()
             && !self.is_stalled
-            && self.next.as_ref().is_some_and(|(version, _)| version.weight < MAX_WEIGHT)
+            && self.next.as_deref().is_some_and(|(version, _)| version.weight < MAX_WEIGHT)
             && self.held.len() < MAX_UNHURRIED
             && self.held.iter().all(|it| it.haste == Haste::CanWait)
     }

@@ -34,7 +34,7 @@ pub(crate) struct Machine {
     is_dirty: bool,
     /// These share the fate of the open turn.
     waiters: Vec<HeldAnswer>,
-    unpublished: Option<Unpublished>,
+    unpublished: Option<Box<Unpublished>>,
     pub(crate) discards: Discards,
 }
 
@@ -349,7 +349,7 @@ impl Machine {
 
     #[inline]
     pub(super) fn take_output(&mut self) -> Option<Output> {
-        let Unpublished { has_version, changes, held, failed, .. } = self.unpublished.take()?;
+        let Unpublished { has_version, changes, held, failed, .. } = *self.unpublished.take()?;
         Some(Output { version: has_version.then(|| self.newest_version(changes)), held, failed })
     }
 
