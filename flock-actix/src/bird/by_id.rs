@@ -1,5 +1,6 @@
 //! [`ById`]: birds on demand whose name is a prefix and an id.
 
+use std::any::TypeId;
 use std::fmt::{self, Display, Write as _};
 use std::str::FromStr;
 
@@ -101,7 +102,17 @@ pub(crate) fn name_of<B: ById>(id: &dyn Display) -> Result<String, NameError> {
     let mut name = String::with_capacity(B::PREFIX.len() + 40);
     name.push_str(B::PREFIX);
     write!(name, "{id}").map_err(|_| NameError::UnstableId)?;
-    if <B as OnDemand>::args(&name).is_some() { Ok(name) } else { Err(NameError::UnstableId) }
+    // An integer reads back as it was written, and checking that is a large part of a call to a local bird.
+    if is_integer::<B::Args>() || <B as OnDemand>::args(&name).is_some() {
+        Ok(name)
+    } else {
+        Err(NameError::UnstableId)
+    }
+}
+
+fn is_integer<T: 'static>() -> bool {
+    [TypeId::of::<u64>(), TypeId::of::<u32>(), TypeId::of::<i64>(), TypeId::of::<i32>()]
+        .contains(&TypeId::of::<T>())
 }
 
 /// Whether `Display` writes exactly this text. Compares without allocating.
