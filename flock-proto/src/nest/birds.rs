@@ -69,7 +69,7 @@ use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Merges;
 use crate::registry::Registry;
-use crate::wire::Outcome;
+use crate::wire::{InstanceKey, Outcome};
 use crate::{BirdName, Dot, NestId, Time};
 
 /// The registry, the birds of this nest, and the topics that their rules need.
@@ -80,6 +80,8 @@ pub(crate) struct Birds {
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
     dirty: NameList,
     instances: Instances,
+    /// The instances that were displaced since the last round.
+    displaced: Vec<InstanceKey>,
     moves: Departures,
     fences: Fences,
     agreement: Agreement,
@@ -141,6 +143,7 @@ impl Birds {
             duplicates_until: Time::default(),
             replication: Replication::default(),
             instances: Instances::default(),
+            displaced: Vec::new(),
             moves: Departures::default(),
             fences: Fences::default(),
             agreement: Agreement::default(),

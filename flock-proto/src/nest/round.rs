@@ -11,7 +11,9 @@ impl Nest {
     /// Runs after every input. Each step checks the current state, not what the input changed. Of
     /// the birds, it checks only those whose names an input or step has marked as dirty.
     pub(super) fn round(&mut self) {
-        // This nest's ID and state come first, because the view shows both.
+        // The inputs have come in the view that is about to change.
+        self.birds.forget_displaced(&mut self.io);
+        // This nest's ID and state come next, because the view shows both.
         self.follow_horizon();
         self.try_up();
         self.refresh_view();

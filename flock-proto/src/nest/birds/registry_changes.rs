@@ -247,15 +247,10 @@ impl Birds {
         self.check_on_hold();
     }
 
-    /// Like [`Self::check_names_in_use`], and also for the birds that this nest can't run.
+    /// Schedules a check of all names that have an instance here, that this nest can't run, or for
+    /// which calls, offers or requests are waiting.
     pub(super) fn check_local_names(&mut self) {
         self.dirty.extend(self.unplaced.iter().cloned());
-        self.check_names_in_use();
-    }
-
-    /// Schedules a check of all names that have an instance here, or for which calls, offers or
-    /// requests are waiting.
-    pub(super) fn check_names_in_use(&mut self) {
         self.dirty.extend(self.instances.birds.keys().cloned());
         self.demand.check_sleepers(&mut self.dirty);
         self.check_waiting_names();

@@ -52,7 +52,18 @@ impl Birds {
         let (requests, cx) = &mut self.requests_with(io);
         requests.refuse_starts(cx, (&name, bird.birth), op, species);
         self.on_own_change(io, change);
-        self.forget_failed(io, bird.key(&name));
+        self.displaced.push(bird.key(&name));
+    }
+
+    /// Reports the ends of the displaced instances. Each report pushes the registry's operations
+    /// first, so the idle birds that fall asleep after a join share one push.
+    #[inline]
+    pub(crate) fn forget_displaced(&mut self, io: &mut Io) {
+        if !self.displaced.is_empty() {
+            for instance in std::mem::take(&mut self.displaced) {
+                self.forget_failed(io, instance);
+            }
+        }
     }
 
     pub(crate) fn on_grounded(

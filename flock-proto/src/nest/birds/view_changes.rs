@@ -7,6 +7,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::agreement::seals::Confirmation;
 use crate::nest::birds::Birds;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
@@ -138,8 +139,9 @@ impl Birds {
     fn on_new_owners(&mut self, io: &mut Io, before: &View) {
         // Check the local names again. A name may have a new owner, or its next step may have been
         // blocked by a nest that is now gone.
-        self.check_unplaced_after(before, io.view());
-        self.check_names_in_use();
+        self.check_birds_after(before, io.view());
+        self.demand.check_sleepers(&mut self.dirty);
+        self.check_waiting_names();
         // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
         // keeps the bird's state, so `away` must include that bird.
         self.refuse_foreign_offers(io);
@@ -149,15 +151,22 @@ impl Birds {
         self.moves.clear_queues();
     }
 
-    /// Schedules a check of the unplaced birds that a new ring may concern. Among equal nests, one
-    /// that keeps its owner stays unplaced.
-    fn check_unplaced_after(&mut self, before: &View, view: &View) {
+    /// Schedules a check of the local birds that a new ring may concern. Among equal nests, a bird
+    /// that keeps its owner goes on running, or stays unplaced.
+    fn check_birds_after(&mut self, before: &View, view: &View) {
         let are_equal = before.is_uniform()
             && view.is_uniform()
             && before.supports(Newer::Eligibility) == view.supports(Newer::Eligibility);
         let me = Some(view.me());
         let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
         self.dirty.extend(self.unplaced.iter().filter(|it| !stays(it.hash64())).cloned());
+        for (name, bird) in self.instances.birds() {
+            let hash = name.hash64();
+            let is_running = bird.phase == InstancePhase::Running;
+            if !(is_running && stays(hash) && self.diversions.asked.is_empty()) {
+                self.dirty.insert_at(hash, name.clone());
+            }
+        }
     }
 
     /// Drops a former member's `Seal` message, acknowledgements and list of running birds.
