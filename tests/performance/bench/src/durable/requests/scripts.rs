@@ -24,6 +24,7 @@ pub(crate) const BENCH: Bench = Bench {
     options: &[
         ("--only", "tpcb-like,simple-update,select-only"),
         ("--scale", "1"),
+        ("--existing", ""),
         ("--far", ""),
         ("--rounds", "3"),
         ("--seconds", "4"),
@@ -46,6 +47,8 @@ enum Script {
 struct Plan {
     /// The number of branches.
     scale: u64,
+    /// Whether all accounts are created first, and stay awake.
+    has_accounts: bool,
     is_far: bool,
     rounds: usize,
     span: Duration,
@@ -62,8 +65,10 @@ struct Contest {
 fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let scripts = options.text("--only").split(',').map(Script::named);
     let scripts = scripts.collect::<Result<Vec<_>, _>>()?;
+    let scale = options.get::<NonZero<u64>>("--scale")?.get();
     let plan = Plan {
-        scale: options.get::<NonZero<u64>>("--scale")?.get(),
+        scale,
+        has_accounts: scale == 1 || options.is_given("--existing"),
         is_far: options.is_given("--far"),
         rounds: options.get::<NonZero<usize>>("--rounds")?.get(),
         span: Duration::from_secs(options.get::<NonZero<u64>>("--seconds")?.get()),
@@ -75,7 +80,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     pgbench.initialize(&url, plan.scale)?;
     let url = if plan.is_far { distance::add_to(&url)? } else { url };
     actix::System::new().block_on(async {
-        let bank = Bank::open(&url, plan.nests, plan.scale).await?;
+        let bank = Bank::open(&url, plan).await?;
         let contest = Contest { plan, url, bank, pgbench };
         let mut figures = Figures::default();
         for script in scripts {

@@ -11,7 +11,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::Script;
+use super::{Plan, Script};
 use crate::durable::requests::scenes::random;
 
 const ACCOUNTS_PER_BRANCH: u64 = 100_000;
@@ -93,21 +93,25 @@ pub(super) struct Bank {
 }
 
 impl Bank {
-    /// Creates the accounts of a single branch. With more branches, an account's first change creates it.
-    pub(super) async fn open(url: &str, count: usize, branches: u64) -> Result<Self> {
+    /// Unless the plan has all accounts, an account's first change creates it.
+    pub(super) async fn open(url: &str, plan: Plan) -> Result<Self> {
+        let branches = plan.scale;
         let mut nests = Vec::new();
-        for _ in 0..count {
-            let nest = Flock::builder("pgbench").store(url).bind("127.0.0.1:0").stay_awake();
-            nests.push(
-                nest.species::<Account>().species::<Teller>().species::<Branch>().join().await?,
-            );
+        for _ in 0..plan.nests {
+            let mut nest = Flock::builder("pgbench").store(url).bind("127.0.0.1:0").stay_awake();
+            nest = nest.species::<Account>().species::<Teller>().species::<Branch>();
+            if plan.has_accounts && branches > 1 {
+                // `stay_awake` keeps only 250,000 birds on each nest.
+                nest = nest.idle_after::<Account>(Duration::from_secs(3600));
+            }
+            nests.push(nest.join().await?);
         }
         tokio::time::sleep(SETTLE).await;
         let bank = Self { nests, branches, requests: Cell::new(0), turnover: Cell::new(0) };
-        if branches == 1 {
+        if plan.has_accounts {
             let create =
                 async |id: u64| anyhow::Ok(bank.next().by_id::<Account>(id)?.create().await?);
-            let ids = stream::iter(0..ACCOUNTS_PER_BRANCH);
+            let ids = stream::iter(0..branches * ACCOUNTS_PER_BRANCH);
             ids.map(create).buffer_unordered(IN_FLIGHT).try_collect::<()>().await?;
         }
         Ok(bank)
