@@ -15,7 +15,7 @@
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
 //! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds.
-//! - `changes`: the statement that commits, and its arguments.
+//! - `changes`: the statement that commits, and its arguments. `expression`: puts its text together.
 //! - `views`: the tables and queries of views.
 //! - `inbox`: the table and queries of the inbox.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
@@ -27,6 +27,7 @@ mod bounded;
 mod changes;
 mod channel_binding;
 mod connection;
+mod expression;
 mod failure;
 mod functions;
 mod holders;

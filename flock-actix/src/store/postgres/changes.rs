@@ -11,10 +11,11 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::store::inbox::RowId;
+use crate::store::postgres::expression::{Argument, Expression};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::session::{Session, Values};
-use crate::store::postgres::views::arguments::{Arguments, Commit, append, append_or_null};
+use crate::store::postgres::views::arguments::Commit;
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};
 
@@ -37,14 +38,16 @@ pub(super) async fn send(
     rows: &Values<'_>,
 ) -> Result<Vec<Row>, Failure> {
     let columns = Columns::of(writes, schema);
-    let mut all = rows.to_vec();
-    let birds = columns.birds(&mut all);
-    let changes = columns.placeholders(&mut all);
-    let views = columns.views.placeholders(&mut all);
-    let accepted = format!("flock_write($1, {birds}{changes}{views})");
-    let accepted = columns.with_group_check(accepted, &mut all);
-    let accepted = columns.with_removals(accepted, &mut all);
-    db.query_often(&format!("SELECT {accepted}"), &all).await
+    let mut accepted = Expression::new(rows);
+    accepted.push("flock_write($1, ");
+    columns.add_birds(&mut accepted);
+    columns.add_changes(&mut accepted);
+    columns.views.add_to(&mut accepted);
+    accepted.push(")");
+    columns.wrap_in_group_check(&mut accepted);
+    columns.wrap_in_removals(&mut accepted);
+    accepted.prepend("SELECT ");
+    db.query_often(&accepted.sql, &accepted.arguments).await
 }
 
 /// A *place* is the position of a change's write, counted from 1.
@@ -122,61 +125,61 @@ impl<'a> Columns<'a> {
         all
     }
 
-    /// Returns the arguments for the birds' rows. If the inbox lacks a required row, `flock_inbox_claim`
+    /// Adds the arguments for the birds' rows. If the inbox lacks a required row, `flock_inbox_claim`
     /// replaces the stamp that its write has seen (`$4`) by the write's own (`$5`).
-    fn birds<'v>(&'v self, all: &mut Arguments<'v>) -> String {
-        let seen = match self.required.places.is_empty() {
-            true => "$4".into(),
-            false => format!("flock_inbox_claim($4, $5{})", append(all, self.required.values())),
-        };
-        format!("$2, $3, {seen}, $5, $6, $7, $8, $9")
+    fn add_birds<'v>(&'v self, call: &mut Expression<'v>) {
+        if self.required.places.is_empty() {
+            call.push("$2, $3, $4");
+        } else {
+            call.push("$2, $3, flock_inbox_claim($4, $5");
+            call.add(self.required.values());
+            call.push(")");
+        }
+        call.push(", $5, $6, $7, $8, $9");
     }
 
     /// Adds the arguments of `flock_write` for ranges, entries and receipts.
-    fn placeholders<'v>(&'v self, all: &mut Arguments<'v>) -> String {
-        let ranges = self.cleared_ranges.values();
-        let entries: Arguments<'v> = vec![
+    fn add_changes<'v>(&'v self, call: &mut Expression<'v>) {
+        let entries: [Argument<'v>; _] = [
             (&self.entry_places, Type::INT8_ARRAY),
             (&self.entry_keys, Type::BYTEA_ARRAY),
             (&self.entry_values, Type::BYTEA_ARRAY),
         ];
-        let receipts: Arguments<'v> = vec![
+        let receipts: [Argument<'v>; _] = [
             (&self.receipt_places, Type::INT8_ARRAY),
             (&self.receipt_keys, Type::BYTEA_ARRAY),
             (&self.receipt_values, Type::BYTEA_ARRAY),
             (&self.receipt_lives, Type::FLOAT8_ARRAY),
         ];
-        [
-            append_or_null(all, ranges, self.cleared_ranges.starts.len()),
-            append_or_null(all, entries, self.entry_keys.len()),
-            append_or_null(all, receipts, self.receipt_keys.len()),
-        ]
-        .concat()
+        call.add_arrays(self.cleared_ranges.values(), self.cleared_ranges.starts.len());
+        call.add_arrays(entries, self.entry_keys.len());
+        call.add_arrays(receipts, self.receipt_keys.len());
     }
 
     /// Wraps the expression for the accepted positions in the call that fails if a group is only partly accepted.
-    fn with_group_check<'v>(&'v self, sql: String, all: &mut Arguments<'v>) -> String {
+    fn wrap_in_group_check<'v>(&'v self, accepted: &mut Expression<'v>) {
         let (places, groups) = &self.grouped;
-        if places.is_empty() {
-            return sql;
+        if !places.is_empty() {
+            let own: [Argument<'v>; _] = [(places, Type::INT8_ARRAY), (groups, Type::INT8_ARRAY)];
+            accepted.push(", cardinality($2)");
+            accepted.wrap("flock_check_groups(", own);
         }
-        let own: Arguments<'v> = vec![(places, Type::INT8_ARRAY), (groups, Type::INT8_ARRAY)];
-        format!("flock_check_groups({sql}, cardinality($2){})", append(all, own))
     }
 
     /// Wraps it in the calls that remove trash and rows of the inbox.
-    fn with_removals<'v>(&'v self, mut sql: String, all: &mut Arguments<'v>) -> String {
+    fn wrap_in_removals<'v>(&'v self, accepted: &mut Expression<'v>) {
         if !self.trashed_ranges.starts.is_empty() || !self.deleted.0.is_empty() {
-            let mut own = self.trashed_ranges.values();
-            own.push((&self.deleted.0, Type::INT8_ARRAY));
-            own.push((&self.deleted.1, Type::TEXT_ARRAY));
-            own.push((&TRASHED_AT_ONCE, Type::INT8));
-            sql = format!("flock_add_trash($1, {sql}{})", append(all, own));
+            let last: [Argument<'v>; _] = [
+                (&self.deleted.0, Type::INT8_ARRAY),
+                (&self.deleted.1, Type::TEXT_ARRAY),
+                (&TRASHED_AT_ONCE, Type::INT8),
+            ];
+            accepted.add(self.trashed_ranges.values());
+            accepted.wrap("flock_add_trash($1, ", last);
         }
         if !self.taken.places.is_empty() {
-            sql = format!("flock_inbox_take($1, {sql}{})", append(all, self.taken.values()));
+            accepted.wrap("flock_inbox_take($1, ", self.taken.values());
         }
-        sql
     }
 }
 
@@ -189,8 +192,8 @@ impl<'a> InboxRows<'a> {
         }
     }
 
-    fn values(&self) -> Arguments<'_> {
-        vec![
+    fn values(&self) -> [Argument<'_>; 3] {
+        [
             (&self.places, Type::INT8_ARRAY),
             (&self.numbers, Type::INT8_ARRAY),
             (&self.keys, Type::BYTEA_ARRAY),
@@ -209,8 +212,8 @@ impl<'a> Ranges<'a> {
         ranges.iter().for_each(|it| self.add(bird, &it.start, &it.end));
     }
 
-    fn values(&self) -> Arguments<'_> {
-        vec![
+    fn values(&self) -> [Argument<'_>; 4] {
+        [
             (&self.birds.0, Type::INT8_ARRAY),
             (&self.birds.1, Type::TEXT_ARRAY),
             (&self.starts, Type::BYTEA_ARRAY),

@@ -237,10 +237,9 @@ impl ViewStore for PostgresStore {
                 (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
             ];
             let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
-            let mut values = values.to_vec();
-            let views = filled_views(part.rows_in);
-            let sql = format!("SELECT {} IS NOT NULL", put.call(&views, call, &mut values));
-            Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
+            let filled = put.after(&filled_views(part.rows_in), call, values);
+            let sql = format!("SELECT {} IS NOT NULL", filled.sql);
+            Ok(db.query_typed_one(&sql, &filled.arguments).await?.try_get(0)?)
         })
     }
 }
@@ -319,9 +318,9 @@ async fn fill(
     let call = "flock_view_fill($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
     // The subquery sees the scan as it was before the statement.
     let steps = "EXISTS (SELECT FROM flock_views WHERE id = $2 AND is_active AND filler = $7 AND scanned_to = $8)";
-    let mut values = values.to_vec();
-    let sql = format!("SELECT {}, {steps}", put.call(&filled_views(rows_in), call, &mut values));
-    let row = db.query_typed_one(&sql, &values).await?;
+    let filled = put.after(&filled_views(rows_in), call, values);
+    let sql = format!("SELECT {}, {steps}", filled.sql);
+    let row = db.query_typed_one(&sql, &filled.arguments).await?;
     let places: Vec<i64> = row.try_get(0)?;
     let accepted = (1..).take(birds.len()).map(|place| places.contains(&place)).collect();
     Ok(Filled { accepted, has_stepped: row.try_get(1)? })

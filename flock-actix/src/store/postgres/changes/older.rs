@@ -12,10 +12,10 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::store::postgres::changes::{Birds, Columns, Ranges, Schema};
+use crate::store::postgres::expression::{Argument, Expression};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::session::{Session, Values};
-use crate::store::postgres::views::arguments::{Arguments, append};
 use crate::store::{Status, Write};
 
 /// Evaluates to the flock's name, and turns the trigger for views off for the statement.
@@ -32,9 +32,13 @@ pub(in crate::store::postgres) async fn send(
     rows: &Values<'_>,
 ) -> Result<Vec<Row>, Failure> {
     let batch = Batch::of(writes, schema);
-    let mut all = rows.to_vec();
-    let sql = batch.query(schema, &mut all);
-    db.query_often(&sql, &all).await
+    let mut query = Expression::new(rows);
+    batch.add_commit(schema, &mut query);
+    if schema.has_views {
+        batch.wrap_in_views(&mut query);
+    }
+    query.prepend("SELECT ");
+    db.query_often(&query.sql, &query.arguments).await
 }
 
 /// The columns, with those that only `flock_change` takes.
@@ -85,42 +89,41 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn query<'v>(&'v self, schema: Schema, all: &mut Arguments<'v>) -> String {
+    /// Adds the expression for the accepted positions.
+    fn add_commit<'v>(&'v self, schema: Schema, accepted: &mut Expression<'v>) {
         let columns = &self.columns;
         let prefix = if schema.functions >= Functions::ForBatches { "flock_try" } else { "flock" };
         let flock = if schema.has_views { FLOCK_THAT_KEEPS_VIEWS } else { "$1" };
-        let mut accepted =
-            format!("ARRAY(SELECT {prefix}_commit({flock}, {}))", columns.birds(all));
+        accepted.push(&format!("ARRAY(SELECT {prefix}_commit({flock}, "));
+        columns.add_birds(accepted);
+        accepted.push("))");
         if !columns.cleared_ranges.starts.is_empty() {
-            let ranges = append(all, columns.cleared_ranges.values());
-            accepted = format!("{prefix}_clear($1, {accepted}{ranges})");
+            accepted.wrap(&format!("{prefix}_clear($1, "), columns.cleared_ranges.values());
         }
         let changed = [&self.kept.1, &self.cleared.1, &self.entry_names, &self.receipt_names];
         if changed.iter().any(|names| !names.is_empty()) {
-            accepted = format!("{prefix}_change($1, {accepted}{})", append(all, self.changes()));
+            accepted.wrap(&format!("{prefix}_change($1, "), self.changes());
         }
-        let accepted = columns.with_removals(accepted, all);
-        if schema.has_views {
-            self.with_views(&accepted, all)
-        } else {
-            format!("SELECT {accepted}")
-        }
+        columns.wrap_in_removals(accepted);
     }
 
-    /// Returns the query that evaluates `accepted`, changes the views, and has `accepted` as its first column.
-    fn with_views<'v>(&'v self, accepted: &str, all: &mut Arguments<'v>) -> String {
+    /// Makes the query evaluate that expression once, change the views, and return the expression's value first.
+    fn wrap_in_views<'v>(&'v self, query: &mut Expression<'v>) {
         let views = &self.columns.views;
-        let active =
-            format!("flock_view_commit($1, accepted, $2{})", append(all, views.arguments()));
-        let columns = match views.put.is_empty() {
-            true => format!("accepted, {active}"),
-            false => views.put.call(&active, "accepted", all),
-        };
-        format!("SELECT {columns} FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch")
+        let accepted = std::mem::take(&mut query.sql);
+        query.push("accepted, $2");
+        query.wrap("flock_view_commit($1, ", views.arguments());
+        if views.put.is_empty() {
+            query.prepend("accepted, ");
+        } else {
+            query.push(", accepted");
+            views.put.wrap(query);
+        }
+        query.push(&format!(" FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch"));
     }
 
     /// The arguments of `flock_change`.
-    fn changes(&self) -> Arguments<'_> {
+    fn changes(&self) -> Vec<Argument<'_>> {
         let columns = &self.columns;
         vec![
             (&self.kept.0, Type::INT8_ARRAY),

@@ -1,13 +1,11 @@
 //! The arguments of the functions that write view rows, as columns.
 
-use std::fmt::Write as _;
+use tokio_postgres::types::Type;
 
-use tokio_postgres::types::{ToSql, Type};
-
+use crate::store::postgres::expression::{Argument, Expression};
+use crate::store::postgres::session::Values;
 use crate::store::views::{Kept, Sources, StoredRow, ViewId};
 use crate::store::{Status, Write};
-
-pub(in crate::store::postgres) type Arguments<'a> = Vec<(&'a (dyn ToSql + Sync), Type)>;
 
 /// The position of a write, counted from 1, with a view and the bird's name.
 pub(super) type Owner<'a> = (i64, ViewId, &'a str);
@@ -69,18 +67,26 @@ impl<'a> Put<'a> {
         self.part_kept.is_empty()
     }
 
-    /// Returns the call, with these expressions as its first arguments. Adds the others to `all`.
-    pub(in crate::store::postgres) fn call<'v>(
+    /// Returns the call, with these expressions as its first arguments. They may refer to `values`.
+    pub(super) fn after<'v>(
         &'v self,
         views: &str,
         accepted: &str,
-        all: &mut Arguments<'v>,
-    ) -> String {
-        format!("flock_view_put({views}, {accepted}{})", append(all, self.arguments()))
+        values: &Values<'v>,
+    ) -> Expression<'v> {
+        let mut call = Expression::new(values);
+        call.push(&format!("{views}, {accepted}"));
+        self.wrap(&mut call);
+        call
     }
 
-    fn arguments(&self) -> Arguments<'_> {
-        vec![
+    /// Wraps the expression, which has the function's first two arguments, in the call.
+    pub(in crate::store::postgres) fn wrap<'v>(&'v self, first: &mut Expression<'v>) {
+        first.wrap("flock_view_put(", self.arguments());
+    }
+
+    fn arguments(&self) -> [Argument<'_>; 13] {
+        [
             (&self.parts.0, Type::INT8_ARRAY),
             (&self.parts.1, Type::INT8_ARRAY),
             (&self.parts.2, Type::TEXT_ARRAY),
@@ -133,44 +139,17 @@ impl<'a> Commit<'a> {
     }
 
     /// Adds the last arguments of `flock_write`.
-    pub(in crate::store::postgres) fn placeholders<'v>(
-        &'v self,
-        all: &mut Arguments<'v>,
-    ) -> String {
-        append_or_null(all, self.arguments(), self.kinds.len())
-            + &append_or_null(all, self.put.arguments(), self.put.part_kept.len())
+    pub(in crate::store::postgres) fn add_to<'v>(&'v self, call: &mut Expression<'v>) {
+        call.add_arrays(self.arguments(), self.kinds.len());
+        call.add_arrays(self.put.arguments(), self.put.part_kept.len());
     }
 
-    pub(in crate::store::postgres) fn arguments(&self) -> Arguments<'_> {
-        vec![
+    pub(in crate::store::postgres) fn arguments(&self) -> [Argument<'_>; 4] {
+        [
             (&self.kinds, Type::INT8_ARRAY),
             (&self.kind_species, Type::TEXT_ARRAY),
             (&self.kept.0, Type::INT8_ARRAY),
             (&self.kept.1, Type::INT8_ARRAY),
         ]
     }
-}
-
-/// Returns the placeholders of the new arguments, each after a comma.
-pub(in crate::store::postgres) fn append<'v>(
-    all: &mut Arguments<'v>,
-    new: Arguments<'v>,
-) -> String {
-    let first = all.len() + 1;
-    all.extend(new);
-    let mut sql = String::with_capacity(", $00".len() * (all.len() + 1 - first));
-    for number in first..=all.len() {
-        // Writing to a `String` can't fail.
-        let _ = write!(sql, ", ${number}");
-    }
-    sql
-}
-
-/// Like [`append`], for arrays of this length. Empty ones become `NULL`, which costs the server less.
-pub(in crate::store::postgres) fn append_or_null<'v>(
-    all: &mut Arguments<'v>,
-    arrays: Arguments<'v>,
-    length: usize,
-) -> String {
-    if length == 0 { ", NULL".repeat(arrays.len()) } else { append(all, arrays) }
 }
