@@ -28,12 +28,12 @@ pub(super) const FULL_INBOXES: usize = 16;
 pub(crate) struct FrameReceiver(pub(crate) Weak<DataPlane>);
 
 impl DataSink for FrameReceiver {
-    fn hold(&self) -> Option<Arc<dyn DataSink>> {
-        self.0.upgrade().map(|plane| Arc::new(plane) as Arc<dyn DataSink>)
+    fn hold(&self, batch: &mut dyn FnMut(Option<&dyn DataSink>)) {
+        batch(self.0.upgrade().as_ref().map(|plane| plane as &dyn DataSink));
     }
 
     /// Drops the frame. This is only called once the data plane is gone. Until then, links deliver
-    /// their frames to the sink that `hold` returns.
+    /// their frames to the sink that `hold` lends.
     fn on_frame(&self, _: &Arc<dyn DataLink>, _: &[u8]) {}
 
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]) {

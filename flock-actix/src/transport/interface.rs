@@ -104,13 +104,13 @@ pub(crate) trait Links: Send + Sync {
 
 /// How the links report to the data plane.
 pub(crate) trait DataSink: Send + Sync {
-    /// Returns a sink that holds a strong reference to the data plane. Links call this once per
+    /// Runs `batch` with a sink that holds a strong reference to the data plane. Links call this once per
     /// batch of frames, to avoid upgrading a weak reference for each frame.
     ///
     /// On `None`, links pass the frames to `self` instead. `None` means that the data plane is
     /// gone, or that `self` has no weak reference to upgrade.
-    fn hold(&self) -> Option<Arc<dyn DataSink>> {
-        None
+    fn hold(&self, batch: &mut dyn FnMut(Option<&dyn DataSink>)) {
+        batch(None);
     }
 
     /// Handles a received frame of kind 100 to 199, without its length prefix. The thread that

@@ -148,9 +148,26 @@ impl Links {
         context: &mut Option<TraceContext>,
     ) -> Result<usize, String> {
         link.alone.store(frames.holds_one(), Ordering::Relaxed);
-        // A strong reference to the data plane. It is dropped after this batch of frames, so that
-        // links don't keep the data plane alive.
-        let mut data: Option<(Arc<dyn DataSink>, Arc<dyn DataLink>)> = None;
+        let mut dispatched = Ok(0);
+        let mut batch = |held: Option<&dyn DataSink>| {
+            dispatched = self.dispatch_to(held.unwrap_or(&*self.data), link, frames, context);
+        };
+        match link.kind {
+            // Only for this batch of frames, so that links don't keep the data plane alive.
+            LinkKind::Data => self.data.hold(&mut batch),
+            LinkKind::Control => batch(None),
+        }
+        dispatched
+    }
+
+    fn dispatch_to(
+        &self,
+        data: &dyn DataSink,
+        link: &Arc<Connection>,
+        frames: &mut FrameDecoder,
+        context: &mut Option<TraceContext>,
+    ) -> Result<usize, String> {
+        let data_link: Arc<dyn DataLink> = link.clone();
         let on_frame = |frame: &[u8]| match link.kind {
             kind if LinkKind::of(frame) != Some(kind) => count(&self.counts.skipped),
             // Copy the frame. A reference would keep the whole read buffer alive for as long as the
@@ -166,10 +183,8 @@ impl Links {
                 }
             }
             LinkKind::Data => {
-                let hold = || self.data.hold().unwrap_or_else(|| self.data.clone());
-                let (data, link) = data.get_or_insert_with(|| (hold(), link.clone()));
-                let Some(parent) = context else { return data.on_frame(link, frame) };
-                data.on_traced(link, parent, frame);
+                let Some(parent) = context else { return data.on_frame(&data_link, frame) };
+                data.on_traced(&data_link, parent, frame);
                 *context = None;
             }
         };

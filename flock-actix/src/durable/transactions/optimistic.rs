@@ -8,6 +8,8 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::task::Poll;
 
+use smallvec::SmallVec;
+
 use crate::durable::transactions::hold::{self, Granted, Hold};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
@@ -66,7 +68,8 @@ pub(super) async fn try_all(
 
 /// Takes the answers as they come, so that a slow bird doesn't hide another's refusal.
 async fn first_refusal_or_all(plan: &Plan) -> Option<Begun<Vec<Hold>>> {
-    let mut tries = Vec::from_iter(plan.birds.iter().map(|bird| hold::try_alone(plan, bird)));
+    let mut tries: SmallVec<[_; 3]> =
+        plan.birds.iter().map(|bird| hold::try_alone(plan, bird)).collect();
     let mut holds = Vec::with_capacity(tries.len());
     poll_fn(|cx| {
         // A request that has resolved stays pending.

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use flock_proto::{CallId, SpeciesId, Time};
+use smallvec::SmallVec;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
@@ -29,7 +30,7 @@ pub(super) struct Pacer {
 
 /// The birds to renew. Clones share them, because a round gains birds while its leader waits.
 #[derive(Clone, Default)]
-pub(super) struct Leases(Arc<Mutex<Vec<Address>>>);
+pub(super) struct Leases(Arc<Mutex<SmallVec<[Address; 3]>>>);
 
 struct Timer {
     at: Time,
