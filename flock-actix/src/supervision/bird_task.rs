@@ -153,7 +153,7 @@ pub(super) struct Restarter {
 /// Rarely needed fields of a `Restarter`. They are allocated only for birds that use them.
 #[derive(Default)]
 pub(super) struct Rare {
-    pub(super) crashes: Option<CrashLog>,
+    pub(super) crashes: Option<Box<CrashLog>>,
     /// The bird's failed hatches since it last ran.
     pub(super) failures: Option<Failures>,
     /// The state to restore the first instance from.
@@ -197,7 +197,7 @@ impl Restarter {
             rare: None,
         };
         if !order.crashes.is_empty() || order.snapshot.is_some() || !order.merges.is_empty() {
-            let crashes = Some(restarter.crash_log(&order.crashes));
+            let crashes = Some(Box::new(restarter.crash_log(&order.crashes)));
             let snapshot = order.snapshot;
             let merges = order.merges;
             restarter.rare = Some(Box::new(Rare { crashes, snapshot, merges, ..Rare::default() }));
@@ -233,7 +233,7 @@ impl Restarter {
 
     pub(super) fn crashes(&mut self) -> &mut CrashLog {
         let log = self.crash_log(&[]);
-        self.rare().crashes.get_or_insert(log)
+        self.rare().crashes.get_or_insert_with(|| Box::new(log))
     }
 
     pub(super) fn entry(&self) -> &Arc<BirdEntry> {

@@ -107,7 +107,7 @@ impl Restarter {
             }
         }
         let now = self.plane().now();
-        let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_ref());
+        let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_deref());
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
         self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true

@@ -7,7 +7,7 @@ use crate::memory::{Budget, Charge, Usage};
 
 /// What Flock needs for an awake durable bird: its task, its turns, its gate, its mailbox and its record in
 /// the registry. The bench `memory` measures it.
-const BIRD: usize = 5600;
+const BIRD: usize = 4400;
 
 /// The bytes that a reminder takes in memory, without its value.
 const REMINDER: usize = 256;

@@ -83,7 +83,7 @@ pub(crate) struct StoredBird {
     /// What the previous instance on this nest has committed.
     previous: Option<Box<Lineage>>,
     /// The reminder whose handler an earlier instance on this nest didn't finish.
-    interrupted: Option<StoredReminder>,
+    interrupted: Option<Box<StoredReminder>>,
     /// The attempts at jobs outlive the instances. Set once an instance may have a job.
     attempts: Option<Rc<Attempts>>,
 }

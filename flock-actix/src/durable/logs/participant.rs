@@ -268,9 +268,7 @@ impl Participant for Logs {
             let newest = own.map(|(_, value)| value.clone()).collect();
             LogPart { newest, is_stored: true, ..LogPart::new(log) }
         };
-        let logs = Self(bird.record.stored_logs().map(part).collect());
-        bird.record.logs.clear();
-        logs
+        Self(bird.record.stored_logs().map(part).collect())
     }
 
     fn has_changes(&self) -> bool {

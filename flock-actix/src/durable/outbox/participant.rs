@@ -1,7 +1,6 @@
 //! The bird's outbox as a participant of turns. The `dispatcher` delivers what is committed.
 
 use std::collections::HashSet;
-use std::mem::take;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -22,7 +21,10 @@ const MAX_LOAD_OF_ONE: Load = Load { messages: 1024, bytes: 256 << 10 };
 #[derive(Default)]
 pub(crate) struct OutboxPart {
     sealed: Option<Box<Outbox>>,
-    open: OpenTurn,
+    /// `None` unless the open turn changes the outbox.
+    open: Option<Box<OpenTurn>>,
+    /// Whether the open turn commits the removal of delivered messages.
+    tidies: bool,
     /// Starts the task that delivers to one receiver. Only that task may use the turns.
     start: Option<Box<dyn Fn(BirdName)>>,
     /// The receivers that have a task.
@@ -37,12 +39,15 @@ struct OpenTurn {
     sent: Vec<(BirdName, OutboxMessage)>,
     given_up: Vec<(BirdName, u64)>,
     marks: Vec<(BirdName, Mark)>,
-    tidies: bool,
 }
 
 impl OutboxPart {
     pub(crate) fn sealed(&self) -> Option<&Outbox> {
         self.sealed.as_deref()
+    }
+
+    fn sent_in_open_turn(&self) -> &[(BirdName, OutboxMessage)] {
+        self.open.as_ref().map_or(&[], |open| &open.sent)
     }
 
     /// Adds a message in the open turn. The returns among `reminders` still count towards the limit.
@@ -54,17 +59,17 @@ impl OutboxPart {
         message: OutboxMessage,
     ) -> Result<(), OutboxError> {
         let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
-        let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
+        let open = self.sent_in_open_turn().iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
         let one = Load::of(sealed.chain(open).chain([&message.body]));
         let all = Load::of(self.unsettled(reminders).chain([&message.body]));
         all.check(turn.gate, to, one)?;
-        self.open.sent.push((to.clone(), message));
+        self.open.get_or_insert_default().sent.push((to.clone(), message));
         Ok(())
     }
 
     /// Whether earlier turns have left messages, whose delivery makes room.
     pub(crate) fn will_gain_room(&self, reminders: &ReminderList) -> bool {
-        self.unsettled(reminders).count() > self.open.sent.len()
+        self.unsettled(reminders).count() > self.sent_in_open_turn().len()
     }
 
     /// The messages that are neither delivered, nor back with their sender's handler.
@@ -74,17 +79,19 @@ impl OutboxPart {
     ) -> impl Iterator<Item = &'a Bytes> {
         let sealed = self.sealed.iter().flat_map(|it| it.messages()).map(|it| &it.body);
         let returns = reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
-        sealed.chain(returns).chain(self.open.sent.iter().map(|(_, message)| &message.body))
+        sealed
+            .chain(returns)
+            .chain(self.sent_in_open_turn().iter().map(|(_, message)| &message.body))
     }
 
     /// Removes a message in the open turn.
     pub(crate) fn give_up(&mut self, to: &BirdName, number: u64) {
-        self.open.given_up.push((to.clone(), number));
+        self.open.get_or_insert_default().given_up.push((to.clone(), number));
     }
 
     /// Marks messages in the open turn.
     pub(crate) fn mark(&mut self, to: &BirdName, mark: Mark) {
-        self.open.marks.push((to.clone(), mark));
+        self.open.get_or_insert_default().marks.push((to.clone(), mark));
     }
 
     /// Removes the messages to a receiver up to this number. That needs no commit of its own, because
@@ -97,7 +104,7 @@ impl OutboxPart {
 
     /// Makes the open turn commit the removal of delivered messages, unless another turn has.
     pub(crate) const fn tidy(&mut self) {
-        self.open.tidies = self.is_untidy;
+        self.tidies = self.is_untidy;
     }
 
     /// Whether the bird must stay awake for its outbox.
@@ -156,10 +163,7 @@ impl Participant for OutboxPart {
     }
 
     fn has_changes(&self) -> bool {
-        !self.open.marks.is_empty()
-            || self.open.tidies
-            || !self.open.sent.is_empty()
-            || !self.open.given_up.is_empty()
+        self.open.is_some() || self.tidies
     }
 
     fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
@@ -168,7 +172,9 @@ impl Participant for OutboxPart {
         if !self.has_changes() && !creates_bird {
             return;
         }
-        let OpenTurn { sent, given_up, marks, .. } = take(&mut self.open);
+        self.tidies = false;
+        let OpenTurn { sent, given_up, marks } =
+            self.open.take().map(|open| *open).unwrap_or_default();
         let storage = turn.gate.storage();
         for (to, number) in given_up {
             self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));
@@ -187,7 +193,8 @@ impl Participant for OutboxPart {
     }
 
     fn discard(&mut self) -> Result<(), String> {
-        self.open = OpenTurn::default();
+        self.open = None;
+        self.tidies = false;
         Ok(())
     }
 

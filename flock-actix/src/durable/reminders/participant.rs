@@ -335,8 +335,8 @@ impl Reminders {
     }
 
     /// The reminder that was firing when the instance ended.
-    pub(crate) fn interrupted(&self) -> Option<StoredReminder> {
-        self.interrupted.as_deref().cloned()
+    pub(crate) fn interrupted(&self) -> Option<Box<StoredReminder>> {
+        self.interrupted.clone()
     }
 
     /// Reports the handlers that the end of this instance has cut off for good.

@@ -12,8 +12,10 @@
 
 use std::mem::take;
 
+use bytes::Bytes;
+
 use crate::durable::format::effects::Effects;
-use crate::durable::format::record::Record;
+use crate::durable::format::record::{Birth, Record};
 use crate::durable::storage::gate::{Gate, HeldAnswer, MAX_WEIGHT};
 use crate::durable::storage::version::Version;
 use crate::durable::turns::discards::Discards;
@@ -26,8 +28,7 @@ use crate::store::{Changes, Status};
 pub(crate) struct Machine {
     phase: Phase,
     pub(super) parts: Participants,
-    /// The fields that no participant has taken.
-    record: Record,
+    identity: Identity,
     /// The number of the newest sealed version.
     version: u64,
     /// Whether the end of the open turn has anything to do.
@@ -36,6 +37,20 @@ pub(crate) struct Machine {
     waiters: Vec<HeldAnswer>,
     unpublished: Option<Box<Unpublished>>,
     pub(crate) discards: Discards,
+}
+
+/// The fields of the record that never change. The participants write all others.
+#[derive(Clone)]
+struct Identity {
+    birth: Birth,
+    args: Bytes,
+    labels: Vec<String>,
+}
+
+impl Identity {
+    fn of(Record { birth, args, labels, .. }: Record) -> Self {
+        Self { birth, args, labels }
+    }
 }
 
 enum Phase {
@@ -133,7 +148,7 @@ impl Machine {
         Self {
             phase: Phase::Hatching,
             parts: Participants::load(&mut bird),
-            record: bird.record,
+            identity: Identity::of(bird.record),
             version: 0,
             is_dirty: false,
             waiters: Vec::new(),
@@ -363,7 +378,8 @@ impl Machine {
     }
 
     fn sealed_record(&mut self) -> Record {
-        let mut record = self.record.clone();
+        let Identity { birth, args, labels } = self.identity.clone();
+        let mut record = Record::new(birth, args, labels);
         self.parts.each().for_each(|part| part.record(&mut record));
         record
     }

@@ -21,12 +21,21 @@ use crate::store::{Changes, Receipt};
 /// this instance's next commit.
 #[derive(Default)]
 pub(crate) struct Receipts {
-    /// When the last look-up began, and its results.
+    /// When the last look-up began.
     looked_up: Time,
-    found: HashMap<Bytes, Option<Bytes>>,
     filter: Option<KeyFilter>,
     /// Set once a bird without a filter has looked up a receipt.
     listing: Option<Box<KeyListing>>,
+    /// `None` until the instance meets its first key, which many never do.
+    recent: Option<Box<Recent>>,
+    restamps: bool,
+}
+
+/// The receipts that an instance has looked up, or is writing.
+#[derive(Default)]
+struct Recent {
+    /// The results of the last look-up.
+    found: HashMap<Bytes, Option<Bytes>>,
     /// Receipts that a look-up may not find yet, with the version that commits each.
     written: HashMap<Bytes, (Bytes, u64)>,
     by_version: VecDeque<(u64, Bytes)>,
@@ -37,7 +46,6 @@ pub(crate) struct Receipts {
     taken: Vec<RowId>,
     /// Those of them whose calls it has handled.
     required: Vec<RowId>,
-    restamps: bool,
 }
 
 /// What an instance knows of one receipt.
@@ -47,8 +55,14 @@ pub(crate) enum Known {
 }
 
 impl Receipts {
+    fn recent(&mut self) -> &mut Recent {
+        self.recent.get_or_insert_default()
+    }
+
     pub(crate) fn knows(&self, key: &[u8]) -> bool {
-        self.running.contains(key) || self.written.contains_key(key) || self.found.contains_key(key)
+        self.recent.as_deref().is_some_and(|Recent { running, written, found, .. }| {
+            running.contains(key) || written.contains_key(key) || found.contains_key(key)
+        })
     }
 
     /// Learns without a look-up that there is no such receipt, if the filter is sure of that.
@@ -62,7 +76,7 @@ impl Receipts {
         let is_new = filter.excludes(key, gate.has_lasting_row(), || gate.storage().clocks.now());
         if is_new || planted(Bug::HastyFilter) {
             self.looked_up = filter.read_at;
-            self.found.insert(key.clone(), None);
+            self.recent().found.insert(key.clone(), None);
         }
         self.knows(key)
     }
@@ -76,7 +90,9 @@ impl Receipts {
 
     /// Call this when no message waits, so that no result outlasts its receipt for long.
     pub(crate) fn forget_look_up(&mut self) {
-        self.found = HashMap::new();
+        if let Some(recent) = &mut self.recent {
+            recent.found = HashMap::new();
+        }
     }
 
     /// Takes the results of a look-up.
@@ -85,10 +101,10 @@ impl Receipts {
         if self.filter.is_none() {
             let in_vain = values.iter().filter(|it| it.is_none()).count();
             let mut listing = self.listing.take().unwrap_or_default();
-            self.filter = listing.advance(in_vain, self.written.keys(), gate);
+            self.filter = listing.advance(in_vain, self.recent().written.keys(), gate);
             self.listing = self.filter.is_none().then_some(listing);
         }
-        self.found.extend(keys.into_iter().zip(values));
+        self.recent().found.extend(keys.into_iter().zip(values));
     }
 
     /// Frees the hashes. The bird looks up each key for a while, and then lists those that haven't expired.
@@ -104,11 +120,12 @@ impl Receipts {
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
-        if self.running.contains(key) {
+        let recent = self.recent.as_ref()?;
+        if recent.running.contains(key) {
             return Some(Known::Running);
         }
-        let written = self.written.get(key).map(|(value, _)| Some(value.clone()));
-        written.or_else(|| self.found.get(key).cloned()).map(Known::Value)
+        let written = recent.written.get(key).map(|(value, _)| Some(value.clone()));
+        written.or_else(|| recent.found.get(key).cloned()).map(Known::Value)
     }
 
     /// The receipt, if it is known to exist and its handler doesn't run.
@@ -120,15 +137,16 @@ impl Receipts {
     }
 
     pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {
-        match is_running {
-            true => self.running.insert(key.clone()),
-            false => self.running.remove(key),
-        };
+        if is_running {
+            self.recent().running.insert(key.clone());
+        } else {
+            self.recent().running.remove(key);
+        }
     }
 
     /// Makes the open turn write a receipt.
     pub(crate) fn put(&mut self, key: Bytes, receipt: Receipt) {
-        self.open.insert(key, receipt);
+        self.recent().open.insert(key, receipt);
     }
 
     /// Makes the open turn give the name's row a new stamp, as a receipt does. That creates no bird.
@@ -138,8 +156,8 @@ impl Receipts {
 
     /// Makes the open turn remove a row from the inbox, and write its receipt.
     pub(crate) fn take_row(&mut self, row: RowId) {
-        self.open.extend([of_inbox_row(&row)]);
-        self.taken.push(row);
+        self.recent().open.extend([of_inbox_row(&row)]);
+        self.recent().taken.push(row);
     }
 
     /// Like [`Self::take_row`], for a row whose call the open turn has handled. The store refuses the turn
@@ -148,15 +166,16 @@ impl Receipts {
         self.take_row(row);
         // This check would also hide the bugs of receipts.
         if ![Bug::GoneRows, Bug::ForgottenRows, Bug::HastyFilter].into_iter().any(planted) {
-            self.required.push(row);
+            self.recent().required.push(row);
         }
     }
 
     #[inline]
     pub(crate) fn on_committed(&mut self, committed: u64) {
-        while let Some((_, key)) = self.by_version.pop_front_if(|(it, _)| *it <= committed) {
-            if self.written.get(&key).is_some_and(|(_, version)| *version <= committed) {
-                self.written.remove(&key);
+        let Some(Recent { by_version, written, .. }) = self.recent.as_deref_mut() else { return };
+        while let Some((_, key)) = by_version.pop_front_if(|(version, _)| *version <= committed) {
+            if written.get(&key).is_some_and(|(_, version)| *version <= committed) {
+                written.remove(&key);
             }
         }
     }
@@ -168,29 +187,32 @@ impl Participant for Receipts {
     }
 
     fn has_changes(&self) -> bool {
-        !self.open.is_empty() || self.restamps
+        self.recent.as_ref().is_some_and(|recent| !recent.open.is_empty()) || self.restamps
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
         self.restamps = false;
-        changes.taken_rows.append(&mut self.taken);
-        changes.required_rows.append(&mut self.required);
-        for (key, receipt) in std::mem::take(&mut self.open) {
+        let Some(recent) = &mut self.recent else { return };
+        changes.taken_rows.append(&mut recent.taken);
+        changes.required_rows.append(&mut recent.required);
+        for (key, receipt) in std::mem::take(&mut recent.open) {
             turn.gate.rely_on_look_up(self.looked_up);
-            self.found.remove(&key);
+            recent.found.remove(&key);
             self.filter.iter_mut().for_each(|it| it.add(&key));
             self.listing.iter_mut().for_each(|it| it.add(&key));
-            self.written.insert(key.clone(), (receipt.value.clone(), turn.version));
-            self.by_version.push_back((turn.version, key.clone()));
+            recent.written.insert(key.clone(), (receipt.value.clone(), turn.version));
+            recent.by_version.push_back((turn.version, key.clone()));
             changes.receipts.insert(key, receipt);
         }
     }
 
     fn discard(&mut self) -> Result<(), String> {
         self.restamps = false;
-        self.open.clear();
-        self.taken.clear();
-        self.required.clear();
+        if let Some(recent) = &mut self.recent {
+            recent.open.clear();
+            recent.taken.clear();
+            recent.required.clear();
+        }
         Ok(())
     }
 }

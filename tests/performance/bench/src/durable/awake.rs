@@ -31,7 +31,7 @@ const ROLE: &str = "awake-nest-";
 const FRONT: &str = "front";
 
 /// What the budget counts for an account, at least.
-const BIRD_BYTES: u64 = 5600;
+const BIRD_BYTES: u64 = 4400;
 
 const BUSY: u64 = 32;
 const CALLERS: usize = 256;
