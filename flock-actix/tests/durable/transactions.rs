@@ -2,6 +2,7 @@
 //!
 //! - `purse`: the birds of these tests.
 //! - `together`: what commits, what is undone, and keys.
+//! - `uncontended`: what a transaction costs if it meets no other.
 //! - `claims`: unique values. `owners`: the claims that birds own.
 //! - `queries`: closures that read the store.
 //! - `waits`: nothing hangs. `mistakes`: what is refused.
@@ -26,4 +27,5 @@ mod queries;
 mod rounds;
 mod shop;
 mod together;
+mod uncontended;
 mod waits;

@@ -5,6 +5,7 @@
 //! - `crowds`: many operations on one hot bird.
 //! - `erasures`: birds that are erased while a transaction names them.
 //! - `nicknames`: unique values.
+//! - `pairs`: transfers that meet no other, and share commits.
 //! - `random`: the scenario of a seed.
 //! - `stories`: scripts for the windows that random faults rarely hit.
 
@@ -13,6 +14,7 @@ mod crowds;
 mod erasures;
 mod market;
 mod nicknames;
+mod pairs;
 mod random;
 mod stories;
 

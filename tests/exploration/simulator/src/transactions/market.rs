@@ -13,6 +13,7 @@ use super::TransactionTally;
 use super::callers::{Callers, DEADLINE, Manner};
 use super::erasures::{Erased, Erasure, Visitor};
 use super::nicknames::{self, Player};
+use super::pairs::{self, Jar};
 use crate::panics::Watch;
 use crate::post::{Program, Setup};
 use crate::scenario_runner::ScenarioRunner;
@@ -29,6 +30,7 @@ pub(super) fn with_species(nest: Builder) -> Builder {
     transactions::add_to(nest)
         .species::<Visitor>()
         .species::<Player>()
+        .species::<Jar>()
         .restarts(1000, Duration::from_secs(1))
 }
 
@@ -123,6 +125,13 @@ impl Market<'_> {
         let Some(host) = self.world.some_up() else { return };
         let random = self.world.rng.next_u64();
         let run = async move |nest| nicknames::change(nest, random).await;
+        self.running.push(self.world.posts[host].ask(run));
+    }
+
+    pub(super) fn transfer_in_pairs(&mut self) {
+        let Some(host) = self.world.some_up() else { return };
+        let number = self.next_id();
+        let run = async move |nest| pairs::transfer_in_each(nest, number).await;
         self.running.push(self.world.posts[host].ask(run));
     }
 

@@ -1,4 +1,4 @@
-//! Random operations in four phases: beside a failing store, in a deploy, under all faults, and on a hot bird.
+//! Random operations in five phases: beside a failing store, in a deploy, under all faults, on a hot bird, and on a busy nest.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::TransactionTally;
 use super::callers::Manner;
 use super::erasures::Erasure;
 use super::market::{FRONT, Market, with_species};
-use super::nicknames;
+use super::{nicknames, pairs};
 use crate::post::{Post, Stage};
 use crate::rest::PATIENCE;
 use crate::{ScenarioResult, ledger};
@@ -33,7 +33,13 @@ pub fn run_transaction_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<T
         market.may_be_stale = true;
         market.suffer(100, Market::fail_anything)?;
         ledger::note("phase", "a hot bird");
-        market.suffer_in_crowds()
+        market.suffer_in_bursts(|market| {
+            market.send_crowd();
+            market.send_crowd();
+        })?;
+        ledger::note("phase", "a busy nest");
+        market.suffer_in_bursts(Market::transfer_in_pairs)?;
+        market.world.insist("L20", pairs::check)
     })
 }
 
@@ -65,10 +71,9 @@ impl Market<'_> {
         self.recover()
     }
 
-    fn suffer_in_crowds(&mut self) -> Option<()> {
+    fn suffer_in_bursts(&mut self, burst: fn(&mut Self)) -> Option<()> {
         for _ in 0..6 {
-            self.send_crowd();
-            self.send_crowd();
+            burst(self);
             self.pause(400);
             if self.world.rng.one_in(2) {
                 self.did.faults += 1;

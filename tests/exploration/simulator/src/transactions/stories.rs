@@ -137,7 +137,7 @@ impl Market<'_> {
         let since = ledger::now();
         self.call(Action::Transfer(between(0, 1)))?;
         // After an error of the store, birds would check their rows anyway.
-        self.store().go_back(since, 0);
+        self.store().restore(since);
         self.callers.history().records.pop();
         self.world.run(5_000);
         self.call(Action::Read(0))?;
