@@ -13,7 +13,7 @@ use crate::bench::*;
 use crate::birds::{List, Vault};
 
 /// Holds about a hundred small birds.
-const BUDGET: usize = 600_000;
+const BUDGET: usize = 480_000;
 
 /// How many shelves are awake, and the most that ever were.
 #[derive(Clone, Default)]

@@ -94,7 +94,7 @@ async fn keys_take_at_most_a_quarter_of_the_budget_and_still_count_beyond_it() {
     let bench = Bench::with(1, |nest| nest.species::<Meter>().memory_bytes(12_000)).await;
     for _ in 0..2 {
         reads_for(&bench, 0..600, 64).await;
-        assert!(bench.metric("flock_durable_bird_bytes").await < 9000.0);
+        assert!(bench.metric("flock_durable_bird_bytes").await < 7800.0);
     }
     assert_eq!(ticks(&bench).await, 600);
 }

@@ -8,7 +8,7 @@ use crate::bench::*;
 use crate::staying_awake::{Hoot, IDLE_TIME, hoot, owls};
 
 /// Holds about a hundred owls.
-const BUDGET: usize = 600_000;
+const BUDGET: usize = 480_000;
 
 async fn small_nest() -> Bench {
     Bench::with(1, |nest| owls(nest.memory_bytes(BUDGET))).await
