@@ -15,7 +15,7 @@
 //!
 //! - `lobby`: where transactions queue for busy birds. `usher`: the task that serves one queue.
 //! - `precedence`: keeps those that go alone from holding up the others.
-//! - `optimistic`: tries all birds of a transaction that meets no other.
+//! - `optimistic`: tries all birds of a transaction that meets no other. `try_breaker`: stops that while it often fails.
 //! - `taking`: waits for birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
 //! - `roster`: the members and their fates. `places`: which member may call which bird.
@@ -71,6 +71,7 @@ mod siblings;
 mod stats;
 mod stopwatch;
 mod taking;
+mod try_breaker;
 mod usher;
 pub(super) mod wanted;
 pub(super) mod wire;

@@ -8,9 +8,9 @@ use std::sync::{Mutex, OnceLock};
 use flock_proto::Time;
 
 use crate::durable::transactions::desk::Desk;
-use crate::durable::transactions::optimistic::TryBreaker;
 use crate::durable::transactions::queues::Queues;
 use crate::durable::transactions::stats::Stats;
+use crate::durable::transactions::try_breaker::TryBreaker;
 
 #[derive(Default)]
 pub(crate) struct NestTransactions {
