@@ -28,8 +28,17 @@ static EXECUTABLE: LazyLock<u64> = LazyLock::new(|| {
 /// The type tells apart two builds within one test program.
 pub(crate) fn of(species: TypeId, messages: &[&str]) -> BuildId {
     let mut hasher = DefaultHasher::new();
-    (*EXECUTABLE, species, messages).hash(&mut hasher);
+    (executable(), species, messages).hash(&mut hasher);
     BuildId(hasher.finish())
+}
+
+fn executable() -> u64 {
+    // All simulated nests are one program, and another program must be able to replay their seed.
+    #[cfg(feature = "turmoil")]
+    if crate::runtime::sockets::turmoil::Host::of_this_thread().is_some() {
+        return 0;
+    }
+    *EXECUTABLE
 }
 
 fn hash_of_executable() -> io::Result<u64> {
