@@ -53,13 +53,6 @@ pub(crate) struct CallInfo {
 }
 
 impl CallInfo {
-    /// Like `among`, for the messages that a transaction sends to its birds side by side. Writing the few of a lone
-    /// transaction at once costs less than waking the link's writer.
-    pub(super) const fn among_steps(&self) -> u32 {
-        const FEW: u32 = 3;
-        if self.among <= FEW { 1 } else { self.among }
-    }
-
     /// Creates the metadata of a cast (a one-way message). For a call, `id` and `is_call` are set
     /// later, when it is added to the pending calls.
     #[inline]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CallInfo, TRY};
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::error::CallError;
@@ -68,9 +68,6 @@ impl DataPlane {
         within: Duration,
     ) -> Option<Envelope> {
         let head = self.head(info, name, self.me(), self.members.load().fingerprint(), within);
-        let mut envelope = self.envelope(None, &head, body)?;
-        envelope.info_mut().among =
-            if info.message == TRY { info.among_steps() } else { info.among };
-        Some(envelope)
+        self.envelope(None, &head, body)
     }
 }

@@ -10,15 +10,14 @@ use flock_proto::{CallId, Pending, Time, Timeout};
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
-use crate::delivery::stats::SHARDS;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::runtime::{lock, threads};
 use crate::transport::interface::LinkId;
 
-/// Each thread uses one of the first half of the tables, so threads rarely contend for a lock. The
-/// second half has the timers, which must not count in [`CallInfo::among`].
-const TABLES: u32 = 2 * SHARDS;
+/// Number of tables for pending calls. Each thread uses one of them, so threads rarely contend for
+/// a lock.
+const TABLES: u32 = super::stats::SHARDS;
 
 /// Latency is measured for this many calls after each periodic deadline check, and only for a
 /// sample of the calls after that. So a lightly loaded nest measures every call.
@@ -97,26 +96,7 @@ impl PendingCalls {
         link: Option<LinkId>,
         caller: Arc<dyn PendingCaller>,
     ) -> Option<()> {
-        self.insert_into(threads::thread_number() % SHARDS, info, timeout, link, caller)
-    }
-
-    /// Adds a call that is never sent, and so times out at this time.
-    pub(crate) fn add_timer(&self, info: &mut CallInfo, at: Time) -> Option<Arc<Completion<()>>> {
-        let completion = Completion::new(None, |_, _| Ok(()));
-        let number = SHARDS + threads::thread_number() % SHARDS;
-        self.insert_into(number, info, Timeout::At(at), None, completion.clone())?;
-        Some(completion)
-    }
-
-    #[inline(always)]
-    fn insert_into(
-        &self,
-        number: u32,
-        info: &mut CallInfo,
-        timeout: Timeout,
-        link: Option<LinkId>,
-        caller: Arc<dyn PendingCaller>,
-    ) -> Option<()> {
+        let number = threads::thread_number() % TABLES;
         let mut table = lock(self.0.get(number as usize)?);
         info.weight = table.sample();
         let table = &mut table.calls;

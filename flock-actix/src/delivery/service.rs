@@ -150,7 +150,7 @@ impl DataPlane {
             self.on_service_call(None, &head, body);
             return Ok(answer);
         };
-        let among = if message == STEP { info.among_steps() } else { 1 };
+        let among = if message == STEP { info.among } else { 1 };
         let append = |head: &[u8], body: &[u8]| link.append_one_of(among, head, body);
         if DataFrame::Call(head, body).write(append).is_err() {
             self.pending.remove(info.id);

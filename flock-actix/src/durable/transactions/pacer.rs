@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
-use flock_proto::{CallId, SpeciesId, Time};
+use flock_proto::{CallId, SpeciesId, Time, Timeout};
 use smallvec::SmallVec;
 
 use crate::delivery::DataPlane;
@@ -120,7 +120,8 @@ impl Pacer {
     fn set_timer(&mut self, at: Time) -> Result<(), CallError> {
         self.cancel_timer();
         let mut info = CallInfo::new(self.plane.me(), SpeciesId(0), HOLD);
-        let elapsed = self.plane.pending_calls().add_timer(&mut info, at);
+        let elapsed =
+            self.plane.pending_calls().add(&mut info, |_, _| Ok(()), Timeout::At(at), None, None);
         self.timer =
             Some(Timer { at, call: info.id, elapsed: elapsed.ok_or(CallError::Overloaded)? });
         Ok(())
