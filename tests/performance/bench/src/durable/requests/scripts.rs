@@ -134,7 +134,9 @@ impl Plan {
         match (script, self) {
             (Script::TpcbLike, Self { scale: 1, is_far: false, .. }) => Some(1.3),
             (Script::TpcbLike, Self { scale: 1, is_far: true, .. }) => Some(4.0),
-            (Script::TpcbLike, Self { scale: 10, is_far: false, .. }) => Some(0.5),
+            (Script::TpcbLike, Self { scale: 10, is_far: false, has_accounts, .. }) => {
+                Some(if has_accounts { 0.9 } else { 0.5 })
+            }
             (Script::SimpleUpdate, Self { scale: 1, is_far: false, .. }) => Some(3.0),
             (Script::SelectOnly, Self { scale: 1, is_far: false, .. }) => Some(4.0),
             _ => None,
