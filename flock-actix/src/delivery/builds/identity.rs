@@ -35,7 +35,7 @@ pub(crate) fn of(species: TypeId, messages: &[&str]) -> BuildId {
 fn executable() -> u64 {
     // All simulated nests are one program, and another program must be able to replay their seed.
     #[cfg(feature = "turmoil")]
-    if crate::runtime::sockets::turmoil::Host::of_this_thread().is_some() {
+    if ::turmoil::in_simulation() {
         return 0;
     }
     *EXECUTABLE
