@@ -11,7 +11,7 @@ impl Nest {
     /// Runs after every input. Each step checks the current state, not what the input changed. Of
     /// the birds, it checks only those whose names an input or step has marked as dirty.
     pub(super) fn round(&mut self) {
-        // The inputs have come in the view that is about to change.
+        // Report displaced instances first, because the next steps may change the view.
         self.birds.forget_displaced(&mut self.io);
         // This nest's ID and state come next, because the view shows both.
         self.follow_horizon();

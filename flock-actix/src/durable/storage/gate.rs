@@ -103,7 +103,7 @@ struct State {
     species: String,
     /// The newest version that no commit has taken yet, and since when one has been waiting.
     next: Option<Box<(Version, Time)>>,
-    /// Boxed like `next`, because an idle bird has neither.
+    /// The commit in progress. It is boxed to keep idle birds small.
     flight: Option<Box<Flight>>,
     /// Ordered by `needs`.
     held: VecDeque<HeldAnswer>,

@@ -15,7 +15,7 @@ use crate::durable::transactions::plan::Plan;
 /// With fewer, the nest isn't busy enough to gain from a wait.
 const MIN_SIBLINGS: usize = 8;
 
-/// Counts a transaction as a sibling of the others, until it is dropped.
+/// A guard that keeps a transaction in its nest's count of those that will soon commit.
 pub(super) struct Sibling(Arc<Plan>);
 
 impl Sibling {

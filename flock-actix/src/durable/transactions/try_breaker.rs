@@ -1,4 +1,5 @@
-//! Turns the tries of a nest off while they often fail. Even then, a few transactions try, and so notice a change.
+//! A circuit breaker for `optimistic`, which asks for all birds of a transaction at once. While that often fails, most
+//! transactions of the nest skip it. A few still use it, so the breaker notices when it works again.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -8,7 +9,7 @@ pub(super) struct TryBreaker {
 }
 
 impl TryBreaker {
-    /// No transaction tries from this debt on. Each that is kept from it pays off 1.
+    /// Failures raise `debt`. At or above this limit, a transaction skips its try, and lowers `debt` by 1.
     const LIMIT: u32 = 48;
 
     /// A refusal wastes about twice the messages that a success saves.

@@ -151,8 +151,8 @@ impl Birds {
         self.moves.clear_queues();
     }
 
-    /// Schedules a check of the local birds that a new ring may concern. Among equal nests, a bird
-    /// that keeps its owner goes on running, or stays unplaced.
+    /// Schedules a check of the local birds after the ring has changed. If all nests can host the
+    /// same birds, it skips the running and the unplaced birds that this nest still owns.
     fn check_birds_after(&mut self, before: &View, view: &View) {
         let are_equal = before.is_uniform()
             && view.is_uniform()
