@@ -17,7 +17,7 @@ use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::request::{Reply, Unsent};
 use crate::delivery::stats::CallKind;
-use crate::durable::transactions::held_back::Tray;
+use crate::durable::transactions::deferred_casts::DeferredCasts;
 use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::flock::router::Router;
@@ -30,7 +30,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 
     fn handle(
         &mut self,
-        Call { to, message, span, tray, origin, deadline }: Call<B, M>,
+        Call { to, message, span, deferred, origin, deadline }: Call<B, M>,
         _: &mut Context<Self>,
     ) -> Self::Result {
         let _entered = span.map(|span| span.entered());
@@ -42,7 +42,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
             // The call is sent here and not when the future is polled, so that calls keep their
             // order.
             Some(message) => {
-                caught(|| Tray::within(tray, || send(message))).unwrap_or_else(|panic| {
+                caught(|| DeferredCasts::within(deferred, || send(message))).unwrap_or_else(|panic| {
                     tracing::error!("the code of a message for {} {panic}", to.name());
                     // The outcome is unknown, because the call may have been sent before the panic.
                     Reply::failed(CallError::OutcomeUnknown)
@@ -60,12 +60,12 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
     type Result = ();
 
-    fn handle(&mut self, Cast { to, message, span, tray }: Cast<B, M>, _: &mut Context<Self>) {
+    fn handle(&mut self, Cast { to, message, span, deferred }: Cast<B, M>, _: &mut Context<Self>) {
         let _entered = span.map(|span| span.entered());
         let Some(message) = message.take() else {
             return to.to.home().into_iter().for_each(|plane| plane.losses.count_lost_cast());
         };
-        if let Err(panic) = caught(|| Tray::within(tray, || to.do_send(message))) {
+        if let Err(panic) = caught(|| DeferredCasts::within(deferred, || to.do_send(message))) {
             tracing::error!("the code of a message for {} {panic}", to.name());
         }
     }
@@ -78,7 +78,7 @@ pub struct Call<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
-    tray: Option<Tray>,
+    deferred: Option<DeferredCasts>,
     origin: Origin,
     deadline: Option<Duration>,
 }
@@ -86,8 +86,8 @@ pub struct Call<B, M> {
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        let Cast { to, message, span, tray } = Cast::new(to, message);
-        Self { to, message, span, tray, origin: Origin::current(), deadline: None }
+        let Cast { to, message, span, deferred } = Cast::new(to, message);
+        Self { to, message, span, deferred, origin: Origin::current(), deadline: None }
     }
 
     /// Sets how long the router waits for the answer, as [`Outgoing::deadline`](crate::calls::Outgoing::deadline)
@@ -108,7 +108,7 @@ pub struct Cast<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
-    tray: Option<Tray>,
+    deferred: Option<DeferredCasts>,
 }
 
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
@@ -118,8 +118,8 @@ impl<B: Hears<M>, M: Wire> Cast<B, M> {
         let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
         let message =
             if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
-        let tray = B::DURABLE.then(Tray::current).flatten();
-        Self { to: to.clone(), message, span: spans::are_on().then(Span::current), tray }
+        let deferred = B::DURABLE.then(DeferredCasts::current).flatten();
+        Self { to: to.clone(), message, span: spans::are_on().then(Span::current), deferred }
     }
 }
 

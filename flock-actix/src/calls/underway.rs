@@ -19,7 +19,7 @@ use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::PendingCaller;
 use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
-use crate::durable::transactions::{held_back, scope};
+use crate::durable::transactions::{deferred_casts, scope};
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::runtime::tasks::BoxFuture;
@@ -114,7 +114,7 @@ impl Underway {
         let mut info = callee.info(plane, plane.hlc());
         // Only an `Envelope` can carry the call's span.
         let way = match TRACED {
-            _ if callee.is_durable && held_back::applies() => Way::AfterCommit,
+            _ if callee.is_durable && deferred_casts::applies() => Way::AfterCommit,
             true => Way::Unknown,
             false => to.way(plane, info.species),
         };
@@ -173,8 +173,8 @@ impl Underway {
         let envelope =
             envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
         let no_room = envelope.and_then(|envelope| {
-            if callee.is_durable && held_back::applies() {
-                held_back::keep(to, envelope);
+            if callee.is_durable && deferred_casts::applies() {
+                deferred_casts::keep(to, envelope);
                 return None;
             }
             to.dispatch(plane, &Way::Unknown, envelope).err()
@@ -284,8 +284,8 @@ pub(super) fn cast(
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
         .flatten();
     let way = match parent {
-        _ if callee.is_durable && held_back::applies() => {
-            within = within.saturating_add(held_back::EXTRA_TIME);
+        _ if callee.is_durable && deferred_casts::applies() => {
+            within = within.saturating_add(deferred_casts::EXTRA_TIME);
             Way::AfterCommit
         }
         Some(_) => Way::Unknown,
@@ -348,7 +348,7 @@ impl Post<'_> {
             None => letter.seal(info),
         };
         if matches!(self.way, Way::AfterCommit) {
-            held_back::keep(self.to, envelope);
+            deferred_casts::keep(self.to, envelope);
             return Sent::Accepted;
         }
         match self.to.dispatch(self.plane, self.way, envelope) {

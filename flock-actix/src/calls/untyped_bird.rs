@@ -14,7 +14,7 @@ use crate::codec::Value;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::send::Target;
-use crate::durable::transactions::{held_back, scope};
+use crate::durable::transactions::{deferred_casts, scope};
 use crate::error::CallError;
 
 /// How a `BirdRecipient` is sent and stored.
@@ -84,11 +84,11 @@ impl UntypedBird {
             Ok(body) => body,
             Err(error) => return plane.losses.lose_cast(name, &error),
         };
-        let awaits_commit = self.callee.is_durable && held_back::applies();
-        let extra = if awaits_commit { held_back::EXTRA_TIME } else { Duration::ZERO };
+        let awaits_commit = self.callee.is_durable && deferred_casts::applies();
+        let extra = if awaits_commit { deferred_casts::EXTRA_TIME } else { Duration::ZERO };
         let within = plane.settings.call_deadline.saturating_add(extra);
         match plane.own_envelope(name.as_str(), &self.info(plane), &body.0, within) {
-            Some(envelope) if awaits_commit => held_back::keep(&self.to, envelope),
+            Some(envelope) if awaits_commit => deferred_casts::keep(&self.to, envelope),
             Some(envelope) => plane.dispatch_or_fail(name.as_str(), envelope),
             None => {}
         }

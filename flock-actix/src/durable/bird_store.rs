@@ -38,7 +38,7 @@ impl BirdStore for Arc<Storage> {
     }
 
     fn on_step(&self, body: &[u8], reply: ReplyTo) {
-        self.transactions.desk.pass_on(body, reply);
+        self.transactions.held_birds.deliver(body, reply);
     }
 
     fn load(&self) -> Load {

@@ -120,7 +120,7 @@ impl NestParts {
         self.hand_over_rates().await;
         if let Some(storage) = self.storage.clone().filter(|_| left_behind.is_empty()) {
             // Not on the control thread, because a store may be a user's code.
-            let _ = self.threads.executors.at(None).spawn(orphans::sign_off(storage)).await;
+            let _ = self.threads.executors.at(None).spawn(orphans::note_clean_leave(storage)).await;
         }
         let rest = self.plane.settings.leave_timeout.saturating_sub(began.elapsed());
         let sent = self.hand_over_backlogs(backlogs_before);

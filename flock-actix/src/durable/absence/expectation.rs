@@ -70,12 +70,12 @@ impl Expectation {
     }
 
     pub(crate) fn is_in(reminder: &StoredReminder) -> bool {
-        reminder.value.as_ref().is_some_and(|it| it.message == MESSAGE)
+        reminder.value.as_ref().is_some_and(|value| value.message == MESSAGE)
     }
 
     /// `None` for any other reminder. An unreadable one then fails for lack of a handler.
     pub(crate) fn of(reminder: &StoredReminder) -> Option<Self> {
-        let value = reminder.value.as_ref().filter(|it| it.message == MESSAGE)?;
+        let value = reminder.value.as_ref().filter(|value| value.message == MESSAGE)?;
         let Payload { patience, phase } = codec::decode(&value.bytes).ok()?;
         Some(Self { name: reminder.name.clone(), patience, phase, due: reminder.due })
     }

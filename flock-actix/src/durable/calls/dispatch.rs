@@ -26,7 +26,7 @@ use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::rewrite::PAUSE;
 use crate::durable::signals::wake::CHECK;
-use crate::durable::transactions::wanted::Wanted;
+use crate::durable::transactions::hold_request::HoldRequest;
 use crate::durable::transactions::wire::{Dialect, RoundRequest};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -79,7 +79,7 @@ impl Dispatch<'_> {
             }
             let key = wrapped.terms.receipt_key();
             self.was_taken.set(true);
-            let bird = Wanted {
+            let bird = HoldRequest {
                 turns: turns.clone(),
                 entry: self.entry.clone(),
                 handlers,

@@ -4,24 +4,24 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use crate::durable::transactions::body::{Calls, Transaction};
-use crate::durable::transactions::finding::Finder;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::limits::RUN_WITHIN;
-use crate::durable::transactions::pacer::Pacer;
-use crate::durable::transactions::roster::Returned;
-use crate::durable::transactions::round::Seat;
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::round_state::Returned;
+use crate::durable::transactions::round::Membership;
 use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::overload::origin::Origin;
 
 pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
-    seat: &mut Seat,
-    pacer: &mut Pacer,
-    finder: Arc<Finder>,
+    membership: &mut Membership,
+    timer: &mut LeaseTimer,
+    unnamed_birds: Arc<UnnamedBirds>,
     body: impl FnOnce(Transaction) -> F,
 ) -> Result<Returned, CallError> {
-    let (calls, mut interrupted) = Calls::new(seat.roster.clone(), seat.member, finder);
-    if let Some(leases) = seat.leases() {
-        pacer.leases = leases;
+    let (calls, mut interrupted) = Calls::new(membership.round_state.clone(), membership.member, unnamed_birds);
+    if let Some(leases) = membership.leases() {
+        timer.leases = leases;
     }
     let body = Origin::Inside.of_task(body(Transaction(calls.clone())));
     let body = async {
@@ -31,7 +31,7 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
             returned = scope::as_body(calls.watch(body)) => returned,
         }
     };
-    let returned = supervise(seat, pacer, &calls, body).await?;
+    let returned = supervise(membership, timer, &calls, body).await?;
     // The code may have stopped waiting for the call that has failed.
     if let Ok(error) = interrupted.try_recv() {
         return Err(error);
@@ -41,26 +41,26 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
 }
 
 async fn supervise(
-    seat: &mut Seat,
-    pacer: &mut Pacer,
+    membership: &mut Membership,
+    timer: &mut LeaseTimer,
     calls: &Calls,
     body: impl Future<Output = Result<Returned, CallError>>,
 ) -> Result<Returned, CallError> {
     let mut body = pin!(body);
     let returned = tokio::select! {
         biased;
-        () = seat.evicted() => Some(Err(CallError::Interrupted)),
-        returned = pacer.wait_while(|| calls.deadline(), &mut body) => returned?,
+        () = membership.evicted() => Some(Err(CallError::Interrupted)),
+        returned = timer.wait_while(|| calls.deadline(), &mut body) => returned?,
     };
     calls.check_time()?;
     if let Some(returned) = returned {
         return returned;
     }
     calls.check_share()?;
-    seat.leave();
-    pacer.leases.clear();
+    membership.leave();
+    timer.leases.clear();
     // Only the open call's answer tells a method that blocks from a nest that is frozen.
-    let _ = pacer.wait_until(calls.plan.plane.now() + RUN_WITHIN, body).await;
+    let _ = timer.wait_until(calls.plan.plane.now() + RUN_WITHIN, body).await;
     calls.check_time()?;
     Err(CallError::TimedOut)
 }

@@ -21,10 +21,10 @@ use crate::delivery::DataPlane;
 use crate::delivery::builds::names;
 use crate::delivery::send::Target;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::finding::Finder;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
-use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::roster::{Returned, Roster};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::scope;
 use crate::durable::transactions::stopwatch::Stopwatch;
 use crate::durable::transactions::wire::{self, MethodAnswer, MethodCall, not_stored};
@@ -40,9 +40,9 @@ pub struct Transaction(pub(super) Arc<Calls>);
 /// The calls of one attempt.
 pub(super) struct Calls {
     pub(super) plan: Arc<Plan>,
-    roster: Arc<Roster>,
+    round_state: Arc<RoundState>,
     member: usize,
-    finder: Arc<Finder>,
+    unnamed_birds: Arc<UnnamedBirds>,
     state: Mutex<State>,
     stopwatch: Mutex<Stopwatch>,
     new_claims: Mutex<Vec<(BirdName, String)>>,
@@ -123,7 +123,7 @@ impl Transaction {
     ) -> R {
         let payload = wire::encode(body).into();
         let call = MethodCall { message: message.0, payload, trace: None, is_excused: true };
-        let bird = Named { target: target.clone(), species };
+        let bird = BirdTarget { target: target.clone(), species };
         let answer = self.0.send(&bird, call).await;
         self.or_fail(answer.and_then(|answer| codec::decode(&answer))).await
     }
@@ -141,12 +141,12 @@ impl Transaction {
         let payload =
             Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, Format::Extended, &message)?.0);
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
-        let trace = span.as_ref().and_then(|it| it.in_scope(spans::current));
+        let trace = span.as_ref().and_then(|span| span.in_scope(spans::current));
         names::note(B::ID, B::NAME);
         let call = MethodCall { message: B::ID.0, payload, trace, is_excused: true };
-        let bird = Named { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
+        let bird = BirdTarget { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
         let answer = self.0.send(&bird, call).await;
-        span.inspect(|it| spans::finish(it, answer.as_ref().err().map(CallError::label)));
+        span.inspect(|span| spans::finish(span, answer.as_ref().err().map(CallError::label)));
         let refusal = "the transaction is undone, because an answer is refused";
         self.0.plan.plane.decode_by(&const { field_rules::of::<B>() }, refusal, &answer?)
     }
@@ -155,33 +155,33 @@ impl Transaction {
 impl Calls {
     /// The receiver gets the first error of a call.
     pub(super) fn new(
-        roster: Arc<Roster>,
+        round_state: Arc<RoundState>,
         member: usize,
-        finder: Arc<Finder>,
+        unnamed_birds: Arc<UnnamedBirds>,
     ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
-        let plan = roster.plan(member).clone();
+        let plan = round_state.plan(member).clone();
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
         let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
         let new_claims = Mutex::default();
-        let calls = Self { plan, roster, member, finder, state, stopwatch, new_claims };
+        let calls = Self { plan, round_state, member, unnamed_birds, state, stopwatch, new_claims };
         (Arc::new(calls), interrupted)
     }
 
     fn send<'a>(
         &'a self,
-        bird: &'a Named,
+        bird: &'a BirdTarget,
         call: MethodCall,
     ) -> BoxFuture<'a, Result<Bytes, CallError>> {
         Box::pin(async move {
-            self.finder.admit(bird)?;
+            self.unnamed_birds.admit(bird)?;
             let plane = &self.plan.plane;
             self.check_time()?;
             self.check_share()?;
             lock(&self.state).begin(call.payload.len())?;
             lock(&self.stopwatch).on_call(plane.now());
-            let take = || self.finder.clone().take(bird.clone(), self.roster.is_shared());
-            let answered = self.roster.call(self.member, bird, call, take);
+            let take = || self.unnamed_birds.clone().take(bird.clone(), self.round_state.is_shared());
+            let answered = self.round_state.call(self.member, bird, call, take);
             let MethodAnswer { answer, is_err, micros } = answered.await?;
             if is_err {
                 lock(&self.state).failed.get_or_insert_with(|| bird.name().clone());
@@ -212,7 +212,7 @@ impl Calls {
             set_polled(false);
             // Whatever else the code awaits may be a query, through the user's own connection to the database.
             let may_query = scope::has_queried() || (polled.is_pending() && self.awaits_no_call());
-            if may_query && let Err(error) = self.roster.admit_query(self.member) {
+            if may_query && let Err(error) = self.round_state.admit_query(self.member) {
                 return Poll::Ready(Err(error));
             }
             polled
@@ -229,7 +229,7 @@ impl Calls {
     }
 
     pub(super) fn deadline(&self) -> Time {
-        let budget = if self.roster.is_shared() { SHARE_OF_ROUND } else { BODY_WITHIN };
+        let budget = if self.round_state.is_shared() { SHARE_OF_ROUND } else { BODY_WITHIN };
         lock(&self.stopwatch).deadline(budget)
     }
 
@@ -239,8 +239,8 @@ impl Calls {
 
     /// Slow code must leave a round that it shares.
     pub(super) fn check_share(&self) -> Result<(), CallError> {
-        if self.roster.is_shared() && self.used() >= SHARE_OF_ROUND {
-            self.roster.blame(self.member);
+        if self.round_state.is_shared() && self.used() >= SHARE_OF_ROUND {
+            self.round_state.blame(self.member);
             return Err(CallError::Interrupted);
         }
         Ok(())
@@ -278,7 +278,7 @@ impl State {
     fn refuse_after_failure(&self) -> Result<(), TransactionRefusal> {
         self.failed
             .as_ref()
-            .map_or(Ok(()), |it| Err(TransactionRefusal::IgnoredError(it.as_str().into())))
+            .map_or(Ok(()), |bird| Err(TransactionRefusal::IgnoredError(bird.as_str().into())))
     }
 }
 

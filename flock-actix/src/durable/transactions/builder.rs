@@ -15,8 +15,8 @@ use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::durable::calls::claims::Encode as _;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::coordinator::Coordinator;
-use crate::durable::transactions::plan::{Key, Named, Plan};
-use crate::durable::transactions::roster::Returned;
+use crate::durable::transactions::plan::{Key, BirdTarget, Plan};
+use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::stats::Ending;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
@@ -25,8 +25,8 @@ use crate::spans;
 /// A transaction that hasn't begun. [`Transact`] makes one.
 #[must_use = "a transaction begins when its `run` is awaited"]
 pub struct TransactionBuilder {
-    home: Named,
-    others: Vec<Named>,
+    home: BirdTarget,
+    others: Vec<BirdTarget>,
     key: Result<Option<Key>, CallError>,
     within: Duration,
     may_be_shed: bool,
@@ -96,8 +96,8 @@ impl<B: Durable> Transact for BirdRef<B> {
     }
 }
 
-fn named<B: Durable>(bird: &BirdRef<B>) -> Named {
-    Named { target: bird.to.clone(), species: const { SpeciesId::of(B::SPECIES) } }
+fn named<B: Durable>(bird: &BirdRef<B>) -> BirdTarget {
+    BirdTarget { target: bird.to.clone(), species: const { SpeciesId::of(B::SPECIES) } }
 }
 
 impl TransactionBuilder {
@@ -177,7 +177,7 @@ impl TransactionBuilder {
             let first = Coordinator::new(plan.clone(), self.within, pass.take());
             Box::pin(first.run(body.clone())).await?;
         }
-        let name = plan.key.as_ref().map_or("read", |it| it.name);
+        let name = plan.key.as_ref().map_or("read", |key| key.name);
         let span = spans::transaction(name, plan.home.name(), plan.birds.len());
         let run = Box::pin(Coordinator::new(plan.clone(), self.within, pass).run(body));
         let answer = run.instrument(span.clone()).await;

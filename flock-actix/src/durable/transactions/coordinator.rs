@@ -9,17 +9,17 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::transactions::body::Transaction;
-use crate::durable::transactions::finding::Finder;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::joining::Joining;
 use crate::durable::transactions::limits::MAX_BIRDS;
-use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::Plan;
-use crate::durable::transactions::roster::Returned;
-use crate::durable::transactions::round::{Seat, make_check_rows};
+use crate::durable::transactions::round_state::Returned;
+use crate::durable::transactions::round::{Membership, make_check_rows};
 use crate::durable::transactions::stats::Ending;
-use crate::durable::transactions::taking::Begun;
+use crate::durable::transactions::acquire::Acquired;
 use crate::durable::transactions::wire::not_stored;
-use crate::durable::transactions::{attempt, orphans, parts, scope};
+use crate::durable::transactions::{attempt, orphans, part_receipts, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
 use crate::overload::shedder::Pass;
@@ -36,7 +36,7 @@ const ATTEMPTS_WITHOUT_BIRD: u32 = 6;
 
 pub(super) struct Coordinator {
     plan: Arc<Plan>,
-    pacer: Pacer,
+    timer: LeaseTimer,
     joining: Joining,
     backoff: Backoff,
     /// Whether the commit of an attempt may have landed.
@@ -56,7 +56,7 @@ enum Finished {
 impl Coordinator {
     pub(super) fn new(plan: Arc<Plan>, within: Duration, pass: Option<Pass>) -> Self {
         Self {
-            pacer: Pacer::new(plan.plane.clone(), plan.plane.now() + within),
+            timer: LeaseTimer::new(plan.plane.clone(), plan.plane.now() + within),
             joining: Joining::new(plan.clone(), pass),
             plan,
             backoff: Backoff::CALLS,
@@ -75,7 +75,7 @@ impl Coordinator {
         loop {
             let attempt = self.attempt(body.clone());
             let finished = attempt.await;
-            self.pacer.leases.clear();
+            self.timer.leases.clear();
             match finished.transpose() {
                 None => self.plan.storage.transactions.stats.note_abort(),
                 Some(Err(error)) if self.pause_after(&error).await => {}
@@ -89,24 +89,24 @@ impl Coordinator {
         &mut self,
         body: impl FnOnce(Transaction) -> F,
     ) -> Result<Option<Finished>, CallError> {
-        let mut seat = match self.begin().await {
-            Ok(Begun::Holds(seat)) => seat,
-            Ok(Begun::Receipt(receipt)) => return Ok(Some(Finished::Before(receipt))),
+        let mut membership = match self.begin().await {
+            Ok(Acquired::Holds(membership)) => membership,
+            Ok(Acquired::Receipt(receipt)) => return Ok(Some(Finished::Before(receipt))),
             Err(error) => return self.on_not_begun(error).map(|()| None),
         };
-        let finder = Arc::new(Finder::new(self.plan.clone(), self.joining.misses));
-        let returned = attempt::run(&mut seat, &mut self.pacer, finder.clone(), body).await;
-        match self.finish(&mut seat, returned).await {
+        let unnamed_birds = Arc::new(UnnamedBirds::new(self.plan.clone(), self.joining.misses));
+        let returned = attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), body).await;
+        match self.finish(&mut membership, returned).await {
             Ok(finished) => Ok(Some(finished)),
-            Err(error) => self.on_failed(&seat, &finder, error).map(|()| None),
+            Err(error) => self.on_failed(&membership, &unnamed_birds, error).map(|()| None),
         }
     }
 
     /// This, `finish` and `conclude` have a box, or each user's program would compile them.
-    fn begin(&mut self) -> BoxFuture<'_, Result<Begun<Seat>, CallError>> {
+    fn begin(&mut self) -> BoxFuture<'_, Result<Acquired<Membership>, CallError>> {
         Box::pin(async {
             self.check_conditions().await?;
-            self.joining.join(&mut self.pacer).await
+            self.joining.join(&mut self.timer).await
         })
     }
 
@@ -127,11 +127,11 @@ impl Coordinator {
         if scope::is_in_old_job() && !planted(Bug::AgelessKeys) {
             return Err(TransactionRefusal::KeyTooOld.into());
         }
-        self.pacer.wait(orphans::announce(plane, storage)).await?;
+        self.timer.wait(orphans::announce(plane, storage)).await?;
         if storage.client.problem().is_some() {
             // Nothing else may show that reads work again.
             let read = storage.reads.preview(self.plan.home.name());
-            self.pacer.wait_until(self.pacer.deadline, read).await?.map_err(not_stored)?;
+            self.timer.wait_until(self.timer.deadline, read).await?.map_err(not_stored)?;
         }
         // The birds would be held in vain, and then couldn't hatch again.
         storage.client.problem().map(not_stored).map_or(Ok(()), Err)
@@ -139,14 +139,14 @@ impl Coordinator {
 
     fn finish<'a>(
         &'a mut self,
-        seat: &'a mut Seat,
+        membership: &'a mut Membership,
         returned: Result<Returned, CallError>,
     ) -> BoxFuture<'a, Result<Finished, CallError>> {
         Box::pin(async move {
-            if self.plan.key.is_none() && seat.roster.has_missed(seat.member) {
+            if self.plan.key.is_none() && membership.round_state.has_missed(membership.member) {
                 // A reader ends as after an `Err`, because undoing its calls could restart their birds.
                 let declined = Returned { answer: Bytes::new(), is_err: true };
-                seat.finish(&declined, &mut self.pacer).await?;
+                membership.finish(&declined, &mut self.timer).await?;
                 return returned.and(Err(CallError::Interrupted));
             }
             let returned = returned?;
@@ -155,7 +155,7 @@ impl Coordinator {
                 check_size(what, returned.answer.len(), self.plan.plane.settings.snapshot_bytes)
                     .map_err(CallError::NotEncodable)?;
             }
-            seat.finish(&returned, &mut self.pacer).await?;
+            membership.finish(&returned, &mut self.timer).await?;
             Ok(Finished::Ran(returned))
         })
     }
@@ -178,31 +178,31 @@ impl Coordinator {
     /// Passes the error on, unless the attempt has only missed a bird.
     fn on_failed(
         &mut self,
-        seat: &Seat,
-        finder: &Finder,
+        membership: &Membership,
+        unnamed_birds: &UnnamedBirds,
         error: CallError,
     ) -> Result<(), CallError> {
-        let found = finder.found();
+        let found = unnamed_birds.found();
         let error = self.plan.refine(error, &found);
-        self.is_in_doubt |= seat.may_have_landed();
-        if !error.is_transient() || seat.roster.is_to_blame(seat.member) {
+        self.is_in_doubt |= membership.may_have_landed();
+        if !error.is_transient() || membership.round_state.is_to_blame(membership.member) {
             self.joining.go_alone();
         }
         // The cause may be a change of an earlier member, which can still be undone.
-        let is_premature = is_final(&error) && seat.roster.follows_changes(seat.member);
+        let is_premature = is_final(&error) && membership.round_state.follows_changes(membership.member);
         let error = if is_premature { CallError::Interrupted } else { error };
         if error.is_transient()
             && let Some(plan) = self.plan.learn(found)
         {
             self.change_plan(plan);
         }
-        if error != CallError::Interrupted || !seat.roster.has_missed(seat.member) {
-            self.joining.on_failed(seat);
+        if error != CallError::Interrupted || !membership.round_state.has_missed(membership.member) {
+            self.joining.on_failed(membership);
             return Err(error);
         }
         self.joining.misses.0 += 1;
         self.plan.storage.transactions.stats.note_miss();
-        if self.plan.plane.now() < self.pacer.deadline { Ok(()) } else { Err(CallError::TimedOut) }
+        if self.plan.plane.now() < self.timer.deadline { Ok(()) } else { Err(CallError::TimedOut) }
     }
 
     fn change_plan(&mut self, plan: Plan) {
@@ -212,7 +212,7 @@ impl Coordinator {
 
     /// Returns whether another attempt follows.
     async fn pause_after(&mut self, error: &CallError) -> bool {
-        let left = self.pacer.deadline.since(self.plan.plane.now());
+        let left = self.timer.deadline.since(self.plan.plane.now());
         if left <= self.backoff.next || !self.may_pass(error) {
             return false;
         }
@@ -260,10 +260,10 @@ impl Coordinator {
                 Finished::Before(receipt) => {
                     let answer =
                         plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
-                    let birds = self.pacer.wait(parts::check(plan)).await?;
+                    let birds = self.timer.wait(part_receipts::check(plan)).await?;
                     // The first coordinator may have died before the birds had confirmed.
-                    self.pacer
-                        .wait_until(self.pacer.deadline, make_check_rows(plan, &birds))
+                    self.timer
+                        .wait_until(self.timer.deadline, make_check_rows(plan, &birds))
                         .await?;
                     Ok(answer)
                 }
@@ -275,7 +275,7 @@ impl Coordinator {
     async fn look_for_receipt(&mut self, error: CallError) -> Result<Finished, CallError> {
         let Plan { storage, home, key: Some(key), .. } = &*self.plan else { return Err(error) };
         let receipt = storage.reads.receipt(home.name(), CallReceipt::key(&key.bytes));
-        match (self.pacer.wait_until(self.pacer.deadline, receipt).await, error) {
+        match (self.timer.wait_until(self.timer.deadline, receipt).await, error) {
             (Ok(Ok(Some(receipt))), _) => Ok(Finished::Before(receipt)),
             (_, error @ (CallError::TimedOut | CallError::Leaving)) => Err(error),
             (Ok(Ok(None)), error) | (_, error @ CallError::NotStored { .. })

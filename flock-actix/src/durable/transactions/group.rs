@@ -113,7 +113,7 @@ impl Entrant for Group {
             return self.give_up(why.into());
         }
         let group = Some(batch.len() as u64).filter(|_| !planted(Bug::SplitGroups));
-        batch.extend(self.writes.iter().map(|it| Write { group, ..it.clone() }));
+        batch.extend(self.writes.iter().map(|write| Write { group, ..write.clone() }));
     }
 
     fn waits_since(&self) -> Option<Time> {
@@ -160,7 +160,7 @@ impl Entrant for Group {
             return self.end(Err(TransactionRefusal::StoreLacks(error.to_string().into()).into()));
         }
         // The other birds must not wait for a locked row.
-        let named = error.culprits().filter(|it| !it.is_empty());
+        let named = error.culprits().filter(|birds| !birds.is_empty());
         lock(&self.state).suspects = named.unwrap_or(&self.names).to_vec();
         self.note_error(&error);
         self.give_up(error.to_string());

@@ -20,16 +20,16 @@ use crate::delivery::reply::ReplyTo;
 use crate::delivery::tries::{Occupancy, Occupied};
 use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::transactions::desk::{Order, Steps};
+use crate::durable::transactions::held_birds::{StepRequest, StepReceiver};
 use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::MAX_BYTES;
-use crate::durable::transactions::members::Fates;
-use crate::durable::transactions::proposal::Proposal;
+use crate::durable::transactions::members::MemberOutcomes;
+use crate::durable::transactions::pending_write::PendingWrite;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
     self, Checked, Dialect, HandOver, Handed, KeyedAnswer, MethodAnswer, MethodCall, SentWrite,
-    Step, Unanswered, Verdict, not_stored,
+    Step, PendingReply, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::Halt;
@@ -51,7 +51,7 @@ pub(super) struct HeldBird {
     pub(super) handlers: &'static Handlers,
     pub(super) in_flight: Rc<InFlight>,
     pub(super) dialect: Dialect,
-    pub(super) steps: Steps,
+    pub(super) steps: StepReceiver,
     pub(super) held: HeldTurns,
     pub(super) occupied: Occupied,
     /// Makes a move wait.
@@ -60,7 +60,7 @@ pub(super) struct HeldBird {
 
 /// How the members have ended.
 struct Summary {
-    fates: Fates,
+    outcomes: MemberOutcomes,
     receipts: Vec<KeyedAnswer>,
     /// If not, the coordinator expects the answers for a transaction that is alone.
     is_shared: bool,
@@ -75,8 +75,8 @@ pub(crate) fn answer_method(
     is_err: bool,
     is_stopping: bool,
 ) {
-    let began = METHOD_BEGAN.try_with(|it| *it).ok().flatten();
-    let micros = began.map(|it| reply.plane.now().since(it).as_micros() as u64);
+    let began = METHOD_BEGAN.try_with(|began| *began).ok().flatten();
+    let micros = began.map(|began| reply.plane.now().since(began).as_micros() as u64);
     let returned = match is_stopping {
         true => Err(TransactionRefusal::Stopped(turns.gate().name().as_str().into()).into()),
         false => answer.encode().map(|answer| MethodAnswer { answer, is_err, micros }),
@@ -88,23 +88,23 @@ impl HeldBird {
     /// Carries out the next step, and returns the rest of the script.
     pub(super) fn serve(mut self: Box<Self>) -> Script {
         Script::after(async move {
-            let Some(Order { step, reply }) = self.next_order().await else { return self.abort() };
+            let Some(StepRequest { step, reply }) = self.next_request().await else { return self.abort() };
             match step {
                 Step::LookUp(keys) => {
-                    let mut reply = Unanswered(Some(reply));
+                    let mut reply = PendingReply(Some(reply));
                     reply.send(Ok(Box::pin(keys::look_up(&self.turns, &keys)).await));
                     self.serve()
                 }
-                Step::Call(call) => self.call(0, Fates::default(), call, reply),
-                Step::MemberCall { member, fates, call } => self.call(member, fates, call, reply),
+                Step::Call(call) => self.call(0, MemberOutcomes::default(), call, reply),
+                Step::MemberCall { member, outcomes, call } => self.call(member, outcomes, call, reply),
                 Step::HandOver(HandOver { undoes, receipt }) => {
                     Box::pin(self.hand_over(Summary::of_one(undoes, receipt), reply)).await
                 }
-                Step::HandOverAll(fates, receipts) => {
-                    Box::pin(self.hand_over(Summary::of_all(fates, receipts), reply)).await
+                Step::HandOverAll(outcomes, receipts) => {
+                    Box::pin(self.hand_over(Summary::of_all(outcomes, receipts), reply)).await
                 }
                 Step::Check => self.check(&Summary::of_one(false, None), reply),
-                Step::CheckAll(fates) => self.check(&Summary::of_all(fates, Vec::new()), reply),
+                Step::CheckAll(outcomes) => self.check(&Summary::of_all(outcomes, Vec::new()), reply),
                 // A bird that must end doesn't wait with its coordinator.
                 Step::Renew if self.entry.phase() == BirdPhase::Running => {
                     wire::answer(reply, Ok(()));
@@ -118,12 +118,12 @@ impl HeldBird {
         })
     }
 
-    async fn next_order(&mut self) -> Option<Order> {
-        let order = self.steps.next().await;
-        if order.is_none() {
+    async fn next_request(&mut self) -> Option<StepRequest> {
+        let request = self.steps.next().await;
+        if request.is_none() {
             self.on_silence();
         }
-        order
+        request
     }
 
     /// Turns away all transactions that wait. Their nests may be silent too, or may have given the requests up, and
@@ -143,17 +143,17 @@ impl HeldBird {
     fn call(
         mut self: Box<Self>,
         member: usize,
-        fates: Fates,
+        outcomes: MemberOutcomes,
         call: MethodCall,
         reply: ReplyTo,
     ) -> Script {
         Script::act(move |actor| {
-            let mut reply = Unanswered(Some(reply));
+            let mut reply = PendingReply(Some(reply));
             if MessageId(call.message) == OWN {
-                reply.send(self.change_claims(member, fates, &call.payload));
+                reply.send(self.change_claims(member, outcomes, &call.payload));
                 return self.serve();
             }
-            self.run_method(member, fates, call, reply, actor);
+            self.run_method(member, outcomes, call, reply, actor);
             if actor.is_stopping() { self.abort() } else { self.serve() }
         })
     }
@@ -161,7 +161,7 @@ impl HeldBird {
     fn change_claims(
         &mut self,
         member: usize,
-        fates: Fates,
+        outcomes: MemberOutcomes,
         payload: &[u8],
     ) -> Result<MethodAnswer, CallError> {
         let change = codec::decode(payload)?;
@@ -170,7 +170,7 @@ impl HeldBird {
         let owner = if is_release && self.held.is_deleted_by(member) {
             self.turns.parts().claims.owner()
         } else {
-            self.held.enter(member, fates)?;
+            self.held.enter(member, outcomes)?;
             self.turns.change(|parts, _| parts.claims.apply(change))?
         };
         Ok(MethodAnswer { answer: wire::encode(&owner).into(), is_err: false, micros: None })
@@ -180,9 +180,9 @@ impl HeldBird {
     fn run_method(
         &mut self,
         member: usize,
-        fates: Fates,
+        outcomes: MemberOutcomes,
         call: MethodCall,
-        mut reply: Unanswered,
+        mut reply: PendingReply,
         actor: &mut dyn AnyActor,
     ) {
         let Self { entry, handlers, in_flight, dialect, held, steps, .. } = self;
@@ -192,18 +192,18 @@ impl HeldBird {
         if entry.home.builds.differ() && !entry.suits_build(Some(payload)) {
             return reply.send::<()>(Err(CallError::Interrupted));
         }
-        let Some(method) = handlers.with_id(message).filter(|it| it.is_method) else {
+        let Some(method) = handlers.with_id(message).filter(|method| method.is_method) else {
             entry.home.note_unheard(handlers.species, message, steps.coordinator);
             return reply.send::<()>(Err(CallError::NotHeard));
         };
-        let turn = match held.enter(member, fates) {
+        let turn = match held.enter(member, outcomes) {
             Ok(turn) => turn,
             Err(error) => return reply.send::<()>(Err(error)),
         };
         // From here on, a panic is this member's.
         let Some(reply) = reply.0.take() else { return };
         turn.has_used_context |= method.takes_context;
-        turn.has_traces |= method.leaves_traces && !planted(Bug::KeptPlainFields);
+        turn.has_side_effects |= method.leaves_traces && !planted(Bug::KeptPlainFields);
         handlers.count(&entry.home, || message);
         let place = (&entry.home.name, &entry.name);
         let _span =
@@ -215,7 +215,7 @@ impl HeldBird {
         let call = EncodedCall { info, body, held: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
         let began = (*dialect >= Dialect::Second).then(|| entry.home.now());
-        METHOD_BEGAN.sync_scope(began, || turn.held_back.collect(method));
+        METHOD_BEGAN.sync_scope(began, || turn.deferred.collect(method));
     }
 
     fn abort(self) -> Script {
@@ -225,17 +225,17 @@ impl HeldBird {
 
     /// Ends a round that only reads.
     fn check(mut self, summary: &Summary, reply: ReplyTo) -> Script {
-        let mut reply = Unanswered(Some(reply));
-        if let Err(error) = self.held.end_reading(summary.fates) {
-            let culprit = self.held.culprit.filter(|_| summary.is_shared);
-            reply.send(culprit.map(Checked::SpoiltBy).ok_or(error));
+        let mut reply = PendingReply(Some(reply));
+        if let Err(error) = self.held.end_reading(summary.outcomes) {
+            let failed_member = self.held.failed_member.filter(|_| summary.is_shared);
+            reply.send(failed_member.map(Checked::FailedBy).ok_or(error));
             return self.abort();
         }
-        self.held.wipe_traces();
-        let Self { turns, steps, held: HeldTurns { held_back, .. }, dialect, .. } = self;
+        self.held.restart_if_tainted();
+        let Self { turns, steps, held: HeldTurns { deferred, .. }, dialect, .. } = self;
         let rest = go_on(&turns);
-        let has_sent = !held_back.is_empty();
-        let checked = actix_rt::spawn(ReadCheck { turns, steps, held_back, dialect }.run(reply));
+        let has_sent = !deferred.is_empty();
+        let checked = actix_rt::spawn(ReadCheck { turns, steps, deferred, dialect }.run(reply));
         if !has_sent {
             return rest;
         }
@@ -248,45 +248,45 @@ impl HeldBird {
 
     async fn hand_over(mut self: Box<Self>, summary: Summary, reply: ReplyTo) -> Script {
         let turns = self.turns.clone();
-        let mut reply = Unanswered(Some(reply));
-        let write = match self.seal(summary.fates, summary.receipts).await {
+        let mut reply = PendingReply(Some(reply));
+        let write = match self.seal(summary.outcomes, summary.receipts).await {
             Ok(write) => write,
             Err(error) => {
-                let culprit = self.held.culprit.filter(|_| summary.is_shared);
-                reply.send(culprit.map(Handed::SpoiltBy).ok_or(error));
+                let failed_member = self.held.failed_member.filter(|_| summary.is_shared);
+                reply.send(failed_member.map(Handed::FailedBy).ok_or(error));
                 return self.abort();
             }
         };
         self.occupied.set(Occupancy::Committing);
         let entry = self.entry.clone();
-        let proposal =
-            Proposal { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
-        let write = Some(SentWrite::new(write)).filter(|it| it.size() <= MAX_BYTES);
+        let pending_write =
+            PendingWrite { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
+        let write = Some(SentWrite::new(write)).filter(|write| write.size() <= MAX_BYTES);
         let write = write.ok_or(TransactionRefusal::TooLarge.into());
         match summary.is_shared {
-            true => reply.send(write.map(|it| Handed::Write(Box::new(it), self.held.changed_by))),
+            true => reply.send(write.map(|write| Handed::Write(Box::new(write), self.held.changed_by))),
             false => reply.send(write),
         }
-        self.held.wipe_traces();
+        self.held.restart_if_tainted();
         // A task of its own, because the write must be settled even if the actor ends.
-        let settled = actix_rt::spawn(self.settle(proposal));
+        let settled = actix_rt::spawn(self.settle(pending_write));
         if !turns.is_halted() {
             let _ = settled.await;
         }
         go_on(&turns)
     }
 
-    async fn seal(&mut self, fates: Fates, receipts: Vec<KeyedAnswer>) -> Result<Write, CallError> {
+    async fn seal(&mut self, outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>) -> Result<Write, CallError> {
         if !planted(Bug::NoWitness) {
             self.turns.gate().storage().history.verify().await.map_err(not_stored)?;
         }
-        self.held.hand_over(fates, receipts, self.entry.home.settings.keep_keys_for)
+        self.held.hand_over(outcomes, receipts, self.entry.home.settings.keep_keys_for)
     }
 
-    async fn settle(mut self: Box<Self>, proposal: Proposal) {
-        while let Some(Order { step, reply }) = self.next_order().await {
+    async fn settle(mut self: Box<Self>, pending_write: PendingWrite) {
+        while let Some(StepRequest { step, reply }) = self.next_request().await {
             if let Step::End(verdict) = step {
-                self.obey(verdict, proposal).await;
+                self.obey(verdict, pending_write).await;
                 // If the instance is gone, the coordinator must ask the next one to check its row.
                 let is_current = self.turns.gate().is_open();
                 return wire::answer(reply, is_current.then_some(()).ok_or(CallError::Interrupted));
@@ -294,25 +294,25 @@ impl HeldBird {
             let is_renewal = matches!(step, Step::Renew);
             wire::answer(reply, is_renewal.then_some(()).ok_or(CallError::Interrupted));
         }
-        self.obey(Verdict::Unknown, proposal).await;
+        self.obey(Verdict::Unknown, pending_write).await;
     }
 
-    async fn obey(&self, verdict: Verdict, proposal: Proposal) {
+    async fn obey(&self, verdict: Verdict, pending_write: PendingWrite) {
         // A bird that must ask the store isn't well, so knocks wait for it.
         self.occupied.set(Occupancy::Free);
-        proposal.settle(verdict, &self.held.held_back).await;
+        pending_write.settle(verdict, &self.held.deferred).await;
     }
 }
 
 impl Summary {
     fn of_one(is_err: bool, receipt: Option<KeyedAnswer>) -> Self {
-        let mut fates = Fates::default();
-        fates.note(0, is_err);
-        Self { fates, receipts: Vec::from_iter(receipt), is_shared: false }
+        let mut outcomes = MemberOutcomes::default();
+        outcomes.note(0, is_err);
+        Self { outcomes, receipts: Vec::from_iter(receipt), is_shared: false }
     }
 
-    const fn of_all(fates: Fates, receipts: Vec<KeyedAnswer>) -> Self {
-        Self { fates, receipts, is_shared: true }
+    const fn of_all(outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>) -> Self {
+        Self { outcomes, receipts, is_shared: true }
     }
 }
 

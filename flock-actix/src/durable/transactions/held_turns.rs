@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::gate::outlets::Loan;
-use crate::durable::transactions::held_back::HeldBack;
-use crate::durable::transactions::members::{Fates, Members};
+use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
+use crate::durable::transactions::members::{MemberOutcomes, Members};
 use crate::durable::transactions::wire::KeyedAnswer;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -25,23 +25,23 @@ pub(super) struct HeldTurns {
     /// Keeps the sealed turns from the committer.
     loan: Option<Loan>,
     /// Whether a turn that has ended has left traces.
-    has_traces: bool,
+    has_side_effects: bool,
     /// The number of a turn that was undone, and has left traces. No later member may see those.
     tainted_from: Option<u64>,
     /// The member whose turn couldn't be kept. A later one may have seen its turn on another bird.
-    pub(super) culprit: Option<usize>,
+    pub(super) failed_member: Option<usize>,
     pub(super) changed_by: Members,
     /// What the kept turns have sent.
-    pub(super) held_back: Vec<HeldBack>,
+    pub(super) deferred: Vec<DeferredCastsGuard>,
 }
 
 pub(super) struct MemberTurn {
     member: usize,
     number: u64,
     /// Whether a method may have changed something that isn't undone, such as a plain field or a timer.
-    pub(super) has_traces: bool,
+    pub(super) has_side_effects: bool,
     pub(super) has_used_context: bool,
-    pub(super) held_back: HeldBack,
+    pub(super) deferred: DeferredCastsGuard,
 }
 
 impl HeldTurns {
@@ -52,11 +52,11 @@ impl HeldTurns {
             only_reads,
             open: None,
             loan: None,
-            has_traces: false,
+            has_side_effects: false,
             tainted_from: None,
-            culprit: None,
+            failed_member: None,
             changed_by: Members::default(),
-            held_back: Vec::new(),
+            deferred: Vec::new(),
         }
     }
 
@@ -64,34 +64,34 @@ impl HeldTurns {
     pub(super) fn enter(
         &mut self,
         member: usize,
-        fates: Fates,
+        outcomes: MemberOutcomes,
     ) -> Result<&mut MemberTurn, CallError> {
         let deletes = self.turns.parts().row.deletes();
         // Sealing a deletion ends the instance. And what a method has spawned must get to run, before a later
         // member's error restarts the bird.
-        let must_be_last = deletes || self.open.as_ref().is_some_and(|it| it.has_used_context);
-        match self.open.as_ref().map(|it| it.member) {
+        let must_be_last = deletes || self.open.as_ref().is_some_and(|turn| turn.has_used_context);
+        match self.open.as_ref().map(|turn| turn.member) {
             Some(open) if open == member && deletes => {
                 return Err(TransactionRefusal::Deleted(self.name()).into());
             }
             // This member has left the round while its call was on the way.
             Some(open) if open > member => return Err(CallError::Interrupted),
-            Some(open) if must_be_last && fates.kept.has(open) => {
+            Some(open) if must_be_last && outcomes.kept.has(open) => {
                 return Err(CallError::Interrupted);
             }
-            Some(open) if open < member => self.pass_on(fates),
+            Some(open) if open < member => self.end_turn_for_next(outcomes),
             _ => {}
         }
-        self.check_unspoilt()?;
+        self.check_not_failed()?;
         if self.tainted_from.is_some() {
             return Err(CallError::Interrupted);
         }
         Ok(self.open.get_or_insert_with(|| MemberTurn {
             member,
             number: self.turns.keep_open(),
-            has_traces: false,
+            has_side_effects: false,
             has_used_context: false,
-            held_back: HeldBack::new(),
+            deferred: DeferredCastsGuard::new(),
         }))
     }
 
@@ -100,11 +100,11 @@ impl HeldTurns {
             && self.open.as_ref().is_some_and(|turn| turn.member == member)
     }
 
-    fn pass_on(&mut self, fates: Fates) {
+    fn end_turn_for_next(&mut self, outcomes: MemberOutcomes) {
         // A failure leaves a culprit, whom the coordinator learns at the end.
         let _ = match self.only_reads {
-            true => self.end_reading(fates),
-            false => self.end_writing(fates),
+            true => self.end_reading(outcomes),
+            false => self.end_writing(outcomes),
         };
         if !self.turns.is_halted() {
             self.turns.keep_open();
@@ -112,24 +112,24 @@ impl HeldTurns {
     }
 
     /// Ends the open turn of a round that only reads.
-    pub(super) fn end_reading(&mut self, fates: Fates) -> Result<(), CallError> {
-        self.check_unspoilt()?;
+    pub(super) fn end_reading(&mut self, outcomes: MemberOutcomes) -> Result<(), CallError> {
+        self.check_not_failed()?;
         self.turns.release();
-        if self.undo_unless(fates.returned)?.is_none() {
+        if self.undo_unless(outcomes.returned)?.is_none() {
             return Ok(());
         }
         if self.turns.parts().change_bird() || self.turns.parts().events.has_any() {
-            self.culprit = self.open.as_ref().map(|it| it.member);
+            self.failed_member = self.open.as_ref().map(|turn| turn.member);
             return Err(TransactionRefusal::ReadOnly(self.name()).into());
         }
-        self.close_turn(fates.kept);
+        self.close_turn(outcomes.kept);
         Ok(())
     }
 
-    fn end_writing(&mut self, fates: Fates) -> Result<(), CallError> {
-        self.check_unspoilt()?;
+    fn end_writing(&mut self, outcomes: MemberOutcomes) -> Result<(), CallError> {
+        self.check_not_failed()?;
         self.turns.release();
-        match self.undo_unless(fates.kept)? {
+        match self.undo_unless(outcomes.kept)? {
             Some(member) => self.seal(Some(member), Vec::new(), Duration::ZERO),
             None => Ok(()),
         }
@@ -138,20 +138,20 @@ impl HeldTurns {
     /// Ends the last turn, and returns the write of all. The receipts are kept for `life`.
     pub(super) fn hand_over(
         &mut self,
-        fates: Fates,
+        outcomes: MemberOutcomes,
         receipts: Vec<KeyedAnswer>,
         life: Duration,
     ) -> Result<Write, CallError> {
-        self.check_unspoilt()?;
+        self.check_not_failed()?;
         self.turns.release();
-        let last = self.undo_unless(fates.kept)?;
+        let last = self.undo_unless(outcomes.kept)?;
         self.seal(last, receipts, life)?;
         self.turns.publish();
         self.loan.take().and_then(Loan::into_write).ok_or(CallError::Interrupted)
     }
 
-    fn check_unspoilt(&self) -> Result<(), CallError> {
-        if self.culprit.is_some() || self.turns.is_halted() {
+    fn check_not_failed(&self) -> Result<(), CallError> {
+        if self.failed_member.is_some() || self.turns.is_halted() {
             Err(CallError::Interrupted)
         } else {
             Ok(())
@@ -160,12 +160,12 @@ impl HeldTurns {
 
     /// Returns the member whose turn is still open.
     fn undo_unless(&mut self, spared: Members) -> Result<Option<usize>, CallError> {
-        if let Some(turn) = self.open.take_if(|it| !spared.has(it.member)) {
-            self.has_traces |= turn.has_traces;
-            self.tainted_from = turn.has_traces.then_some(turn.number);
-            self.turns.end_call(End::Undo).inspect_err(|_| self.culprit = Some(turn.member))?;
+        if let Some(turn) = self.open.take_if(|turn| !spared.has(turn.member)) {
+            self.has_side_effects |= turn.has_side_effects;
+            self.tainted_from = turn.has_side_effects.then_some(turn.number);
+            self.turns.end_call(End::Undo).inspect_err(|_| self.failed_member = Some(turn.member))?;
         }
-        Ok(self.open.as_ref().map(|it| it.member))
+        Ok(self.open.as_ref().map(|turn| turn.member))
     }
 
     fn seal(
@@ -188,7 +188,7 @@ impl HeldTurns {
         });
         let sealed = self.turns.end_call(End::KeepOrUndo);
         if sealed.is_err() || self.turns.machine().is_guarded() {
-            self.culprit = member;
+            self.failed_member = member;
             return sealed.and(Err(CallError::Interrupted));
         }
         self.loan.get_or_insert_with(|| self.turns.gate().lend());
@@ -198,14 +198,14 @@ impl HeldTurns {
 
     fn close_turn(&mut self, kept: Members) {
         let Some(turn) = self.open.take() else { return };
-        self.has_traces |= turn.has_traces;
-        if kept.has(turn.member) && !turn.held_back.is_empty() {
-            self.held_back.push(turn.held_back);
+        self.has_side_effects |= turn.has_side_effects;
+        if kept.has(turn.member) && !turn.deferred.is_empty() {
+            self.deferred.push(turn.deferred);
         }
     }
 
     /// Ends the instance if an undone turn has left traces. The sealed turns aren't lost by that.
-    pub(super) fn wipe_traces(&self) {
+    pub(super) fn restart_if_tainted(&self) {
         if let Some(turn) = self.tainted_from {
             self.turns.restart_without(turn);
         }
@@ -215,7 +215,7 @@ impl HeldTurns {
     pub(super) fn abort(self) {
         self.turns.release();
         self.turns.end(End::Undo);
-        if self.loan.is_some() || self.has_traces || self.open.is_some_and(|it| it.has_traces) {
+        if self.loan.is_some() || self.has_side_effects || self.open.is_some_and(|turn| turn.has_side_effects) {
             self.turns.restart_without(self.first_turn);
         }
     }

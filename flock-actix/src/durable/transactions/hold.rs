@@ -16,7 +16,7 @@ use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
     ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
 };
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{
     self, Address, Dialect, RoundRequest, Sharing, Step, Taken, Verdict,
 };
@@ -25,7 +25,7 @@ use crate::error::CallError;
 /// Dropping this frees the bird.
 pub(super) struct Hold {
     plane: Arc<DataPlane>,
-    pub(super) bird: Named,
+    pub(super) bird: BirdTarget,
     pub(super) purpose: Purpose,
     pub(super) address: Address,
     /// Set if the bird can serve several members.
@@ -39,7 +39,7 @@ pub(super) enum Purpose {
     /// A transaction takes the bird for itself.
     Alone,
     /// All members of a round have waited for it.
-    Wanted,
+    Queued,
     Tried,
 }
 
@@ -49,17 +49,17 @@ pub(super) enum Granted {
 }
 
 /// Waits in the bird's mailbox.
-pub(super) fn take(plan: &Plan, bird: &Named, purpose: Purpose) -> Request {
+pub(super) fn acquire(plan: &Plan, bird: &BirdTarget, purpose: Purpose) -> Request {
     ask(plan, bird, TERMS, purpose, Vec::new())
 }
 
-/// Like [`try_take`], for a transaction that needs no shared round. The key's bird may answer with a receipt.
-pub(super) fn try_alone(plan: &Plan, bird: &Named) -> Request {
+/// Like [`try_acquire`], for a transaction that needs no shared round. The key's bird may answer with a receipt.
+pub(super) fn try_acquire_alone(plan: &Plan, bird: &BirdTarget) -> Request {
     ask(plan, bird, TRY, Purpose::Alone, Vec::new())
 }
 
 /// Fails if the bird sleeps, or is held by a transaction that may still wait for others. It keeps these keys.
-pub(super) fn try_take(plan: &Plan, bird: &Named, keys: Vec<Bytes>) -> Request {
+pub(super) fn try_acquire(plan: &Plan, bird: &BirdTarget, keys: Vec<Bytes>) -> Request {
     ask(plan, bird, TRY, Purpose::Tried, keys)
 }
 
@@ -69,11 +69,11 @@ pub(super) fn patience(plane: &DataPlane, storage: &Storage) -> Duration {
     STUCK_AFTER + (2 * storage.committer.gauge.last().max(read)).min(ROUND_WITHIN)
 }
 
-type Request = ToTheEnd<Result<Granted, CallError>>;
+type Request = RunToCompletion<Result<Granted, CallError>>;
 
 fn ask(
     plan: &Plan,
-    bird: &Named,
+    bird: &BirdTarget,
     message: MessageId,
     purpose: Purpose,
     keys: Vec<Bytes>,
@@ -84,16 +84,16 @@ fn ask(
         Wrapped { terms: Terms::Hold { key }, message: HOLD, payload }.write()
     };
     let body = match purpose {
-        Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |it| &it.bytes), Dialect::OWN),
+        Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |key| &key.bytes), Dialect::OWN),
         _ => wrap(&[], &RoundRequest { only_reads: plan.key.is_none(), keys }.payload()),
     };
     let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, message) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
     let taken =
-        plane.call_decoding(name.as_str(), info, &body, within, |_, it| wire::read_answer(it));
+        plane.call_decoding(name.as_str(), info, &body, within, |_, answer| wire::read_answer(answer));
     let plane = plane.clone();
     let bird = bird.clone();
-    ToTheEnd::new(plane.clone(), async move {
+    RunToCompletion::new(plane.clone(), async move {
         let (address, sharing) = match taken.await? {
             Taken::Held(address) => (address, None),
             Taken::Shared(address, sharing) => (address, Some(sharing)),
@@ -138,12 +138,12 @@ impl Hold {
 
     /// Whether the members' keys need no look-up. A wanted bird was asked before the members were known.
     pub(super) fn has_new_keys(&self) -> bool {
-        self.purpose == Purpose::Tried && self.sharing.is_some_and(|it| it.has_new_keys)
+        self.purpose == Purpose::Tried && self.sharing.is_some_and(|sharing| sharing.has_new_keys)
     }
 
     /// Whether a bird of this name was stopped since the transaction began.
     pub(super) fn is_too_new_for(&self, plan: &Plan) -> bool {
-        self.sharing.and_then(|it| it.last_stop).is_some_and(|at| plan.made() <= at)
+        self.sharing.and_then(|sharing| sharing.last_stop).is_some_and(|at| plan.made() <= at)
     }
 
     /// Call this before the bird's write may reach the store.
@@ -175,12 +175,12 @@ impl Drop for Hold {
 }
 
 /// A future that the nest finishes if its caller drops it. So a cancelled caller leaves no bird waiting.
-pub(super) struct ToTheEnd<T: 'static> {
+pub(super) struct RunToCompletion<T: 'static> {
     plane: Arc<DataPlane>,
     rest: Option<Pin<Box<dyn Future<Output = T> + Send>>>,
 }
 
-impl<T> ToTheEnd<T> {
+impl<T> RunToCompletion<T> {
     pub(super) fn new(
         plane: Arc<DataPlane>,
         work: impl Future<Output = T> + Send + 'static,
@@ -189,7 +189,7 @@ impl<T> ToTheEnd<T> {
     }
 }
 
-impl<T> Future for ToTheEnd<T> {
+impl<T> Future for RunToCompletion<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
@@ -200,7 +200,7 @@ impl<T> Future for ToTheEnd<T> {
     }
 }
 
-impl<T> Drop for ToTheEnd<T> {
+impl<T> Drop for RunToCompletion<T> {
     fn drop(&mut self) {
         if let Some(rest) = self.rest.take() {
             self.plane.spawn(async move { drop(rest.await) });

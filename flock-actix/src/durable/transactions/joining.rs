@@ -8,16 +8,16 @@ use tokio::sync::oneshot;
 
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
-use crate::durable::transactions::finding::Misses;
+use crate::durable::transactions::unnamed_birds::Misses;
 use crate::durable::transactions::hold::{Hold, Purpose};
 use crate::durable::transactions::limits::TAKE_WITHIN;
-use crate::durable::transactions::lobby::{LONG_WAIT, Lobby, Reply, Waiter, Wants};
-use crate::durable::transactions::pacer::Pacer;
-use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::round::{Round, Seat};
+use crate::durable::transactions::wait_queues::{LONG_WAIT, WaitQueues, Reply, Waiter, QueueKey};
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round::{Round, Membership};
 use crate::durable::transactions::siblings::Sibling;
-use crate::durable::transactions::taking::{Begun, greet, greet_later_birds, take_all};
-use crate::durable::transactions::{optimistic, usher};
+use crate::durable::transactions::acquire::{Acquired, wait_until_free, wait_until_later_birds_are_free, acquire_all};
+use crate::durable::transactions::{optimistic, round_scheduler};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
@@ -30,7 +30,7 @@ const SHARED_ATTEMPTS: u32 = 3;
 const MOST_REFUSALS: usize = 4;
 
 /// A transaction is shed after this many times `shed_after`, even if its queue is short.
-const HOPELESS: u32 = 5;
+const SHED_ANYWAY_FACTOR: u32 = 5;
 
 /// Counts as a demand for the transaction's birds, until it is dropped.
 pub(super) struct Joining {
@@ -45,22 +45,22 @@ pub(super) struct Joining {
     /// Set if it must take its birds itself.
     avoids_queues: bool,
     /// The birds that have refused a try.
-    refusers: Vec<Named>,
+    refused_by: Vec<BirdTarget>,
     /// The birds that it waits for, in the plan's order. Empty until it first meets contention.
-    wanted: Vec<Named>,
+    queues_for: Vec<BirdTarget>,
 }
 
 /// Dropping this leaves the queue.
-struct Place<'a> {
-    lobby: &'a Lobby,
-    wants: Wants,
+struct QueueEntry<'a> {
+    wait_queues: &'a WaitQueues,
+    queue_key: QueueKey,
     ticket: u64,
 }
 
 impl Joining {
     pub(super) fn new(plan: Arc<Plan>, pass: Option<Pass>) -> Self {
         Self {
-            ticket: Lobby::of(&plan.storage).enter(&plan),
+            ticket: WaitQueues::of(&plan.storage).enter(&plan),
             shed_after: plan.plane.settings.shed_after.filter(|_| pass.is_some()),
             plan,
             pass,
@@ -69,34 +69,34 @@ impl Joining {
             shared_attempts: if Turns::current().is_some() { SHARED_ATTEMPTS } else { 0 },
             misses: Misses::default(),
             avoids_queues: planted(Bug::UnorderedTakes),
-            refusers: Vec::new(),
-            wanted: Vec::new(),
+            refused_by: Vec::new(),
+            queues_for: Vec::new(),
         }
     }
 
-    pub(super) async fn join(&mut self, pacer: &mut Pacer) -> Result<Begun<Seat>, CallError> {
+    pub(super) async fn join(&mut self, timer: &mut LeaseTimer) -> Result<Acquired<Membership>, CallError> {
         let plan = self.plan.clone();
         if self.may_try() {
             let sibling = Sibling::of(&plan);
-            if let Some(begun) = optimistic::try_all(&plan, pacer).await? {
-                return Ok(seat_alone(&plan, begun, sibling));
+            if let Some(acquired) = optimistic::try_all(&plan, timer).await? {
+                return Ok(begin_lone_round(&plan, acquired, sibling));
             }
         }
         loop {
             if !self.may_queue() {
-                pacer.wait(greet_later_birds(&plan, &plan.birds)).await?;
+                timer.wait(wait_until_later_birds_are_free(&plan, &plan.birds)).await?;
                 // The first of a crowd gets company meanwhile.
                 if !self.may_queue() {
-                    let begun = take_all(&plan, &plan.birds, Purpose::Alone, pacer).await?;
-                    return Ok(seat_alone(&plan, begun, None));
+                    let acquired = acquire_all(&plan, &plan.birds, Purpose::Alone, timer).await?;
+                    return Ok(begin_lone_round(&plan, acquired, None));
                 }
             }
-            match Box::pin(self.queue(pacer)).await? {
-                Reply::Seat(seat) => return Ok(Begun::Holds(seat)),
-                Reply::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
+            match Box::pin(self.queue(timer)).await? {
+                Reply::Membership(membership) => return Ok(Acquired::Holds(membership)),
+                Reply::Receipt(receipt) => return Ok(Acquired::Receipt(receipt)),
                 Reply::Lacks(birds) => {
                     self.on_refused(&birds);
-                    pacer.wait(greet(&plan, &birds)).await?;
+                    timer.wait(wait_until_free(&plan, &birds)).await?;
                 }
                 Reply::UnknownKey if !self.is_alone() => {
                     self.shared_attempts += 1;
@@ -110,18 +110,18 @@ impl Joining {
 
     /// Goes on with other birds, of which another may be the busiest. The ticket stays.
     pub(super) fn change_plan(&mut self, plan: Arc<Plan>) {
-        let lobby = Lobby::of(&plan.storage);
-        lobby.enter(&plan);
-        lobby.leave(&self.plan);
+        let wait_queues = WaitQueues::of(&plan.storage);
+        wait_queues.enter(&plan);
+        wait_queues.leave(&self.plan);
         self.plan = plan;
-        self.wanted.clear();
-        self.refusers.clear();
+        self.queues_for.clear();
+        self.refused_by.clear();
     }
 
     /// An attempt has failed, and not by missing a bird.
-    pub(super) fn on_failed(&mut self, seat: &Seat) {
+    pub(super) fn on_failed(&mut self, membership: &Membership) {
         self.shed_after = None;
-        self.shared_attempts += u32::from(seat.roster.is_shared());
+        self.shared_attempts += u32::from(membership.round_state.is_shared());
     }
 
     /// In a round of its own, a transaction spoils no other's attempt, and each error is its own.
@@ -145,99 +145,99 @@ impl Joining {
 
     fn may_queue(&mut self) -> bool {
         let storage = &self.plan.storage;
-        if self.wanted.is_empty() {
-            self.wanted.extend(Lobby::of(storage).busiest(&self.plan));
+        if self.queues_for.is_empty() {
+            self.queues_for.extend(WaitQueues::of(storage).busiest(&self.plan));
         }
-        !self.wanted.is_empty()
+        !self.queues_for.is_empty()
             && !self.avoids_queues
             && storage.nest_before_format(WITH_ROUNDS).is_none()
     }
 
-    async fn queue(&mut self, pacer: &mut Pacer) -> Result<Reply, CallError> {
+    async fn queue(&mut self, timer: &mut LeaseTimer) -> Result<Reply, CallError> {
         let Plan { plane, storage, .. } = &*self.plan;
-        let lobby = Lobby::of(storage);
-        let wants = Wants::new(&self.plan, &self.wanted);
+        let wait_queues = WaitQueues::of(storage);
+        let queue_key = QueueKey::new(&self.plan, &self.queues_for);
         if let Some(aim) = self.shed_after {
-            lobby.admit(&wants, aim, plane.now())?;
+            wait_queues.admit(&queue_key, aim, plane.now())?;
         }
-        pacer.wait(self.wake_birds(lobby)).await?;
+        timer.wait(self.wake_birds(wait_queues)).await?;
         // A queue sheds by itself. With their passes, its transactions would crowd out the calls to other birds.
         self.pass = None;
 
         let since = plane.now();
-        let shed_at = self.shed_after.map(|it| since + it);
+        let shed_at = self.shed_after.map(|after| since + after);
         let (reply, mut replied) = oneshot::channel();
         let waiter =
             Waiter { plan: self.plan.clone(), since, is_alone: self.is_alone(), shed_at, reply };
-        if lobby.push(&wants, self.ticket, waiter) {
-            usher::start(&self.plan, self.wanted.clone());
+        if wait_queues.push(&queue_key, self.ticket, waiter) {
+            round_scheduler::start(&self.plan, self.queues_for.clone());
         }
-        let place = Place { lobby, wants, ticket: self.ticket };
-        let hopeless_at =
-            self.shed_after.map(|it| since + it.saturating_mul(HOPELESS).max(LONG_WAIT));
-        let until = || hopeless_at.unwrap_or(Time::NEVER);
-        let reply = match pacer.wait_while(until, &mut replied).await.transpose() {
+        let entry = QueueEntry { wait_queues, queue_key, ticket: self.ticket };
+        let shed_anyway_at =
+            self.shed_after.map(|after| since + after.saturating_mul(SHED_ANYWAY_FACTOR).max(LONG_WAIT));
+        let until = || shed_anyway_at.unwrap_or(Time::NEVER);
+        let reply = match timer.wait_while(until, &mut replied).await.transpose() {
             Some(reply) => reply,
             None => {
-                lobby.shed(&place.wants, self.ticket, plane.now());
-                pacer.wait_until(Time::NEVER, replied).await
+                wait_queues.shed(&entry.queue_key, self.ticket, plane.now());
+                timer.wait_until(Time::NEVER, replied).await
             }
         };
         let now = plane.now();
-        storage.transactions.stats.note_wait(self.wanted[0].name(), now.since(since), now);
+        storage.transactions.stats.note_wait(self.queues_for[0].name(), now.since(since), now);
         reply?.or(Err(CallError::Interrupted))
     }
 
     /// So the round tries no bird that sleeps or is stuck.
-    async fn wake_birds(&self, lobby: &Lobby) -> Result<(), CallError> {
+    async fn wake_birds(&self, wait_queues: &WaitQueues) -> Result<(), CallError> {
         let plan = &*self.plan;
         let now = plan.plane.now();
         let is_first = self.shared_attempts == 0;
-        let mut knocks = Vec::new();
-        for bird in plan.birds.iter().filter(|it| !(is_first && lobby.has_just_answered(it, now))) {
-            let knock =
+        let mut pings = Vec::new();
+        for bird in plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now))) {
+            let ping =
                 wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
             // A wanted bird is woken only because nests don't remember the `delete` of one that sleeps.
-            if !self.wanted.contains(bird) {
-                knocks.push(knock);
+            if !self.queues_for.contains(bird) {
+                pings.push(ping);
             }
         }
-        for knock in knocks {
-            knock.await?;
+        for ping in pings {
+            ping.await?;
         }
         Ok(())
     }
 
     /// A bird's first refusal may be chance. After its second, the transaction waits for it, and so can't starve.
-    fn on_refused(&mut self, birds: &[Named]) {
-        let wants_all = self.refusers.len() >= MOST_REFUSALS;
-        let is_wanted = |it: &&Named| {
-            wants_all
-                || self.wanted.contains(it)
-                || (birds.contains(it) && self.refusers.contains(it))
+    fn on_refused(&mut self, birds: &[BirdTarget]) {
+        let queues_for_all = self.refused_by.len() >= MOST_REFUSALS;
+        let must_queue_for = |bird: &&BirdTarget| {
+            queues_for_all
+                || self.queues_for.contains(bird)
+                || (birds.contains(bird) && self.refused_by.contains(bird))
         };
-        self.wanted = self.plan.birds.iter().filter(is_wanted).cloned().collect();
-        self.refusers.extend_from_slice(birds);
+        self.queues_for = self.plan.birds.iter().filter(must_queue_for).cloned().collect();
+        self.refused_by.extend_from_slice(birds);
     }
 }
 
-fn seat_alone(plan: &Arc<Plan>, begun: Begun<Vec<Hold>>, sibling: Option<Sibling>) -> Begun<Seat> {
-    match begun {
-        Begun::Holds(holds) => {
-            Begun::Holds(Seat::alone(Round::new(vec![plan.clone()], holds, sibling)))
+fn begin_lone_round(plan: &Arc<Plan>, acquired: Acquired<Vec<Hold>>, sibling: Option<Sibling>) -> Acquired<Membership> {
+    match acquired {
+        Acquired::Holds(holds) => {
+            Acquired::Holds(Membership::alone(Round::new(vec![plan.clone()], holds, sibling)))
         }
-        Begun::Receipt(receipt) => Begun::Receipt(receipt),
+        Acquired::Receipt(receipt) => Acquired::Receipt(receipt),
     }
 }
 
 impl Drop for Joining {
     fn drop(&mut self) {
-        Lobby::of(&self.plan.storage).leave(&self.plan);
+        WaitQueues::of(&self.plan.storage).leave(&self.plan);
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
-        self.lobby.withdraw(&self.wants, self.ticket);
+        self.wait_queues.withdraw(&self.queue_key, self.ticket);
     }
 }

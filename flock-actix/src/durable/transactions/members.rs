@@ -12,7 +12,7 @@ pub(super) struct Members(u64);
 
 /// The members whose closures have returned. The turns of all others are undone.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Fates {
+pub(super) struct MemberOutcomes {
     pub(super) returned: Members,
     /// Those that have returned `Ok`.
     pub(super) kept: Members,
@@ -53,11 +53,11 @@ impl Members {
     }
 
     pub(super) fn each(mut self) -> impl Iterator<Item = usize> {
-        std::iter::from_fn(move || self.first().inspect(|it| self.remove(*it)))
+        std::iter::from_fn(move || self.first().inspect(|member| self.remove(*member)))
     }
 }
 
-impl Fates {
+impl MemberOutcomes {
     pub(super) const fn note(&mut self, member: usize, is_err: bool) {
         self.returned.add(member);
         if !is_err {

@@ -7,17 +7,17 @@ use std::sync::{Mutex, OnceLock};
 
 use flock_proto::Time;
 
-use crate::durable::transactions::desk::Desk;
-use crate::durable::transactions::queues::Queues;
+use crate::durable::transactions::held_birds::HeldBirds;
+use crate::durable::transactions::queue_progress::QueueProgress;
 use crate::durable::transactions::stats::Stats;
 use crate::durable::transactions::try_breaker::TryBreaker;
 
 #[derive(Default)]
 pub(crate) struct NestTransactions {
-    pub(crate) desk: Desk,
-    /// For `Lobby::of`. The storage can't name that type, whose transactions build on the storage.
-    pub(super) lobby: OnceLock<Box<dyn Any + Send + Sync>>,
-    pub(super) queues: Queues,
+    pub(crate) held_birds: HeldBirds,
+    /// For `WaitQueues::of`. The storage can't name that type, whose transactions build on the storage.
+    pub(super) wait_queues: OnceLock<Box<dyn Any + Send + Sync>>,
+    pub(super) queue_progress: QueueProgress,
     pub(super) try_breaker: TryBreaker,
     /// See `siblings`.
     pub(super) siblings: AtomicUsize,

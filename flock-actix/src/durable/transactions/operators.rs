@@ -1,13 +1,13 @@
 //! What health, the metrics, the inspector and repairs need of transactions.
 
 use crate::durable::storage::Storage;
-use crate::durable::transactions::lobby::{Crowded, Lobby};
+use crate::durable::transactions::wait_queues::{Crowded, WaitQueues};
 pub(crate) use crate::durable::transactions::scope::refuse_request;
 #[cfg(feature = "metrics")]
 use crate::durable::transactions::stats::Stats;
 
 pub(crate) fn most_crowded(storage: &Storage) -> Option<Crowded> {
-    Lobby::of(storage).most_crowded(storage.clocks.now())
+    WaitQueues::of(storage).most_crowded(storage.clocks.now())
 }
 
 #[cfg(feature = "metrics")]

@@ -10,19 +10,19 @@ use std::task::Poll;
 use smallvec::SmallVec;
 
 use crate::durable::transactions::hold::{self, Granted, Hold};
-use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::Plan;
-use crate::durable::transactions::taking::Begun;
+use crate::durable::transactions::acquire::Acquired;
 use crate::error::CallError;
 
 /// `None` if a bird has refused, failed or stayed silent. No bird is held then.
 pub(super) async fn try_all(
     plan: &Plan,
-    pacer: &mut Pacer,
-) -> Result<Option<Begun<Vec<Hold>>>, CallError> {
+    timer: &mut LeaseTimer,
+) -> Result<Option<Acquired<Vec<Hold>>>, CallError> {
     let breaker = &plan.storage.transactions.try_breaker;
     let until = plan.plane.now() + hold::patience(&plan.plane, &plan.storage);
-    let answered = pacer.wait_while(|| until, first_refusal_or_all(plan)).await?;
+    let answered = timer.wait_while(|| until, first_refusal_or_all(plan)).await?;
     match answered {
         Some(Some(_)) => breaker.on_success(),
         Some(None) => breaker.on_refusal(),
@@ -32,9 +32,9 @@ pub(super) async fn try_all(
 }
 
 /// Takes the answers as they come, so that a slow bird doesn't hide another's refusal.
-async fn first_refusal_or_all(plan: &Plan) -> Option<Begun<Vec<Hold>>> {
+async fn first_refusal_or_all(plan: &Plan) -> Option<Acquired<Vec<Hold>>> {
     let mut tries: SmallVec<[_; 3]> =
-        plan.birds.iter().map(|bird| hold::try_alone(plan, bird)).collect();
+        plan.birds.iter().map(|bird| hold::try_acquire_alone(plan, bird)).collect();
     let mut holds = Vec::with_capacity(tries.len());
     poll_fn(|cx| {
         // A request that has resolved stays pending.
@@ -42,7 +42,7 @@ async fn first_refusal_or_all(plan: &Plan) -> Option<Begun<Vec<Hold>>> {
             match Pin::new(request).poll(cx) {
                 Poll::Ready(Ok(Granted::Hold(hold))) => holds.push(hold),
                 Poll::Ready(Ok(Granted::Receipt(receipt))) => {
-                    return Poll::Ready(Some(Begun::Receipt(receipt)));
+                    return Poll::Ready(Some(Acquired::Receipt(receipt)));
                 }
                 Poll::Ready(Err(_)) => return Poll::Ready(None),
                 Poll::Pending => {}
@@ -51,7 +51,7 @@ async fn first_refusal_or_all(plan: &Plan) -> Option<Begun<Vec<Hold>>> {
         if holds.len() < tries.len() {
             return Poll::Pending;
         }
-        Poll::Ready(Some(Begun::Holds(std::mem::take(&mut holds))))
+        Poll::Ready(Some(Acquired::Holds(std::mem::take(&mut holds))))
     })
     .await
 }

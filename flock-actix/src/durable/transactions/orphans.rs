@@ -32,7 +32,7 @@ const RENEW_AFTER: Duration = Duration::from_mins(10);
 const ABSENT_FOR: Duration = Duration::from_millis(500);
 
 /// How long a nest that leaves waits for the store.
-const SIGN_OFF_WITHIN: Duration = Duration::from_millis(500);
+const NOTE_LEAVE_WITHIN: Duration = Duration::from_millis(500);
 
 /// Makes sure that the store has the note. A coordinator awaits this before it takes a bird.
 pub(super) async fn announce(plane: &DataPlane, storage: &Arc<Storage>) -> Result<(), CallError> {
@@ -71,8 +71,8 @@ pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, Store
         return has_note(storage).await;
     }
     let lost =
-        storage.directory.as_ref().map_or_else(Vec::new, |it| it.lost_nests(ORPHANS_LIVE_FOR));
-    Ok(!lost.is_empty() && has_note(storage).await? && !have_signed_off(storage, &lost).await?)
+        storage.directory.as_ref().map_or_else(Vec::new, |directory| directory.lost_nests(ORPHANS_LIVE_FOR));
+    Ok(!lost.is_empty() && has_note(storage).await? && !have_left_cleanly(storage, &lost).await?)
 }
 
 async fn has_note(storage: &Storage) -> Result<bool, StoreError> {
@@ -89,9 +89,9 @@ async fn has_note(storage: &Storage) -> Result<bool, StoreError> {
 }
 
 /// Notes that this nest leaves no orphan, if that is so. Call this when all its birds have ended.
-pub(crate) async fn sign_off(storage: Arc<Storage>) {
+pub(crate) async fn note_clean_leave(storage: Arc<Storage>) {
     let Some(directory) = &storage.directory else { return };
-    if !storage.transactions.desk.is_clear() || storage.client.problem().is_some() {
+    if !storage.transactions.held_birds.is_clear() || storage.client.problem().is_some() {
         return;
     }
     let write = async {
@@ -101,10 +101,10 @@ pub(crate) async fn sign_off(storage: Arc<Storage>) {
             let _ = notes::commit(&storage, vec![note]).await;
         }
     };
-    let _ = timeout(SIGN_OFF_WITHIN, write).await;
+    let _ = timeout(NOTE_LEAVE_WITHIN, write).await;
 }
 
-async fn have_signed_off(storage: &Storage, nests: &[Option<u64>]) -> Result<bool, StoreError> {
+async fn have_left_cleanly(storage: &Storage, nests: &[Option<u64>]) -> Result<bool, StoreError> {
     let known = &storage.transactions.clean_leaves;
     for nest in nests {
         let Some(id) = *nest else { return Ok(false) };
@@ -115,7 +115,7 @@ async fn have_signed_off(storage: &Storage, nests: &[Option<u64>]) -> Result<boo
             return Ok(false);
         }
         let mut known = lock(known);
-        known.retain(|it| *it != id && nests.contains(&Some(*it)));
+        known.retain(|other| *other != id && nests.contains(&Some(*other)));
         known.push(id);
     }
     Ok(true)

@@ -25,19 +25,19 @@ pub(super) struct Plan {
     pub(super) plane: Arc<DataPlane>,
     pub(super) storage: Arc<Storage>,
     /// The bird on which the transaction was begun, which keeps its key.
-    pub(super) home: Named,
+    pub(super) home: BirdTarget,
     /// All birds, and their names, in the order of these.
-    pub(super) birds: Vec<Named>,
+    pub(super) birds: Vec<BirdTarget>,
     pub(super) names: Arc<[BirdName]>,
     /// Those among them that earlier attempts have found, the latest first.
-    learned: Vec<Named>,
+    learned: Vec<BirdTarget>,
     /// `None` if the transaction only reads.
     pub(super) key: Option<Key>,
     made: Hlc,
 }
 
 #[derive(Clone)]
-pub(super) struct Named {
+pub(super) struct BirdTarget {
     pub(super) target: Target,
     pub(super) species: SpeciesId,
 }
@@ -53,8 +53,8 @@ pub(super) struct Key {
 
 impl Plan {
     pub(super) fn new(
-        home: Named,
-        mut birds: Vec<Named>,
+        home: BirdTarget,
+        mut birds: Vec<BirdTarget>,
         key: Option<Key>,
     ) -> Result<Self, CallError> {
         scope::refuse_in_body(|| TransactionRefusal::Nested)?;
@@ -65,9 +65,9 @@ impl Plan {
             )
         };
         let storage = Storage::behind(&home.target).ok_or_else(no_store)?.clone();
-        birds.iter().try_for_each(|it| it.check_flock(&storage))?;
+        birds.iter().try_for_each(|bird| bird.check_flock(&storage))?;
         // Of two references with one name, this one must stay.
-        birds.retain(|it| it.name() != home.name());
+        birds.retain(|bird| bird.name() != home.name());
         birds.push(home.clone());
         sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
         birds.dedup_by(|a, b| a.name() == b.name());
@@ -75,17 +75,17 @@ impl Plan {
             sort_by(&mut birds, |a, b| (a.name() != home.name()).cmp(&(b.name() != home.name())));
         }
 
-        let names = birds.iter().map(|it| it.name().clone()).collect();
+        let names = birds.iter().map(|bird| bird.name().clone()).collect();
         Ok(Self { made: plane.hlc(), plane, storage, home, birds, names, learned: Vec::new(), key })
     }
 
     /// Adds the birds that an attempt has found. Beyond the limit, those of earlier attempts give way.
-    pub(super) fn learn(&self, mut found: Vec<Named>) -> Option<Self> {
-        if found.iter().all(|it| self.learned.contains(it)) {
+    pub(super) fn learn(&self, mut found: Vec<BirdTarget>) -> Option<Self> {
+        if found.iter().all(|bird| self.learned.contains(bird)) {
             return None;
         }
         for bird in &self.learned {
-            if found.iter().all(|it| it.name() != bird.name()) {
+            if found.iter().all(|other| other.name() != bird.name()) {
                 found.push(bird.clone());
             }
         }
@@ -98,17 +98,17 @@ impl Plan {
         (!self.learned.is_empty()).then(|| self.with_learned(Vec::new()))
     }
 
-    fn with_learned(&self, learned: Vec<Named>) -> Self {
-        let named = self.birds.iter().filter(|it| !self.learned.contains(it));
+    fn with_learned(&self, learned: Vec<BirdTarget>) -> Self {
+        let named = self.birds.iter().filter(|bird| !self.learned.contains(bird));
         let mut birds = Vec::from_iter(named.chain(&learned).cloned());
         sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
-        let names = birds.iter().map(|it| it.name().clone()).collect();
+        let names = birds.iter().map(|bird| bird.name().clone()).collect();
         Self { birds, names, learned, ..self.clone() }
     }
 
     /// Whether the program has named this bird.
     pub(super) fn was_named(&self, bird: &BirdName) -> bool {
-        self.names.contains(bird) && self.learned.iter().all(|it| it.name() != bird)
+        self.names.contains(bird) && self.learned.iter().all(|learned| learned.name() != bird)
     }
 
     pub(super) const fn room_for_found(&self) -> usize {
@@ -122,15 +122,15 @@ impl Plan {
 
     /// Fails if the actor of one of these birds polls the transaction. Once held, it would stop doing so.
     pub(super) fn refuse_own_bird(&self, birds: &[BirdName]) -> Result<(), TransactionRefusal> {
-        let turns = Turns::current().filter(|it| Arc::ptr_eq(it.gate().storage(), &self.storage));
-        let own = turns.and_then(|turns| birds.iter().find(|it| *it == turns.gate().name()));
-        own.map_or(Ok(()), |it| Err(TransactionRefusal::OwnBird(it.as_str().into())))
+        let turns = Turns::current().filter(|turns| Arc::ptr_eq(turns.gate().storage(), &self.storage));
+        let own = turns.and_then(|turns| birds.iter().find(|bird| *bird == turns.gate().name()));
+        own.map_or(Ok(()), |bird| Err(TransactionRefusal::OwnBird(bird.as_str().into())))
     }
 
     /// Replaces `NoSuchBird` with `NoEligibleNest` if no nest has a bird's species, because that bird may exist.
-    pub(super) fn refine(&self, error: CallError, found: &[Named]) -> CallError {
+    pub(super) fn refine(&self, error: CallError, found: &[BirdTarget]) -> CallError {
         let view = self.plane.view();
-        let lacks_nest = |it: &Named| view.runner(it.hash(), Needs::new(it.species, &[])).is_none();
+        let lacks_nest = |bird: &BirdTarget| view.runner(bird.hash(), Needs::new(bird.species, &[])).is_none();
         match error {
             CallError::NoSuchBird if self.birds.iter().chain(found).any(lacks_nest) => {
                 CallError::NoEligibleNest
@@ -145,10 +145,10 @@ impl Plan {
     }
 }
 
-impl Named {
+impl BirdTarget {
     pub(super) fn check_flock(&self, storage: &Storage) -> Result<(), CallError> {
         self.target.home().ok_or(CallError::Unbound)?;
-        if Storage::behind(&self.target).is_none_or(|it| it.flock != storage.flock) {
+        if Storage::behind(&self.target).is_none_or(|own| own.flock != storage.flock) {
             return Err(TransactionRefusal::OtherFlock(self.name().as_str().into()).into());
         }
         Ok(())
@@ -163,7 +163,7 @@ impl Named {
     }
 }
 
-impl PartialEq for Named {
+impl PartialEq for BirdTarget {
     fn eq(&self, other: &Self) -> bool {
         self.hash() == other.hash() && self.species == other.species && self.name() == other.name()
     }
@@ -187,7 +187,7 @@ impl Key {
     pub(super) fn outcome(&self, receipt: &Bytes) -> Result<Bytes, CallError> {
         let first = CallReceipt::decode(receipt)?;
         let is_repeat = first.digest == self.digest
-            || codec::had_digest(&self.request, &[], |it| it ^ id_of(self.name) == first.digest);
+            || codec::had_digest(&self.request, &[], |earlier| earlier ^ id_of(self.name) == first.digest);
         match first.outcome {
             Some(Err(gone @ (CallError::Erased | CallError::Discarded))) => Err(gone),
             Some(outcome) if is_repeat => outcome,

@@ -6,10 +6,10 @@
 
 use std::rc::Rc;
 
-use crate::durable::transactions::desk::Steps;
-use crate::durable::transactions::held_back::HeldBack;
+use crate::durable::transactions::held_birds::StepReceiver;
+use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, Step, Unanswered, Verdict, not_stored,
+    self, Checked, Dialect, Step, PendingReply, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -17,31 +17,31 @@ use crate::runtime::bugs::{Bug, planted};
 
 pub(super) struct ReadCheck {
     pub(super) turns: Rc<Turns>,
-    pub(super) steps: Steps,
-    pub(super) held_back: Vec<HeldBack>,
+    pub(super) steps: StepReceiver,
+    pub(super) deferred: Vec<DeferredCastsGuard>,
     pub(super) dialect: Dialect,
 }
 
 impl ReadCheck {
-    pub(super) async fn run(mut self, mut reply: Unanswered) {
+    pub(super) async fn run(mut self, mut reply: PendingReply) {
         if let Err(error) = self.check_row().await {
             return reply.send::<()>(Err(error));
         }
-        if self.held_back.is_empty() || self.dialect < Dialect::Second {
-            self.held_back.iter().for_each(HeldBack::release);
+        if self.deferred.is_empty() || self.dialect < Dialect::Second {
+            self.deferred.iter().for_each(DeferredCastsGuard::release);
             return reply.send(Ok(()));
         }
         reply.send(Ok(Checked::AwaitsVerdict));
-        while let Some(order) = self.steps.next().await {
-            if matches!(order.step, Step::End(Verdict::Committed)) {
-                self.held_back.iter().for_each(HeldBack::release);
+        while let Some(request) = self.steps.next().await {
+            if matches!(request.step, Step::End(Verdict::Committed)) {
+                self.deferred.iter().for_each(DeferredCastsGuard::release);
             }
-            wire::answer(order.reply, Ok(()));
-            if !matches!(order.step, Step::Renew) {
+            wire::answer(request.reply, Ok(()));
+            if !matches!(request.step, Step::Renew) {
                 return;
             }
         }
-        self.held_back.iter().for_each(HeldBack::lose);
+        self.deferred.iter().for_each(DeferredCastsGuard::lose);
     }
 
     async fn check_row(&self) -> Result<(), CallError> {

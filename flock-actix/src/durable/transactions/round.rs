@@ -10,29 +10,29 @@ use tokio::sync::oneshot;
 
 use crate::durable::signals::wake;
 use crate::durable::storage::queues::{Lane, Place};
-use crate::durable::transactions::hold::{Hold, Purpose, ToTheEnd, all};
+use crate::durable::transactions::hold::{Hold, Purpose, RunToCompletion, all};
 use crate::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
-use crate::durable::transactions::members::{Fates, Members};
-use crate::durable::transactions::pacer::{Leases, Pacer};
-use crate::durable::transactions::places::Use;
-use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::roster::{Returned, Roster};
+use crate::durable::transactions::members::{MemberOutcomes, Members};
+use crate::durable::transactions::lease_timer::{Leases, LeaseTimer};
+use crate::durable::transactions::round_birds::BirdUsage;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::siblings::Sibling;
 use crate::durable::transactions::wire::{Checked, HandOver, Handed, SentWrite, Step, Verdict};
-use crate::durable::transactions::{group, parts};
+use crate::durable::transactions::{group, part_receipts};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Write;
 
 /// Dropping this undoes all calls.
 pub(super) struct Round {
-    pub(super) roster: Arc<Roster>,
+    pub(super) round_state: Arc<RoundState>,
     sibling: Option<Sibling>,
 }
 
 /// One member's part in a round. Dropping it undoes that member's calls, unless its closure has returned.
-pub(super) struct Seat {
-    pub(super) roster: Arc<Roster>,
+pub(super) struct Membership {
+    pub(super) round_state: Arc<RoundState>,
     pub(super) member: usize,
     role: Role,
 }
@@ -43,36 +43,36 @@ enum Role {
     /// The usher tells the outcome.
     Shared(oneshot::Receiver<Result<(), CallError>>),
     /// The member has stopped waiting for that, and the round goes on.
-    Untold,
+    Detached,
     Left,
 }
 
 /// A round whose members have ended.
 struct Closing {
-    roster: Arc<Roster>,
-    fates: Fates,
-    needed: Vec<(Hold, Use)>,
+    round_state: Arc<RoundState>,
+    outcomes: MemberOutcomes,
+    needed: Vec<(Hold, BirdUsage)>,
     /// Wanted birds that need no write. The next round would get them too early, and try the others in vain.
     idle: Vec<Hold>,
     sibling: Option<Sibling>,
 }
 
-impl Seat {
+impl Membership {
     pub(super) fn alone(round: Round) -> Self {
-        Self { roster: round.roster.clone(), member: 0, role: Role::Alone(round) }
+        Self { round_state: round.round_state.clone(), member: 0, role: Role::Alone(round) }
     }
 
     pub(super) const fn shared(
-        roster: Arc<Roster>,
+        round_state: Arc<RoundState>,
         member: usize,
         outcome: oneshot::Receiver<Result<(), CallError>>,
     ) -> Self {
-        Self { roster, member, role: Role::Shared(outcome) }
+        Self { round_state, member, role: Role::Shared(outcome) }
     }
 
     /// The birds whose leases this member must renew.
     pub(super) fn leases(&self) -> Option<Leases> {
-        matches!(self.role, Role::Alone(_)).then(|| self.roster.leases.clone())
+        matches!(self.role, Role::Alone(_)).then(|| self.round_state.leases.clone())
     }
 
     /// Resolves if the round goes on without this member.
@@ -83,7 +83,7 @@ impl Seat {
     }
 
     pub(super) fn leave(&mut self) {
-        self.roster.end(self.member, None);
+        self.round_state.end(self.member, None);
         self.role = Role::Left;
     }
 
@@ -91,32 +91,32 @@ impl Seat {
     pub(super) async fn finish(
         &mut self,
         returned: &Returned,
-        pacer: &mut Pacer,
+        timer: &mut LeaseTimer,
     ) -> Result<(), CallError> {
-        self.roster.end(self.member, Some(returned));
+        self.round_state.end(self.member, Some(returned));
         match std::mem::replace(&mut self.role, Role::Left) {
             Role::Alone(round) => {
-                let confirmed = round.finish(pacer).await?;
-                pacer.leases.clear();
-                pacer.wait_until(Time::NEVER, confirmed).await
+                let confirmed = round.finish(timer).await?;
+                timer.leases.clear();
+                timer.wait_until(Time::NEVER, confirmed).await
             }
             Role::Shared(outcome) => {
-                let told = pacer.wait_until(Time::NEVER, outcome).await;
-                told.inspect_err(|_| self.role = Role::Untold)?
+                let told = timer.wait_until(Time::NEVER, outcome).await;
+                told.inspect_err(|_| self.role = Role::Detached)?
                     .unwrap_or(Err(CallError::Interrupted))
             }
-            Role::Untold | Role::Left => Err(CallError::Interrupted),
+            Role::Detached | Role::Left => Err(CallError::Interrupted),
         }
     }
 
     pub(super) fn may_have_landed(&self) -> bool {
         let may_commit =
-            matches!(self.role, Role::Untold) || self.roster.bytes_in_store().is_some();
-        may_commit && self.roster.fates().returned.has(self.member)
+            matches!(self.role, Role::Detached) || self.round_state.bytes_in_store().is_some();
+        may_commit && self.round_state.outcomes().returned.has(self.member)
     }
 }
 
-impl Drop for Seat {
+impl Drop for Membership {
     fn drop(&mut self) {
         self.leave();
     }
@@ -124,70 +124,70 @@ impl Drop for Seat {
 
 impl Round {
     pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>, sibling: Option<Sibling>) -> Self {
-        Self { roster: Arc::new(Roster::new(plans, holds)), sibling }
+        Self { round_state: Arc::new(RoundState::new(plans, holds)), sibling }
     }
 
     /// Call this when all members have ended. They may be answered once the returned future has resolved.
-    pub(super) async fn finish(self, pacer: &mut Pacer) -> Result<ToTheEnd<()>, CallError> {
+    pub(super) async fn finish(self, timer: &mut LeaseTimer) -> Result<RunToCompletion<()>, CallError> {
         let closing = self.free_unused_birds();
         let plane = closing.plan().plane.clone();
         if closing.plan().key.is_none() || closing.needed.is_empty() {
-            pacer.wait(closing.check()).await?;
-            return Ok(ToTheEnd::new(plane, async {}));
+            timer.wait(closing.check()).await?;
+            return Ok(RunToCompletion::new(plane, async {}));
         }
         let since = plane.now();
-        let (writes, bytes) = pacer.wait(closing.collect_writes()).await?;
-        closing.roster.set_bytes_in_store(Some(bytes));
-        let mut commit = ToTheEnd::new(plane, closing.commit_and_tell(writes, since));
-        if let Ok(outcome) = pacer.wait_until(since + LEASE, &mut commit).await {
+        let (writes, bytes) = timer.wait(closing.collect_writes()).await?;
+        closing.round_state.set_bytes_in_store(Some(bytes));
+        let mut commit = RunToCompletion::new(plane, closing.commit_and_tell(writes, since));
+        if let Ok(outcome) = timer.wait_until(since + LEASE, &mut commit).await {
             return outcome;
         }
         // The birds' own nests may have a better way to the store.
-        pacer.leases.clear();
-        pacer.wait(commit).await
+        timer.leases.clear();
+        timer.wait(commit).await
     }
 
     fn free_unused_birds(mut self) -> Closing {
-        let fates = self.roster.fates();
+        let outcomes = self.round_state.outcomes();
         let mut needed = Vec::new();
         let mut idle = Vec::new();
-        for (hold, used) in self.roster.close().into_holds() {
-            if used.is_needed(fates) {
+        for (hold, used) in self.round_state.close().into_holds() {
+            if used.is_needed(outcomes) {
                 needed.push((hold, used));
-            } else if hold.purpose == Purpose::Wanted {
+            } else if hold.purpose == Purpose::Queued {
                 idle.push(hold);
             }
         }
-        Closing { roster: self.roster.clone(), fates, needed, idle, sibling: self.sibling.take() }
+        Closing { round_state: self.round_state.clone(), outcomes, needed, idle, sibling: self.sibling.take() }
     }
 }
 
 impl Drop for Round {
     fn drop(&mut self) {
-        drop(self.roster.close());
+        drop(self.round_state.close());
     }
 }
 
 impl Closing {
     /// All members have the same nest, and either all have keys or none.
     fn plan(&self) -> &Arc<Plan> {
-        self.roster.plan(0)
+        self.round_state.plan(0)
     }
 
     /// Ends a round that only reads. No rival had changed a row when the last bird was taken.
     async fn check(self) -> Result<(), CallError> {
-        let Self { roster, fates, needed, idle, .. } = self;
-        let step = if roster.is_shared() { Step::CheckAll(fates) } else { Step::Check };
+        let Self { round_state, outcomes, needed, idle, .. } = self;
+        let step = if round_state.is_shared() { Step::CheckAll(outcomes) } else { Step::Check };
         let checks = needed.iter().map(|(hold, _)| hold.send(&step, TAKE_WITHIN)).collect();
         drop(idle);
         let answers: Vec<Option<Checked>> = all(checks).await?;
         for answer in &answers {
-            if let Some(Checked::SpoiltBy(member)) = answer {
-                roster.blame(*member);
+            if let Some(Checked::FailedBy(member)) = answer {
+                round_state.blame(*member);
                 return Err(CallError::Interrupted);
             }
         }
-        let verdict = if fates.kept.is_empty() { Verdict::Aborted } else { Verdict::Committed };
+        let verdict = if outcomes.kept.is_empty() { Verdict::Aborted } else { Verdict::Committed };
         for ((hold, _), answer) in needed.into_iter().zip(answers) {
             match answer {
                 Some(_) => _ = hold.end(verdict).await,
@@ -199,46 +199,46 @@ impl Closing {
 
     /// Returns one write for each needed bird, and the size of all.
     async fn collect_writes(&self) -> Result<(Vec<Write>, usize), CallError> {
-        let sent = match self.roster.is_shared() {
+        let sent = match self.round_state.is_shared() {
             true => self.hand_over_for_all().await?,
             false => self.hand_over_for_one().await?,
         };
         let bytes = sent.iter().map(|(write, _)| write.size()).sum();
         if bytes > MAX_BYTES {
             let largest = sent.iter().zip(&self.needed).max_by_key(|((write, _), _)| write.size());
-            largest.into_iter().for_each(|(_, (_, used))| self.roster.blame_sole_user(*used));
+            largest.into_iter().for_each(|(_, (_, used))| self.round_state.blame_sole_user(*used));
             return Err(TransactionRefusal::TooLarge.into());
         }
         let named = sent.into_iter().zip(&self.needed).map(|((write, changed_by), (hold, _))| {
             (write.of_bird(hold.bird.name().clone()), changed_by)
         });
         let mut writes = Vec::from_iter(named);
-        for member in self.fates.kept.each() {
-            parts::add_receipts(self.roster.plan(member), member, &mut writes);
+        for member in self.outcomes.kept.each() {
+            part_receipts::add_receipts(self.round_state.plan(member), member, &mut writes);
         }
         Ok((writes.into_iter().map(|(write, _)| write).collect(), bytes))
     }
 
     /// Returns each write with the members that have changed its bird.
     async fn hand_over_for_all(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
-        let ask = |(hold, used): &(Hold, Use)| {
-            hold.send(&Step::HandOverAll(self.fates, self.roster.receipts(*used)), LEASE)
+        let ask = |(hold, used): &(Hold, BirdUsage)| {
+            hold.send(&Step::HandOverAll(self.outcomes, self.round_state.receipts(*used)), LEASE)
         };
         let answers = Vec::from_iter(self.needed.iter().map(ask));
         let mut sent = Vec::with_capacity(answers.len());
         for (answer, (_, used)) in answers.into_iter().zip(&self.needed) {
-            match answer.await.inspect_err(|_| self.roster.blame_sole_user(*used))? {
+            match answer.await.inspect_err(|_| self.round_state.blame_sole_user(*used))? {
                 Handed::Write(write, changed_by) => sent.push((*write, changed_by)),
-                Handed::SpoiltBy(member) => self.roster.blame(member),
+                Handed::FailedBy(member) => self.round_state.blame(member),
             }
         }
         if sent.len() == self.needed.len() { Ok(sent) } else { Err(CallError::Interrupted) }
     }
 
     async fn hand_over_for_one(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
-        let kept = self.fates.kept;
-        let ask = |(hold, used): &(Hold, Use)| {
-            let receipt = self.roster.receipts(*used).pop();
+        let kept = self.outcomes.kept;
+        let ask = |(hold, used): &(Hold, BirdUsage)| {
+            let receipt = self.round_state.receipts(*used).pop();
             hold.send(&Step::HandOver(HandOver { undoes: kept.is_empty(), receipt }), LEASE)
         };
         let answers = all(self.needed.iter().map(ask).collect()).await?;
@@ -253,26 +253,26 @@ impl Closing {
         mut self,
         writes: Vec<Write>,
         since: Time,
-    ) -> Result<ToTheEnd<()>, CallError> {
+    ) -> Result<RunToCompletion<()>, CallError> {
         let plan = self.plan().clone();
         self.needed.iter_mut().for_each(|(hold, _)| hold.put_in_doubt());
-        let names = writes.iter().map(|it| it.row.name.clone()).collect();
+        let names = writes.iter().map(|write| write.row.name.clone()).collect();
         let place = self.sibling.take().map_or(Place::Last(Lane::Small), Sibling::into_place);
         let outcome = group::commit(&plan.storage, names, writes, since, place).await;
         if let Err(CallError::NotStored { .. } | CallError::Transaction(_)) = outcome.result {
-            self.roster.set_bytes_in_store(None);
+            self.round_state.set_bytes_in_store(None);
         }
         let mut confirmations = Vec::with_capacity(self.needed.len());
         for (hold, used) in self.needed {
             let bird = hold.bird.clone();
             if outcome.suspects == std::slice::from_ref(bird.name()) {
-                self.roster.blame_sole_user(used);
+                self.round_state.blame_sole_user(used);
             }
             confirmations.push((hold.end(outcome.verdict_for(bird.name())), bird));
         }
         outcome.result?;
-        plan.storage.transactions.stats.note_round(self.fates.returned.len());
-        Ok(ToTheEnd::new(plan.plane.clone(), async move {
+        plan.storage.transactions.stats.note_round(self.outcomes.returned.len());
+        Ok(RunToCompletion::new(plan.plane.clone(), async move {
             let mut silent = Vec::new();
             for (confirmation, bird) in confirmations {
                 if confirmation.await.is_err() {
@@ -286,11 +286,11 @@ impl Closing {
 
 /// Makes sure that no instance of these birds still has its row from before a commit. One that can't be
 /// reached has no trust, and checks its row anyway.
-pub(super) async fn make_check_rows(plan: &Plan, birds: &[Named]) {
+pub(super) async fn make_check_rows(plan: &Plan, birds: &[BirdTarget]) {
     if planted(Bug::NoConfirmation) {
         return;
     }
-    let send = |bird: &Named| wake::check_row(&plan.plane, bird.name(), bird.species, LEASE);
+    let send = |bird: &BirdTarget| wake::check_row(&plan.plane, bird.name(), bird.species, LEASE);
     let checks = Vec::from_iter(birds.iter().map(send));
     for check in checks {
         let _ = check.await;

@@ -10,17 +10,17 @@ use crate::durable::transactions::limits::{
 };
 
 /// If even the smallest shared round fails, this many transactions run one by one.
-const REST: u32 = 16;
+const LONE_ROUNDS: u32 = 16;
 
 #[derive(Clone, Copy)]
 pub(super) struct RoundSize {
     pub(super) members: usize,
-    rest: u32,
+    lone_rounds_left: u32,
 }
 
 /// How a round has gone.
 #[derive(Default)]
-pub(super) struct Course {
+pub(super) struct RoundReport {
     pub(super) answered: usize,
     /// The members that must run again. Those that have left by themselves don't count.
     pub(super) in_vain: usize,
@@ -32,23 +32,23 @@ pub(super) struct Course {
 
 impl Default for RoundSize {
     fn default() -> Self {
-        Self { members: MAX_MEMBERS, rest: 0 }
+        Self { members: MAX_MEMBERS, lone_rounds_left: 0 }
     }
 }
 
 impl RoundSize {
-    pub(super) fn adapt(&mut self, course: &Course) {
-        let is_half_full = course.time > ROUND_WITHIN / 2 || course.bytes > MAX_BYTES / 2;
-        if is_half_full || course.in_vain >= course.answered.max(1) {
-            self.members = course.answered.max(self.members / 4).max(1);
-            self.rest = if self.members == 1 { REST } else { 0 };
-        } else if self.rest > 0 {
-            self.rest -= 1;
+    pub(super) fn adapt(&mut self, report: &RoundReport) {
+        let is_half_full = report.time > ROUND_WITHIN / 2 || report.bytes > MAX_BYTES / 2;
+        if is_half_full || report.in_vain >= report.answered.max(1) {
+            self.members = report.answered.max(self.members / 4).max(1);
+            self.lone_rounds_left = if self.members == 1 { LONE_ROUNDS } else { 0 };
+        } else if self.lone_rounds_left > 0 {
+            self.lone_rounds_left -= 1;
         } else {
             self.members = (2 * self.members).min(MAX_MEMBERS);
         }
         // Leaves room for the birds that the next members will find.
-        let fitting = (MAX_BIRDS_WITH_FOUND / 2).div_ceil(course.birds_per_member.max(1));
+        let fitting = (MAX_BIRDS_WITH_FOUND / 2).div_ceil(report.birds_per_member.max(1));
         self.members = self.members.min(fitting);
     }
 }

@@ -13,7 +13,7 @@ use crate::runtime::lock;
 const PERIOD: Duration = Duration::from_secs(30);
 
 /// How many birds a period keeps. They include each that has caused more than one such part of all waiting.
-const PLACES: usize = 32;
+const TOP_BIRDS: usize = 32;
 
 /// A shorter wait counts only in the histogram.
 const NOTABLE: Duration = Duration::from_millis(1);
@@ -54,10 +54,10 @@ struct Waits {
 #[derive(Default)]
 struct Period {
     number: u64,
-    places: Vec<Place>,
+    top_birds: Vec<TopBird>,
 }
 
-struct Place {
+struct TopBird {
     /// The waits since this bird took the place.
     bird: WaitedFor,
     /// The waits for all birds that have had the place. A new bird takes the lightest place.
@@ -149,8 +149,8 @@ impl Stats {
     #[cfg(feature = "http")]
     pub(crate) fn waited_for(&self, now: Time) -> Vec<WaitedFor> {
         let waits = lock(&self.waits);
-        let recent = waits.periods.iter().filter(|it| it.number + 1 >= Period::number_at(now));
-        recent.flat_map(|it| &it.places).map(|it| it.bird.clone()).collect()
+        let recent = waits.periods.iter().filter(|period| period.number + 1 >= Period::number_at(now));
+        recent.flat_map(|period| &period.top_birds).map(|top| top.bird.clone()).collect()
     }
 }
 
@@ -159,7 +159,7 @@ impl Waits {
         let number = Period::number_at(now);
         let period = &mut self.periods[(number % 2) as usize];
         if period.number < number {
-            *period = Period { number, places: Vec::new() };
+            *period = Period { number, top_birds: Vec::new() };
         }
         period
     }
@@ -173,13 +173,13 @@ impl Period {
     fn add(&mut self, name: &BirdName, wait: Duration) {
         let seconds = wait.as_secs_f64();
         let first = || WaitedFor { name: name.clone(), waits: 1, seconds };
-        if let Some(own) = self.places.iter_mut().find(|it| it.bird.name == *name) {
+        if let Some(own) = self.top_birds.iter_mut().find(|top| top.bird.name == *name) {
             own.bird.waits += 1;
             own.bird.seconds += seconds;
             own.weight += wait;
-        } else if self.places.len() < PLACES {
-            self.places.push(Place { bird: first(), weight: wait });
-        } else if let Some(lightest) = self.places.iter_mut().min_by_key(|it| it.weight) {
+        } else if self.top_birds.len() < TOP_BIRDS {
+            self.top_birds.push(TopBird { bird: first(), weight: wait });
+        } else if let Some(lightest) = self.top_birds.iter_mut().min_by_key(|top| top.weight) {
             lightest.bird = first();
             lightest.weight += wait;
         }
@@ -204,7 +204,7 @@ mod tests {
             }
         }
         let birds = stats.waited_for(now);
-        assert_eq!(birds.len(), PLACES);
+        assert_eq!(birds.len(), TOP_BIRDS);
         assert!(birds.contains(&WaitedFor { name: hot, waits: 900, seconds: 900.0 }), "{birds:?}");
     }
 
@@ -213,7 +213,7 @@ mod tests {
         let stats = Stats::default();
         let bird = BirdName::new("a").unwrap();
         let at = |periods: u32| Time::default() + PERIOD * periods;
-        let waits = |now| stats.waited_for(now).iter().map(|it| it.waits).sum::<u64>();
+        let waits = |now| stats.waited_for(now).iter().map(|bird| bird.waits).sum::<u64>();
         for period in 0..3 {
             stats.note_wait(&bird, SECOND, at(period));
             stats.note_wait(&bird, NOTABLE / 2, at(period));

@@ -16,7 +16,7 @@ use crate::codec::decode;
 use crate::collections::btree_map;
 use crate::delivery::reply::ReplyTo;
 use crate::durable::format::record::Record;
-use crate::durable::transactions::members::{Fates, Members};
+use crate::durable::transactions::members::{MemberOutcomes, Members};
 use crate::error::{CallError, TransactionRefusal};
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
 use crate::store::{Changes, Receipt, Row, Status, Write};
@@ -51,7 +51,7 @@ impl RoundRequest {
     }
 
     pub(crate) fn of(payload: &[u8]) -> Option<Self> {
-        decode(payload.get(Dialect::OWN.len()..).filter(|it| !it.is_empty())?).ok()
+        decode(payload.get(Dialect::OWN.len()..).filter(|rest| !rest.is_empty())?).ok()
     }
 }
 
@@ -97,13 +97,13 @@ pub(super) enum Step {
     /// Like `Call`. All earlier members that name the bird have ended.
     MemberCall {
         member: usize,
-        fates: Fates,
+        outcomes: MemberOutcomes,
         call: MethodCall,
     },
     /// Answered with [`Handed`].
-    HandOverAll(Fates, Vec<KeyedAnswer>),
+    HandOverAll(MemberOutcomes, Vec<KeyedAnswer>),
     /// Like `Check`.
-    CheckAll(Fates),
+    CheckAll(MemberOutcomes),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -119,7 +119,8 @@ pub(super) enum Handed {
     /// With the members that have changed the bird.
     Write(Box<SentWrite>, Members),
     /// This member's turn can't be stored. The bird has undone all turns.
-    SpoiltBy(usize),
+    #[serde(rename = "SpoiltBy")]
+    FailedBy(usize),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -162,7 +163,8 @@ pub(super) enum Checked {
     AwaitsVerdict,
     /// The member with this number has changed the bird in a round that may only read.
     /// Only [`Step::CheckAll`] gets this answer.
-    SpoiltBy(usize),
+    #[serde(rename = "SpoiltBy")]
+    FailedBy(usize),
 }
 
 /// What has become of one attempt's writes.
@@ -243,9 +245,9 @@ pub(super) fn answer<T: Serialize>(reply: ReplyTo, outcome: Result<T, CallError>
 }
 
 /// A reply that blames no panic if the instance ends first.
-pub(super) struct Unanswered(pub(super) Option<ReplyTo>);
+pub(super) struct PendingReply(pub(super) Option<ReplyTo>);
 
-impl Unanswered {
+impl PendingReply {
     pub(super) fn send<T: Serialize>(&mut self, outcome: Result<T, CallError>) {
         if let Some(reply) = self.0.take() {
             answer(reply, outcome);
@@ -253,7 +255,7 @@ impl Unanswered {
     }
 }
 
-impl Drop for Unanswered {
+impl Drop for PendingReply {
     fn drop(&mut self) {
         self.send::<()>(Err(CallError::Interrupted));
     }
@@ -291,10 +293,10 @@ impl SentWrite {
             cleared_ranges,
             trashed_ranges,
             entries,
-            receipts: receipts.into_iter().map(|(key, it)| (key, it.value, it.life)).collect(),
+            receipts: receipts.into_iter().map(|(key, receipt)| (key, receipt.value, receipt.life)).collect(),
             kept_views: match kept {
                 Kept::None => Some(Vec::new()),
-                Kept::Only(views) => Some(views.iter().map(|it| it.0).collect()),
+                Kept::Only(views) => Some(views.iter().map(|view| view.0).collect()),
                 Kept::All => None,
             },
             views: rows.into_iter().map(SentView::new).collect(),
@@ -305,10 +307,10 @@ impl SentWrite {
     /// The bytes of its record, entries, receipts and view rows.
     pub(super) fn size(&self) -> usize {
         let entries =
-            self.entries.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
+            self.entries.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
         let receipts = self.receipts.iter().map(|(key, value, _)| key.len() + value.len());
-        let sources = self.views.iter().flat_map(|it| &it.sources).map(|(source, rows)| {
-            source.len() + rows.iter().map(|it| it.0.len() + it.1.len() + it.2.len()).sum::<usize>()
+        let sources = self.views.iter().flat_map(|view| &view.sources).map(|(source, rows)| {
+            source.len() + rows.iter().map(|row| row.0.len() + row.1.len() + row.2.len()).sum::<usize>()
         });
         self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
     }
@@ -345,7 +347,7 @@ impl SentView {
     fn new((ViewId(id), RowChanges { is_whole, sources }): (ViewId, RowChanges)) -> Self {
         let row = |StoredRow { position, value, columns }| SentRow(position, value, columns);
         let sources =
-            sources.into_iter().map(|(it, rows)| (it, rows.into_iter().map(row).collect()));
+            sources.into_iter().map(|(source, rows)| (source, rows.into_iter().map(row).collect()));
         Self { id, is_whole, sources: sources.collect() }
     }
 
@@ -353,7 +355,7 @@ impl SentView {
         let row = |SentRow(position, value, columns)| StoredRow { position, value, columns };
         let sources = self.sources.into_iter();
         let sources =
-            btree_map(sources.map(|(it, rows)| (it, rows.into_iter().map(row).collect())));
+            btree_map(sources.map(|(source, rows)| (source, rows.into_iter().map(row).collect())));
         (ViewId(self.id), RowChanges { is_whole: self.is_whole, sources })
     }
 }

@@ -13,17 +13,17 @@ use crate::runtime::lock;
 pub(crate) const EXTRA_TIME: Duration = Duration::from_secs(30);
 
 tokio::task_local! {
-    static CURRENT: Tray;
+    static CURRENT: DeferredCasts;
 }
 
 /// The messages of one member's turn. Dropping this discards them.
-pub(super) struct HeldBack(Tray);
+pub(super) struct DeferredCastsGuard(DeferredCasts);
 
 /// Takes the messages of one turn, also from a router, which may get them after the verdict.
 #[derive(Clone)]
-pub(crate) struct Tray(Arc<Mutex<Fate>>);
+pub(crate) struct DeferredCasts(Arc<Mutex<State>>);
 
-enum Fate {
+enum State {
     Open(Vec<(Target, Envelope)>),
     Committed,
     Undone,
@@ -37,20 +37,20 @@ pub(crate) fn applies() -> bool {
 
 #[cold]
 pub(crate) fn keep(to: &Target, message: Envelope) {
-    let tray = CURRENT.get();
-    let mut fate = lock(&tray.0);
-    let pass_on = match &mut *fate {
-        Fate::Open(messages) => return messages.push((to.clone(), message)),
-        Fate::Committed => send,
-        Fate::Undone => discard,
+    let casts = CURRENT.get();
+    let mut state = lock(&casts.0);
+    let pass_on = match &mut *state {
+        State::Open(messages) => return messages.push((to.clone(), message)),
+        State::Committed => send,
+        State::Undone => discard,
     };
-    drop(fate);
+    drop(state);
     pass_on(to, message);
 }
 
-impl HeldBack {
+impl DeferredCastsGuard {
     pub(super) fn new() -> Self {
-        Self(Tray(Arc::new(Mutex::new(Fate::Open(Vec::new())))))
+        Self(DeferredCasts(Arc::new(Mutex::new(State::Open(Vec::new())))))
     }
 
     pub(super) fn collect(&self, method: impl FnOnce()) {
@@ -59,18 +59,18 @@ impl HeldBack {
 
     /// Whether no message waits here, or is on its way through a router.
     pub(super) fn is_empty(&self) -> bool {
-        let Tray(fate) = &self.0;
-        Arc::strong_count(fate) == 1 && matches!(&*lock(fate), Fate::Open(it) if it.is_empty())
+        let DeferredCasts(state) = &self.0;
+        Arc::strong_count(state) == 1 && matches!(&*lock(state), State::Open(it) if it.is_empty())
     }
 
     /// Sends the messages, unless they were discarded.
     pub(super) fn release(&self) {
-        self.settle(Fate::Committed, send);
+        self.settle(State::Committed, send);
     }
 
     /// Discards the messages of a transaction that may have succeeded, and counts its casts as lost.
     pub(super) fn lose(&self) {
-        self.settle(Fate::Undone, |to, message| {
+        self.settle(State::Undone, |to, message| {
             if let Some(plane) = to.home().filter(|_| !message.info().is_call) {
                 plane.losses.count_lost_cast();
             }
@@ -79,45 +79,45 @@ impl HeldBack {
     }
 
     /// The tray stays open until it is empty, so that no message overtakes another.
-    fn settle(&self, end: Fate, pass_on: fn(&Target, Envelope)) {
+    fn settle(&self, end: State, pass_on: fn(&Target, Envelope)) {
         loop {
-            let mut fate = lock(&self.0.0);
-            let Fate::Open(messages) = &mut *fate else { return };
+            let mut state = lock(&self.0.0);
+            let State::Open(messages) = &mut *state else { return };
             let messages = std::mem::take(messages);
             if messages.is_empty() {
-                *fate = end;
+                *state = end;
                 return;
             }
             // Encoding or dropping a message runs the user's code.
-            drop(fate);
+            drop(state);
             messages.into_iter().for_each(|(to, message)| pass_on(&to, message));
         }
     }
 }
 
-impl Drop for HeldBack {
+impl Drop for DeferredCastsGuard {
     fn drop(&mut self) {
-        self.settle(Fate::Undone, discard);
+        self.settle(State::Undone, discard);
     }
 }
 
-impl Tray {
+impl DeferredCasts {
     pub(crate) fn current() -> Option<Self> {
         CURRENT.try_with(Clone::clone).ok()
     }
 
-    /// Sends on behalf of the code for which [`Self::current`] has returned `tray`.
-    pub(crate) fn within<R>(tray: Option<Self>, send: impl FnOnce() -> R) -> R {
-        match tray {
-            Some(tray) => CURRENT.sync_scope(tray, send),
+    /// Sends on behalf of the code for which [`Self::current`] has returned `casts`.
+    pub(crate) fn within<R>(casts: Option<Self>, send: impl FnOnce() -> R) -> R {
+        match casts {
+            Some(casts) => CURRENT.sync_scope(casts, send),
             None => send(),
         }
     }
 }
 
-impl fmt::Debug for Tray {
+impl fmt::Debug for DeferredCasts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tray").finish_non_exhaustive()
+        f.debug_struct("DeferredCasts").finish_non_exhaustive()
     }
 }
 

@@ -9,7 +9,7 @@ use flock_proto::{BirdName, SpeciesId};
 use crate::delivery::send::Target;
 use crate::durable::format::receipts::{CallReceipt, FoundBirds, PartReceipt};
 use crate::durable::transactions::members::Members;
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
@@ -20,7 +20,7 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
     let Some(key) = &plan.key else { return };
     // The birds' nests say how long keys are kept. A coordinator without species may have another setting.
     let own = CallReceipt::key(&key.bytes);
-    let life = writes.iter().find_map(|(it, _)| Some(it.changes.receipts.get(&own)?.life));
+    let life = writes.iter().find_map(|(write, _)| Some(write.changes.receipts.get(&own)?.life));
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
     let life = life.unwrap_or(plan.plane.settings.keep_keys_for);
     let receipt = PartReceipt::encode(life);
@@ -42,16 +42,16 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
 }
 
 /// Returns the birds that may have a part. Fails with `Discarded` unless all parts still stand.
-pub(super) async fn check(plan: &Plan) -> Result<Vec<Named>, CallError> {
+pub(super) async fn check(plan: &Plan) -> Result<Vec<BirdTarget>, CallError> {
     let mut birds = plan.birds.clone();
     let Some(key) = &plan.key else { return Ok(birds) };
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
     let parts = read_standing(plan, &plan.names, &key).await?;
-    if let Some(FoundBirds(found)) = parts.iter().find_map(|it| FoundBirds::decode(it)) {
+    if let Some(FoundBirds(found)) = parts.iter().find_map(|part| FoundBirds::decode(part)) {
         let names = Vec::from_iter(found.iter().map(|(name, _)| name.clone()));
         read_standing(plan, &names, &key).await?;
         for (name, species) in found {
-            birds.push(Named { target: Target::new(name, Some(plan.plane.clone())), species });
+            birds.push(BirdTarget { target: Target::new(name, Some(plan.plane.clone())), species });
         }
     }
     Ok(birds)

@@ -20,7 +20,7 @@ use crate::error::CallError;
 use crate::runtime::lock;
 
 #[derive(Clone, Default)]
-pub(crate) struct Desk(Arc<Mutex<Tickets>>);
+pub(crate) struct HeldBirds(Arc<Mutex<Tickets>>);
 
 #[derive(Default)]
 struct Tickets {
@@ -30,18 +30,18 @@ struct Tickets {
 
 #[derive(Default)]
 struct StepQueue {
-    orders: VecDeque<Order>,
+    requests: VecDeque<StepRequest>,
     bird: Option<Waker>,
 }
 
-pub(super) struct Order {
+pub(super) struct StepRequest {
     pub(super) step: Step,
     pub(super) reply: ReplyTo,
 }
 
 /// The steps for one held bird. Once this is dropped, they fail with `Interrupted`.
-pub(super) struct Steps {
-    desk: Desk,
+pub(super) struct StepReceiver {
+    held_birds: HeldBirds,
     plane: Arc<DataPlane>,
     pub(super) coordinator: NestId,
     pub(super) ticket: u64,
@@ -49,14 +49,14 @@ pub(super) struct Steps {
     timer: Pin<Box<Sleep>>,
 }
 
-impl Desk {
-    pub(super) fn open(&self, plane: Arc<DataPlane>, coordinator: NestId) -> Steps {
+impl HeldBirds {
+    pub(super) fn open(&self, plane: Arc<DataPlane>, coordinator: NestId) -> StepReceiver {
         let timer = Box::pin(sleep_until(Instant::now() + LOOK_EVERY));
         let mut tickets = lock(&self.0);
         tickets.last += 1;
         let ticket = tickets.last;
         tickets.open.insert(ticket, StepQueue::default());
-        Steps { desk: self.clone(), plane, coordinator, ticket, timer }
+        StepReceiver { held_birds: self.clone(), plane, coordinator, ticket, timer }
     }
 
     /// Whether no bird is held, and each write that was handed over is settled.
@@ -64,42 +64,42 @@ impl Desk {
         lock(&self.0).open.is_empty()
     }
 
-    pub(crate) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
+    pub(crate) fn deliver(&self, body: &[u8], reply: ReplyTo) {
         let (ticket, step) = match decode::<(u64, Step)>(body) {
             Ok(decoded) => decoded,
             Err(error) => return reply.fail(error),
         };
         let mut tickets = lock(&self.0);
         let queue = tickets.open.get_mut(&ticket);
-        let Some(queue) = queue.filter(|queue| queue.orders.len() < 2 * MAX_CALLS) else {
+        let Some(queue) = queue.filter(|queue| queue.requests.len() < 2 * MAX_CALLS) else {
             drop(tickets);
             return reply.fail(CallError::Interrupted);
         };
-        queue.orders.push_back(Order { step, reply });
+        queue.requests.push_back(StepRequest { step, reply });
         let bird = queue.bird.take();
         drop(tickets);
         bird.into_iter().for_each(Waker::wake);
     }
 
-    fn poll_order(&self, ticket: u64, cx: &Context<'_>) -> Option<Order> {
+    fn poll_request(&self, ticket: u64, cx: &Context<'_>) -> Option<StepRequest> {
         let mut tickets = lock(&self.0);
         let queue = tickets.open.get_mut(&ticket)?;
-        let order = queue.orders.pop_front();
-        if order.is_none() {
+        let request = queue.requests.pop_front();
+        if request.is_none() {
             queue.bird = Some(cx.waker().clone());
         }
-        order
+        request
     }
 }
 
-impl Steps {
+impl StepReceiver {
     /// Returns the next step, or `None` if the lease has ended or the coordinator's nest has gone.
-    pub(super) async fn next(&mut self) -> Option<Order> {
+    pub(super) async fn next(&mut self) -> Option<StepRequest> {
         let end = self.plane.now() + LEASE;
         let mut look_at = Instant::now() + LOOK_EVERY;
         poll_fn(|cx| {
-            if let Some(order) = self.desk.poll_order(self.ticket, cx) {
-                return Poll::Ready(Some(order));
+            if let Some(request) = self.held_birds.poll_request(self.ticket, cx) {
+                return Poll::Ready(Some(request));
             }
             while self.timer.as_mut().poll(cx).is_ready() {
                 if self.timer.deadline() >= look_at {
@@ -117,11 +117,11 @@ impl Steps {
     }
 }
 
-impl Drop for Steps {
+impl Drop for StepReceiver {
     fn drop(&mut self) {
-        let queue = lock(&self.desk.0).open.remove(&self.ticket);
-        for order in queue.into_iter().flat_map(|queue| queue.orders) {
-            order.reply.fail(CallError::Interrupted);
+        let queue = lock(&self.held_birds.0).open.remove(&self.ticket);
+        for request in queue.into_iter().flat_map(|queue| queue.requests) {
+            request.reply.fail(CallError::Interrupted);
         }
     }
 }

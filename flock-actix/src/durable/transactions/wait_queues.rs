@@ -12,10 +12,10 @@ use tokio::sync::oneshot;
 
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{MAX_BIRDS_IN_ROUND, MAX_MEMBERS, STUCK_AFTER};
-use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::precedence::Precedence;
-use crate::durable::transactions::round::Seat;
-use crate::durable::transactions::round_size::{Course, RoundSize};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::fairness::Fairness;
+use crate::durable::transactions::round::Membership;
+use crate::durable::transactions::round_size::{RoundReport, RoundSize};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -27,14 +27,14 @@ pub(super) const LONG_WAIT: Duration = Duration::from_secs(1);
 const SHOWN_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-pub(super) struct Lobby(Mutex<State>);
+pub(super) struct WaitQueues(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     /// By the hashes of the birds' names. A collision only costs time.
     demands: HashMap<u64, Demand>,
     /// Each has an usher, who removes it.
-    queues: HashMap<Wants, Queue>,
+    queues: HashMap<QueueKey, Queue>,
     last_ticket: u64,
     /// The bird for which a transaction was last shed.
     refusal: Option<(BirdName, Time)>,
@@ -45,22 +45,22 @@ struct Queue {
     /// By their tickets.
     waiters: BTreeMap<u64, Waiter>,
     shed_times: BTreeSet<(Time, u64)>,
-    precedence: Precedence,
+    fairness: Fairness,
 }
 
 #[derive(Default)]
 struct Demand {
     transactions: usize,
-    is_wanted: bool,
+    has_queue: bool,
     /// When a round has last got the bird.
     held_at: Option<Time>,
     size: RoundSize,
-    side_door: Option<Arc<tokio::sync::Mutex<()>>>,
+    request_lock: Option<Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// What all transactions in one queue have in common.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Wants {
+pub(super) struct QueueKey {
     birds: Vec<(BirdName, SpeciesId)>,
     /// Those that only read have rounds of their own, which need no commit.
     writes: bool,
@@ -78,11 +78,11 @@ pub(super) struct Waiter {
 
 /// How the wait in a queue ends.
 pub(super) enum Reply {
-    Seat(Seat),
+    Membership(Membership),
     /// An earlier attempt has left this receipt.
     Receipt(Bytes),
     /// The tries at these birds were refused.
-    Lacks(Vec<Named>),
+    Lacks(Vec<BirdTarget>),
     /// Its bird couldn't look up the key.
     UnknownKey,
     /// One of its birds knows no rounds.
@@ -97,9 +97,9 @@ pub(crate) struct Crowded {
     pub(crate) is_shedding: bool,
 }
 
-impl Wants {
-    pub(super) fn new(plan: &Plan, birds: &[Named]) -> Self {
-        let birds = birds.iter().map(|it| (it.name().clone(), it.species)).collect();
+impl QueueKey {
+    pub(super) fn new(plan: &Plan, birds: &[BirdTarget]) -> Self {
+        let birds = birds.iter().map(|bird| (bird.name().clone(), bird.species)).collect();
         Self { birds, writes: plan.key.is_some() }
     }
 
@@ -115,10 +115,10 @@ impl Waiter {
     }
 }
 
-impl Lobby {
+impl WaitQueues {
     pub(super) fn of(storage: &Storage) -> &Self {
-        let lobby = storage.transactions.lobby.get_or_init(|| Box::new(Self::default()));
-        lobby.downcast_ref().expect("only this function sets the field")
+        let wait_queues = storage.transactions.wait_queues.get_or_init(|| Box::new(Self::default()));
+        wait_queues.downcast_ref().expect("only this function sets the field")
     }
 
     /// Returns a ticket, which keeps the transaction's place in all queues.
@@ -143,113 +143,113 @@ impl Lobby {
 
     /// The plan's bird that the most other transactions name. In a tie, a bird that is already wanted wins,
     /// and then the first by name.
-    pub(super) fn busiest(&self, plan: &Plan) -> Option<Named> {
+    pub(super) fn busiest(&self, plan: &Plan) -> Option<BirdTarget> {
         let demands = &lock(&self.0).demands;
         let shared = plan.birds.iter().rev().filter_map(|bird| {
-            Some((bird, demands.get(&bird.hash()).filter(|it| it.transactions > 1)?))
+            Some((bird, demands.get(&bird.hash()).filter(|demand| demand.transactions > 1)?))
         });
-        shared.max_by_key(|(_, it)| (it.transactions, it.is_wanted)).map(|(bird, _)| bird.clone())
+        shared.max_by_key(|(_, demand)| (demand.transactions, demand.has_queue)).map(|(bird, _)| bird.clone())
     }
 
-    pub(super) fn is_named(&self, bird: &Named) -> bool {
+    pub(super) fn is_named(&self, bird: &BirdTarget) -> bool {
         lock(&self.0).demands.contains_key(&bird.hash())
     }
 
-    pub(super) fn note_held<'a>(&self, birds: impl Iterator<Item = &'a Named>, now: Time) {
+    pub(super) fn note_held<'a>(&self, birds: impl Iterator<Item = &'a BirdTarget>, now: Time) {
         let demands = &mut lock(&self.0).demands;
         for bird in birds {
-            demands.entry(bird.hash()).and_modify(|it| it.held_at = Some(now));
+            demands.entry(bird.hash()).and_modify(|demand| demand.held_at = Some(now));
         }
     }
 
-    pub(super) fn has_just_answered(&self, bird: &Named, now: Time) -> bool {
-        let held_at = lock(&self.0).demands.get(&bird.hash()).and_then(|it| it.held_at);
+    pub(super) fn has_just_answered(&self, bird: &BirdTarget, now: Time) -> bool {
+        let held_at = lock(&self.0).demands.get(&bird.hash()).and_then(|demand| demand.held_at);
         held_at.is_some_and(|at| now.since(at) < STUCK_AFTER)
     }
 
     /// Refuses a newcomer before it wakes any bird, if a whole round waits and is already late.
-    pub(super) fn admit(&self, wants: &Wants, aim: Duration, now: Time) -> Result<(), CallError> {
+    pub(super) fn admit(&self, queue_key: &QueueKey, aim: Duration, now: Time) -> Result<(), CallError> {
         let mut state = lock(&self.0);
-        let full = state.queues.get(wants).filter(|it| it.waiters.len() >= MAX_MEMBERS);
-        if full.and_then(Queue::oldest).is_some_and(|it| now.since(it.since) > aim) {
-            state.note_refusal(wants, now);
+        let full = state.queues.get(queue_key).filter(|queue| queue.waiters.len() >= MAX_MEMBERS);
+        if full.and_then(Queue::oldest).is_some_and(|oldest| now.since(oldest.since) > aim) {
+            state.note_refusal(queue_key, now);
             return Err(CallError::Busy);
         }
         Ok(())
     }
 
     /// Returns whether the queue is new, and so needs an usher.
-    pub(super) fn push(&self, wants: &Wants, ticket: u64, waiter: Waiter) -> bool {
+    pub(super) fn push(&self, queue_key: &QueueKey, ticket: u64, waiter: Waiter) -> bool {
         let mut state = lock(&self.0);
-        state.demands.entry(wants.first().hash64()).and_modify(|it| it.is_wanted = true);
-        let is_new = !state.queues.contains_key(wants);
-        state.queues.entry(wants.clone()).or_default().insert(ticket, waiter);
+        state.demands.entry(queue_key.first().hash64()).and_modify(|demand| demand.has_queue = true);
+        let is_new = !state.queues.contains_key(queue_key);
+        state.queues.entry(queue_key.clone()).or_default().insert(ticket, waiter);
         is_new
     }
 
-    pub(super) fn withdraw(&self, wants: &Wants, ticket: u64) -> Option<Waiter> {
-        lock(&self.0).queues.get_mut(wants)?.remove(ticket)
+    pub(super) fn withdraw(&self, queue_key: &QueueKey, ticket: u64) -> Option<Waiter> {
+        lock(&self.0).queues.get_mut(queue_key)?.remove(ticket)
     }
 
     /// Refuses a transaction, unless a round has taken it.
-    pub(super) fn shed(&self, wants: &Wants, ticket: u64, now: Time) {
-        if let Some(waiter) = self.withdraw(wants, ticket) {
-            lock(&self.0).note_refusal(wants, now);
+    pub(super) fn shed(&self, queue_key: &QueueKey, ticket: u64, now: Time) {
+        if let Some(waiter) = self.withdraw(queue_key, ticket) {
+            lock(&self.0).note_refusal(queue_key, now);
             waiter.tell(Reply::Failed(CallError::Busy));
         }
     }
 
     /// The queues for several birds take turns to ask for the busiest, or their holds could fill its mailbox.
-    pub(super) fn side_door(&self, wants: &Wants) -> Option<Arc<tokio::sync::Mutex<()>>> {
-        let mut state = (wants.birds.len() > 1).then(|| lock(&self.0))?;
-        let busiest = state.busiest_of(wants).hash64();
-        Some(state.demands.get_mut(&busiest)?.side_door.get_or_insert_default().clone())
+    pub(super) fn request_lock(&self, queue_key: &QueueKey) -> Option<Arc<tokio::sync::Mutex<()>>> {
+        let mut state = (queue_key.birds.len() > 1).then(|| lock(&self.0))?;
+        let busiest = state.busiest_of(queue_key).hash64();
+        Some(state.demands.get_mut(&busiest)?.request_lock.get_or_insert_default().clone())
     }
 
     /// The newest transaction in a queue. Removes the queue if it is empty.
-    pub(super) fn newest_or_close(&self, wants: &Wants) -> Option<Arc<Plan>> {
+    pub(super) fn newest_or_close(&self, queue_key: &QueueKey) -> Option<Arc<Plan>> {
         let queues = &mut lock(&self.0).queues;
-        let newest = queues.get(wants)?.waiters.values().next_back().map(|it| it.plan.clone());
+        let newest = queues.get(queue_key)?.waiters.values().next_back().map(|waiter| waiter.plan.clone());
         if newest.is_none() {
-            queues.remove(wants);
+            queues.remove(queue_key);
         }
         newest
     }
 
     /// Removes the transactions that were made until then.
-    pub(super) fn take_until(&self, wants: &Wants, made: Hlc) -> Vec<Waiter> {
+    pub(super) fn take_until(&self, queue_key: &QueueKey, made: Hlc) -> Vec<Waiter> {
         let queues = &mut lock(&self.0).queues;
-        let Some(queue) = queues.get_mut(wants) else { return Vec::new() };
-        let early = queue.waiters.iter().filter(|(_, it)| it.plan.made() <= made);
+        let Some(queue) = queues.get_mut(queue_key) else { return Vec::new() };
+        let early = queue.waiters.iter().filter(|(_, waiter)| waiter.plan.made() <= made);
         queue.remove_all(early.map(|(ticket, _)| *ticket).collect())
     }
 
     /// Removes the members of the next round. If that is full, sheds the others that are late.
-    pub(super) fn take_members(&self, wants: &Wants, now: Time) -> Vec<Waiter> {
+    pub(super) fn take_members(&self, queue_key: &QueueKey, now: Time) -> Vec<Waiter> {
         let mut state = lock(&self.0);
-        let size = state.demands.get(&wants.first().hash64()).map(|it| it.size);
-        let mut room = Room { seats: size.unwrap_or_default().members, ..Room::default() };
-        let Some(queue) = state.queues.get_mut(wants) else { return Vec::new() };
-        room.is_for_sharers = queue.precedence.favours_sharers(now);
-        let mut members = room.fill_from(queue);
-        if members.is_empty() && std::mem::take(&mut room.is_for_sharers) {
-            members = room.fill_from(queue);
+        let size = state.demands.get(&queue_key.first().hash64()).map(|demand| demand.size);
+        let mut selection = Selection { free_slots: size.unwrap_or_default().members, ..Selection::default() };
+        let Some(queue) = state.queues.get_mut(queue_key) else { return Vec::new() };
+        selection.is_for_sharers = queue.fairness.favours_sharers(now);
+        let mut members = selection.fill_from(queue);
+        if members.is_empty() && std::mem::take(&mut selection.is_for_sharers) {
+            members = selection.fill_from(queue);
         }
         if members.first().is_some_and(|member| member.is_alone) {
-            queue.precedence.on_lone_round(now);
+            queue.fairness.on_lone_round(now);
         }
-        let late = if room.seats == 0 { queue.take_late(now) } else { Vec::new() };
+        let late = if selection.free_slots == 0 { queue.take_late(now) } else { Vec::new() };
         if !late.is_empty() {
-            state.note_refusal(wants, now);
+            state.note_refusal(queue_key, now);
         }
         drop(state);
-        late.into_iter().for_each(|it| it.tell(Reply::Failed(CallError::Busy)));
+        late.into_iter().for_each(|waiter| waiter.tell(Reply::Failed(CallError::Busy)));
         members
     }
 
-    pub(super) fn note_course(&self, wants: &Wants, course: &Course) {
+    pub(super) fn note_round(&self, queue_key: &QueueKey, report: &RoundReport) {
         let demands = &mut lock(&self.0).demands;
-        demands.entry(wants.first().hash64()).and_modify(|it| it.size.adapt(course));
+        demands.entry(queue_key.first().hash64()).and_modify(|demand| demand.size.adapt(report));
     }
 
     pub(super) fn most_crowded(&self, now: Time) -> Option<Crowded> {
@@ -258,24 +258,24 @@ impl Lobby {
         let shed = refusal.as_ref().filter(|(_, at)| now.since(*at) < SHOWN_FOR);
         let oldest = queues
             .iter()
-            .filter_map(|(wants, queue)| Some((queue.oldest()?.since, state.busiest_of(wants))))
+            .filter_map(|(queue_key, queue)| Some((queue.oldest()?.since, state.busiest_of(queue_key))))
             .filter(|(since, _)| now.since(*since) >= LONG_WAIT)
             .min();
         let bird = shed.map(|(bird, _)| bird).or(oldest.map(|(_, bird)| bird))?;
-        let own = queues.iter().filter(|(wants, _)| state.busiest_of(wants) == bird);
+        let own = queues.iter().filter(|(queue_key, _)| state.busiest_of(queue_key) == bird);
         let waiting = own.map(|(_, queue)| queue.waiters.len()).sum();
         Some(Crowded { bird: bird.clone(), waiting, is_shedding: shed.is_some() })
     }
 }
 
 impl State {
-    fn busiest_of<'a>(&self, wants: &'a Wants) -> &'a BirdName {
-        let demand = |bird: &&BirdName| self.demands.get(&bird.hash64()).map(|it| it.transactions);
-        wants.birds.iter().map(|(bird, _)| bird).max_by_key(demand).unwrap_or(wants.first())
+    fn busiest_of<'a>(&self, queue_key: &'a QueueKey) -> &'a BirdName {
+        let demand = |bird: &&BirdName| self.demands.get(&bird.hash64()).map(|demand| demand.transactions);
+        queue_key.birds.iter().map(|(bird, _)| bird).max_by_key(demand).unwrap_or(queue_key.first())
     }
 
-    fn note_refusal(&mut self, wants: &Wants, now: Time) {
-        self.refusal = Some((self.busiest_of(wants).clone(), now));
+    fn note_refusal(&mut self, queue_key: &QueueKey, now: Time) {
+        self.refusal = Some((self.busiest_of(queue_key).clone(), now));
     }
 }
 
@@ -294,7 +294,7 @@ impl Queue {
     }
 
     fn remove_all(&mut self, tickets: Vec<u64>) -> Vec<Waiter> {
-        tickets.into_iter().filter_map(|it| self.remove(it)).collect()
+        tickets.into_iter().filter_map(|ticket| self.remove(ticket)).collect()
     }
 
     fn take_late(&mut self, now: Time) -> Vec<Waiter> {
@@ -308,19 +308,19 @@ impl Queue {
 
 /// A round that is being filled.
 #[derive(Default)]
-struct Room {
-    seats: usize,
+struct Selection {
+    free_slots: usize,
     /// Whether those that need a round to themselves must wait.
     is_for_sharers: bool,
     birds: HashSet<u64>,
     keys: HashSet<(u64, Bytes)>,
 }
 
-impl Room {
+impl Selection {
     fn fill_from(&mut self, queue: &mut Queue) -> Vec<Waiter> {
         let mut tickets = Vec::new();
         for (ticket, waiter) in &queue.waiters {
-            if self.seats == 0 {
+            if self.free_slots == 0 {
                 break;
             }
             tickets.extend(self.admits(waiter).then_some(*ticket));
@@ -333,13 +333,13 @@ impl Room {
             return false;
         }
         // A client's retry stays for the next round, where it finds the receipt.
-        let key = plan.key.as_ref().map(|it| (plan.home.hash(), it.bytes.clone()));
-        if key.is_some_and(|it| !self.keys.insert(it)) && !planted(Bug::TwinMembers) {
+        let key = plan.key.as_ref().map(|key| (plan.home.hash(), key.bytes.clone()));
+        if key.is_some_and(|key| !self.keys.insert(key)) && !planted(Bug::TwinMembers) {
             return false;
         }
-        self.birds.extend(plan.birds.iter().map(Named::hash));
+        self.birds.extend(plan.birds.iter().map(BirdTarget::hash));
         let fits = self.birds.len() <= MAX_BIRDS_IN_ROUND;
-        self.seats = if fits && !is_alone { self.seats - 1 } else { 0 };
+        self.free_slots = if fits && !is_alone { self.free_slots - 1 } else { 0 };
         fits
     }
 }

@@ -19,20 +19,20 @@ use crate::durable::transactions::wire::{Address, Step};
 use crate::error::CallError;
 use crate::runtime::lock;
 
-pub(super) struct Pacer {
+pub(super) struct LeaseTimer {
     plane: Arc<DataPlane>,
     /// That of the whole transaction.
     pub(super) deadline: Time,
     pub(super) leases: Leases,
     renew_at: Time,
-    timer: Option<Timer>,
+    alarm: Option<Alarm>,
 }
 
 /// The birds to renew. Clones share them, because a round gains birds while its leader waits.
 #[derive(Clone, Default)]
 pub(super) struct Leases(Arc<Mutex<SmallVec<[Address; 3]>>>);
 
-struct Timer {
+struct Alarm {
     at: Time,
     call: CallId,
     elapsed: Arc<Completion<()>>,
@@ -40,7 +40,7 @@ struct Timer {
 
 impl Leases {
     pub(super) fn of(holds: &[Hold]) -> Self {
-        Self(Arc::new(Mutex::new(holds.iter().map(|it| it.address).collect())))
+        Self(Arc::new(Mutex::new(holds.iter().map(|hold| hold.address).collect())))
     }
 
     pub(super) fn push(&self, bird: Address) {
@@ -52,14 +52,14 @@ impl Leases {
     }
 }
 
-impl Pacer {
+impl LeaseTimer {
     pub(super) fn new(plane: Arc<DataPlane>, deadline: Time) -> Self {
         Self {
             renew_at: plane.now() + RENEW_EVERY,
             plane,
             deadline,
             leases: Leases::default(),
-            timer: None,
+            alarm: None,
         }
     }
 
@@ -98,9 +98,9 @@ impl Pacer {
             if self.plane.is_closed() {
                 return Poll::Ready(Err(CallError::Leaving));
             }
-            if let Some(timer) = self.timer.as_ref().filter(|it| it.at <= until) {
-                let _ = ready!(timer.elapsed.poll(cx));
-                self.timer = None;
+            if let Some(alarm) = self.alarm.as_ref().filter(|alarm| alarm.at <= until) {
+                let _ = ready!(alarm.elapsed.poll(cx));
+                self.alarm = None;
             }
             let now = self.plane.now();
             if now >= self.deadline {
@@ -122,19 +122,19 @@ impl Pacer {
         let mut info = CallInfo::new(self.plane.me(), SpeciesId(0), HOLD);
         let elapsed =
             self.plane.pending_calls().add(&mut info, |_, _| Ok(()), Timeout::At(at), None, None);
-        self.timer =
-            Some(Timer { at, call: info.id, elapsed: elapsed.ok_or(CallError::Overloaded)? });
+        self.alarm =
+            Some(Alarm { at, call: info.id, elapsed: elapsed.ok_or(CallError::Overloaded)? });
         Ok(())
     }
 
     fn cancel_timer(&mut self) {
-        if let Some(timer) = self.timer.take() {
-            self.plane.pending_calls().remove(timer.call);
+        if let Some(alarm) = self.alarm.take() {
+            self.plane.pending_calls().remove(alarm.call);
         }
     }
 }
 
-impl Drop for Pacer {
+impl Drop for LeaseTimer {
     fn drop(&mut self) {
         self.cancel_timer();
     }

@@ -11,7 +11,7 @@ use flock_proto::{BirdName, Time};
 use crate::runtime::lock;
 
 #[derive(Default)]
-pub(super) struct Queues(Mutex<HashMap<BirdName, Queue>>);
+pub(super) struct QueueProgress(Mutex<HashMap<BirdName, Queue>>);
 
 struct Queue {
     waiters: usize,
@@ -20,11 +20,11 @@ struct Queue {
 
 /// Counts as waiting until it is dropped.
 pub(super) struct Waiter<'a> {
-    queues: &'a Queues,
+    queues: &'a QueueProgress,
     bird: &'a BirdName,
 }
 
-impl Queues {
+impl QueueProgress {
     pub(super) fn join<'a>(&'a self, bird: &'a BirdName, now: Time) -> Waiter<'a> {
         lock(&self.0).entry(bird.clone()).or_insert(Queue { waiters: 0, moved_at: now }).waiters +=
             1;

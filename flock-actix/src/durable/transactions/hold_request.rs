@@ -18,7 +18,7 @@ use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::ANSWER_MARGIN;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, RoundRequest, Sharing, Taken, Unanswered,
+    self, Address, Dialect, RoundRequest, Sharing, Taken, PendingReply,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -26,7 +26,7 @@ use crate::durable::turns::receipts::Known;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
 
-pub(crate) struct Wanted {
+pub(crate) struct HoldRequest {
     pub(crate) turns: Rc<Turns>,
     pub(crate) entry: Arc<BirdEntry>,
     pub(crate) handlers: &'static Handlers,
@@ -37,7 +37,7 @@ pub(crate) struct Wanted {
     pub(crate) last_stop: Option<Hlc>,
 }
 
-impl Wanted {
+impl HoldRequest {
     /// Answers the request for this bird. It must know the receipt with this key.
     pub(crate) fn take(
         self,
@@ -61,17 +61,17 @@ impl Wanted {
         }
         let flight = self.in_flight.begin_call(HOLD);
         let occupied = Occupied::new(self.entry.clone());
-        let mut reply = Unanswered(Some(reply));
+        let mut reply = PendingReply(Some(reply));
         actor.run_alone(Script::after(async move {
             if let Err(error) = self.finish_commits(&info).await {
                 reply.send::<()>(Err(error));
                 return Script::Done;
             }
-            let desk = &self.turns.gate().storage().transactions.desk;
-            let steps = desk.open(self.entry.home.clone(), info.origin);
+            let held_birds = &self.turns.gate().storage().transactions.held_birds;
+            let steps = held_birds.open(self.entry.home.clone(), info.origin);
             reply.send(Ok(self.grant(steps.ticket)));
             let Self { turns, entry, handlers, in_flight, dialect, round, .. } = self;
-            let held = HeldTurns::begin(turns.clone(), round.is_some_and(|it| it.only_reads));
+            let held = HeldTurns::begin(turns.clone(), round.is_some_and(|round| round.only_reads));
             let bird = HeldBird {
                 turns,
                 entry,

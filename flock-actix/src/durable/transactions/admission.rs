@@ -8,53 +8,53 @@ use bytes::Bytes;
 use crate::delivery::DataPlane;
 use crate::durable::transactions::hold::{self, Granted, Hold};
 use crate::durable::transactions::limits::{LOOK_UP_WITHIN, ROUND_WITHIN, STUCK_AFTER};
-use crate::durable::transactions::lobby::{Reply, Waiter};
-use crate::durable::transactions::pacer::{Leases, Pacer};
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::wait_queues::{Reply, Waiter};
+use crate::durable::transactions::lease_timer::{Leases, LeaseTimer};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{KeyState, Step};
 use crate::error::CallError;
 
-struct Seating<'a> {
+struct Admission<'a> {
     plane: &'a Arc<DataPlane>,
-    pacer: &'a mut Pacer,
+    timer: &'a mut LeaseTimer,
     members: Vec<Waiter>,
     holds: Vec<Hold>,
 }
 
 /// Returns the members and all their birds. The other candidates get their replies.
-pub(super) async fn seat(
+pub(super) async fn admit(
     plane: &Arc<DataPlane>,
     candidates: Vec<Waiter>,
     holds: Vec<Hold>,
     patience: Duration,
-    pacer: &mut Pacer,
+    timer: &mut LeaseTimer,
 ) -> (Vec<Waiter>, Vec<Hold>) {
-    pacer.leases = Leases::of(&holds);
-    let mut seating = Seating { plane, pacer, members: candidates, holds };
-    seating.try_other_birds(patience).await;
-    seating.dismiss(obstacle);
-    seating.look_up_keys().await;
-    (seating.members, seating.holds)
+    timer.leases = Leases::of(&holds);
+    let mut admission = Admission { plane, timer, members: candidates, holds };
+    admission.try_other_birds(patience).await;
+    admission.dismiss(reason_to_dismiss);
+    admission.look_up_keys().await;
+    (admission.members, admission.holds)
 }
 
-impl Seating<'_> {
+impl Admission<'_> {
     /// A bird that has got stuck since its wake can't refuse its try. So the wait ends when the answers cease.
     async fn try_other_birds(&mut self, patience: Duration) {
-        let mut asked = Vec::from_iter(self.holds.iter().map(|it| it.bird.hash()));
+        let mut asked = Vec::from_iter(self.holds.iter().map(|hold| hold.bird.hash()));
         let mut tries = Vec::new();
-        for plan in self.members.iter().rev().map(|it| &it.plan) {
+        for plan in self.members.iter().rev().map(|member| &member.plan) {
             for bird in &plan.birds {
                 if !asked.contains(&bird.hash()) {
                     asked.push(bird.hash());
-                    tries.push(hold::try_take(plan, bird, self.keys_at(bird)));
+                    tries.push(hold::try_acquire(plan, bird, self.keys_at(bird)));
                 }
             }
         }
         let mut until = self.plane.now() + patience;
         let latest = until + ROUND_WITHIN;
         for answer in tries {
-            if let Ok(Ok(Granted::Hold(hold))) = self.pacer.wait_until(until, answer).await {
-                self.pacer.leases.push(hold.address);
+            if let Ok(Ok(Granted::Hold(hold))) = self.timer.wait_until(until, answer).await {
+                self.timer.leases.push(hold.address);
                 self.holds.push(hold);
                 let now = self.plane.now();
                 if now < until {
@@ -66,7 +66,7 @@ impl Seating<'_> {
 
     async fn look_up_keys(&mut self) {
         let mut questions = Vec::new();
-        for hold in self.holds.iter().filter(|it| !it.has_new_keys()) {
+        for hold in self.holds.iter().filter(|hold| !hold.has_new_keys()) {
             let keys = self.keys_at(&hold.bird);
             if !keys.is_empty() {
                 let answer = hold.send::<Vec<KeyState>>(&Step::LookUp(keys), LOOK_UP_WITHIN);
@@ -74,7 +74,7 @@ impl Seating<'_> {
             }
         }
         for (bird, answer) in questions {
-            let mut states = self.pacer.wait(answer).await.unwrap_or_default().into_iter();
+            let mut states = self.timer.wait(answer).await.unwrap_or_default().into_iter();
             self.dismiss(|plan, _| match (plan.home == bird).then(|| states.next())? {
                 Some(KeyState::New) => None,
                 Some(KeyState::Receipt(receipt)) => Some(Reply::Receipt(receipt)),
@@ -84,9 +84,9 @@ impl Seating<'_> {
     }
 
     /// The keys that this bird keeps, in the order of the members.
-    fn keys_at(&self, bird: &Named) -> Vec<Bytes> {
-        let plans = self.members.iter().map(|it| &it.plan).filter(|it| it.home == *bird);
-        plans.filter_map(|it| Some(it.key.as_ref()?.bytes.clone())).collect()
+    fn keys_at(&self, bird: &BirdTarget) -> Vec<Bytes> {
+        let plans = self.members.iter().map(|member| &member.plan).filter(|plan| plan.home == *bird);
+        plans.filter_map(|plan| Some(plan.key.as_ref()?.bytes.clone())).collect()
     }
 
     /// Sends away each member that gets a reply, and frees the birds that only those have named.
@@ -100,16 +100,16 @@ impl Seating<'_> {
         }
         if self.members.len() < before {
             self.holds
-                .retain(|hold| self.members.iter().any(|it| it.plan.birds.contains(&hold.bird)));
+                .retain(|hold| self.members.iter().any(|member| member.plan.birds.contains(&hold.bird)));
         }
     }
 }
 
 /// What keeps a transaction from using these birds.
-fn obstacle(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
+fn reason_to_dismiss(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
     let mut lacking = Vec::new();
     for bird in &plan.birds {
-        match holds.iter().find(|it| it.bird == *bird) {
+        match holds.iter().find(|hold| hold.bird == *bird) {
             None => lacking.push(bird.clone()),
             // A nest of version 0.1.5 has just joined.
             Some(hold) if hold.sharing.is_none() => return Some(Reply::OldBird),

@@ -5,18 +5,18 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio::sync::Notify;
 
-use crate::durable::transactions::hold::{self, Hold, ToTheEnd};
+use crate::durable::transactions::hold::{self, Hold, RunToCompletion};
 use crate::durable::transactions::limits::RUN_WITHIN;
-use crate::durable::transactions::members::{Fates, Members};
-use crate::durable::transactions::pacer::Leases;
-use crate::durable::transactions::places::{Access, Next, Places, Use};
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::members::{MemberOutcomes, Members};
+use crate::durable::transactions::lease_timer::Leases;
+use crate::durable::transactions::round_birds::{MemberAccess, Next, RoundBirds, BirdUsage};
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{KeyedAnswer, MethodAnswer, MethodCall, Step};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 
-pub(super) struct Roster {
+pub(super) struct RoundState {
     /// One for each member.
     plans: Vec<Arc<Plan>>,
     pub(super) leases: Leases,
@@ -33,25 +33,25 @@ pub(super) struct Returned {
 #[derive(Default)]
 struct State {
     /// Empty once the round is closed. No member runs then.
-    places: Places,
+    birds: RoundBirds,
     /// One for each member.
     answers: Vec<Bytes>,
     running: Members,
-    fates: Fates,
+    outcomes: MemberOutcomes,
     /// Those that have held up or spoilt the round.
-    culprits: Members,
+    failed_members: Members,
     /// Those that have lost their seats before their closures could return.
-    unseated: Members,
+    evicted: Members,
     /// Those that have found a bird, and couldn't get it.
     missers: Members,
     bytes_in_store: Option<usize>,
 }
 
-impl Roster {
+impl RoundState {
     pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>) -> Self {
         let leases = Leases::of(&holds);
         let mut state = State {
-            places: Places::new(&plans, holds),
+            birds: RoundBirds::new(&plans, holds),
             answers: vec![Bytes::new(); plans.len()],
             ..State::default()
         };
@@ -71,7 +71,7 @@ impl Roster {
     pub(super) async fn call<F>(
         self: &Arc<Self>,
         member: usize,
-        bird: &Named,
+        bird: &BirdTarget,
         call: MethodCall,
         take: impl Fn() -> F,
     ) -> Result<MethodAnswer, CallError>
@@ -80,9 +80,9 @@ impl Roster {
     {
         let plan = self.plan(member);
         let access = lock(&self.state).access(member, bird)?;
-        let permit = match access.door.try_acquire() {
+        let permit = match access.call_order.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => access.door.acquire().await.or(Err(CallError::Interrupted))?,
+            Err(_) => access.call_order.acquire().await.or(Err(CallError::Interrupted))?,
         };
         let address = loop {
             let next = lock(&self.state).next(&access, plan, bird)?;
@@ -93,14 +93,14 @@ impl Roster {
                 Next::Miss => return Err(lock(&self.state).miss(member, bird)),
             }
         };
-        let fates = self.fates();
+        let outcomes = self.outcomes();
         let step = match self.is_shared() {
-            true => Step::MemberCall { member, fates, call },
+            true => Step::MemberCall { member, outcomes, call },
             false => Step::Call(call),
         };
         let answer = hold::send(&plan.plane, address, &step, RUN_WITHIN);
         drop(permit);
-        answer.await.inspect_err(|_| lock(&self.state).unseated.add(member))
+        answer.await.inspect_err(|_| lock(&self.state).evicted.add(member))
     }
 
     /// Lets a member read the store, which lacks the changes of this round. So a member that follows such changes
@@ -113,10 +113,10 @@ impl Roster {
         }
         if self.follows_changes(member) {
             // Unlike `blame`, this doesn't make the next round smaller. The other members have lost no time.
-            lock(&self.state).culprits.add(member);
+            lock(&self.state).failed_members.add(member);
             return Err(CallError::Interrupted);
         }
-        lock(&self.state).places.rely_on_all(member);
+        lock(&self.state).birds.rely_on_all(member);
         Ok(())
     }
 
@@ -125,22 +125,22 @@ impl Roster {
         let state = lock(&self.state);
         let is_earlier = |members: Members| members.first().is_some_and(|first| first < member);
         self.plan(member).key.is_some()
-            && (is_earlier(state.running) || is_earlier(state.fates.kept))
+            && (is_earlier(state.running) || is_earlier(state.outcomes.kept))
     }
 
     /// Other members may wait for the bird, so this goes on if its finder leaves.
     fn add_bird(
         self: &Arc<Self>,
-        access: Arc<Access>,
+        access: Arc<MemberAccess>,
         taking: impl Future<Output = Result<Option<Hold>, CallError>> + Send + 'static,
-    ) -> ToTheEnd<Result<(), CallError>> {
-        let roster = self.clone();
-        ToTheEnd::new(self.plan(access.member).plane.clone(), async move {
+    ) -> RunToCompletion<Result<(), CallError>> {
+        let round_state = self.clone();
+        RunToCompletion::new(self.plan(access.member).plane.clone(), async move {
             let mut taken = taking.await;
             let hold = taken.as_mut().ok().and_then(Option::take);
-            hold.iter().for_each(|it| roster.leases.push(it.address));
-            let waiting = lock(&roster.state).places.on_taken(&access, hold);
-            waiting.iter().for_each(|it| it.changed.notify_one());
+            hold.iter().for_each(|hold| round_state.leases.push(hold.address));
+            let waiting = lock(&round_state.state).birds.on_taken(&access, hold);
+            waiting.iter().for_each(|access| access.changed.notify_one());
             taken.map(drop)
         })
     }
@@ -153,13 +153,13 @@ impl Roster {
         }
         state.running.remove(member);
         if let Some(Returned { answer, is_err }) = returned {
-            state.fates.note(member, *is_err);
+            state.outcomes.note(member, *is_err);
             state.answers[member] = answer.clone();
         }
-        let successors = state.places.successors(member, state.running);
+        let successors = state.birds.successors(member, state.running);
         let is_last = state.running.is_empty();
         drop(state);
-        successors.iter().for_each(|it| it.changed.notify_one());
+        successors.iter().for_each(|access| access.changed.notify_one());
         if is_last {
             self.all_ended.notify_one();
         }
@@ -178,62 +178,62 @@ impl Roster {
     pub(super) fn evict_the_rest(&self) -> Members {
         let mut state = lock(&self.state);
         let rest = std::mem::take(&mut state.running);
-        rest.each().for_each(|member| state.unseated.add(member));
+        rest.each().for_each(|member| state.evicted.add(member));
         rest
     }
 
-    pub(super) fn unseated(&self) -> Members {
-        lock(&self.state).unseated
+    pub(super) fn evicted(&self) -> Members {
+        lock(&self.state).evicted
     }
 
     pub(super) fn blame(&self, member: usize) {
         let mut state = lock(&self.state);
-        state.culprits.add(member);
+        state.failed_members.add(member);
         if state.running.has(member) {
-            state.unseated.add(member);
+            state.evicted.add(member);
         }
     }
 
     /// The trouble of a bird that several members share is no single member's fault.
-    pub(super) fn blame_sole_user(&self, bird: Use) {
+    pub(super) fn blame_sole_user(&self, bird: BirdUsage) {
         if let Some(member) = bird.users.first().filter(|_| bird.users.len() == 1) {
             self.blame(member);
         }
     }
 
     pub(super) fn is_to_blame(&self, member: usize) -> bool {
-        lock(&self.state).culprits.has(member)
+        lock(&self.state).failed_members.has(member)
     }
 
-    pub(super) fn fates(&self) -> Fates {
-        lock(&self.state).fates
+    pub(super) fn outcomes(&self) -> MemberOutcomes {
+        lock(&self.state).outcomes
     }
 
     pub(super) fn has_missed(&self, member: usize) -> bool {
         let state = lock(&self.state);
-        let may_commit = self.plan(member).key.is_some() && state.fates.returned.has(member);
+        let may_commit = self.plan(member).key.is_some() && state.outcomes.returned.has(member);
         state.missers.has(member) && !may_commit
     }
 
     pub(super) fn bird_count(&self) -> usize {
-        lock(&self.state).places.len()
+        lock(&self.state).birds.len()
     }
 
     /// Ends all calls, and gives the birds away.
-    pub(super) fn close(&self) -> Places {
+    pub(super) fn close(&self) -> RoundBirds {
         let mut state = lock(&self.state);
         state.running = Members::default();
-        std::mem::take(&mut state.places)
+        std::mem::take(&mut state.birds)
     }
 
-    pub(super) fn receipts(&self, bird: Use) -> Vec<KeyedAnswer> {
+    pub(super) fn receipts(&self, bird: BirdUsage) -> Vec<KeyedAnswer> {
         let state = lock(&self.state);
         let receipt = |member: usize| {
             let key = self.plan(member).key.as_ref()?;
             let answer = state.answers[member].clone();
             Some(KeyedAnswer { key: key.bytes.clone(), digest: key.digest, answer })
         };
-        bird.keeps_key_of.among(state.fates.returned).each().filter_map(receipt).collect()
+        bird.keeps_key_of.among(state.outcomes.returned).each().filter_map(receipt).collect()
     }
 
     /// The size of the round's writes, if they have landed or may still do so.
@@ -247,17 +247,17 @@ impl Roster {
 }
 
 impl State {
-    fn access(&mut self, member: usize, bird: &Named) -> Result<Arc<Access>, CallError> {
+    fn access(&mut self, member: usize, bird: &BirdTarget) -> Result<Arc<MemberAccess>, CallError> {
         self.check_running(member)?;
-        self.places.access(member, bird).ok_or_else(|| self.miss(member, bird))
+        self.birds.access(member, bird).ok_or_else(|| self.miss(member, bird))
     }
 
-    fn next(&mut self, access: &Access, plan: &Plan, bird: &Named) -> Result<Next, CallError> {
+    fn next(&mut self, access: &MemberAccess, plan: &Plan, bird: &BirdTarget) -> Result<Next, CallError> {
         self.check_running(access.member)?;
-        self.places.next(access, plan, bird, self.running)
+        self.birds.next(access, plan, bird, self.running)
     }
 
-    fn miss(&mut self, member: usize, bird: &Named) -> CallError {
+    fn miss(&mut self, member: usize, bird: &BirdTarget) -> CallError {
         tracing::debug!(bird = %bird.name(), "a transaction runs again, to wait for a bird that it hasn't named");
         self.missers.add(member);
         CallError::Interrupted

@@ -12,9 +12,9 @@ use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
 use crate::durable::transactions::limits::{
     FIND_WITHIN, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN,
 };
-use crate::durable::transactions::lobby::Lobby;
-use crate::durable::transactions::pacer::Pacer;
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::wait_queues::WaitQueues;
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 
@@ -26,10 +26,10 @@ const MISSES_BEFORE_WAIT: u32 = 4;
 pub(super) struct Misses(pub(super) u32);
 
 /// Finds the birds of one attempt.
-pub(super) struct Finder {
+pub(super) struct UnnamedBirds {
     plan: Arc<Plan>,
     misses: Misses,
-    found: Mutex<Vec<Named>>,
+    found: Mutex<Vec<BirdTarget>>,
 }
 
 enum Approach {
@@ -54,13 +54,13 @@ impl Misses {
     }
 }
 
-impl Finder {
+impl UnnamedBirds {
     pub(super) fn new(plan: Arc<Plan>, misses: Misses) -> Self {
         Self { plan, misses, found: Mutex::default() }
     }
 
     /// Call this before each call. It checks a found bird as the named ones were checked.
-    pub(super) fn admit(&self, bird: &Named) -> Result<(), CallError> {
+    pub(super) fn admit(&self, bird: &BirdTarget) -> Result<(), CallError> {
         let plan = &*self.plan;
         let was_named = plan.was_named(bird.name());
         // An unbound reference can stand for a named bird.
@@ -68,7 +68,7 @@ impl Finder {
             bird.check_flock(&plan.storage)?;
         }
         let mut found = lock(&self.found);
-        if was_named || found.iter().any(|it| it.name() == bird.name()) {
+        if was_named || found.iter().any(|other| other.name() == bird.name()) {
             return Ok(());
         }
         plan.refuse_own_bird(std::slice::from_ref(bird.name()))?;
@@ -79,22 +79,22 @@ impl Finder {
         Ok(())
     }
 
-    pub(super) fn found(&self) -> Vec<Named> {
+    pub(super) fn found(&self) -> Vec<BirdTarget> {
         lock(&self.found).clone()
     }
 
     /// `None` is a miss.
     pub(super) async fn take(
         self: Arc<Self>,
-        bird: Named,
+        bird: BirdTarget,
         is_shared: bool,
     ) -> Result<Option<Hold>, CallError> {
         let plan = &*self.plan;
         let patience = self.misses.stretch(hold::patience(&plan.plane, &plan.storage));
-        let mut pacer = Pacer::new(plan.plane.clone(), plan.plane.now() + patience);
+        let mut timer = LeaseTimer::new(plan.plane.clone(), plan.plane.now() + patience);
         let granted = match self.approach(&bird, is_shared) {
-            Approach::Try => pacer.wait(try_or_wake(plan, &bird)).await,
-            Approach::Wait => pacer.wait(hold::take(plan, &bird, Purpose::Alone)).await,
+            Approach::Try => timer.wait(try_or_wake(plan, &bird)).await,
+            Approach::Wait => timer.wait(hold::acquire(plan, &bird, Purpose::Alone)).await,
             Approach::Miss => return Ok(None),
         };
         match granted {
@@ -109,7 +109,7 @@ impl Finder {
         }
     }
 
-    fn approach(&self, bird: &Named, is_shared: bool) -> Approach {
+    fn approach(&self, bird: &BirdTarget, is_shared: bool) -> Approach {
         let storage = &self.plan.storage;
         if lock(&storage.transactions.stuck).contains(&bird.hash()) {
             Approach::Miss
@@ -117,7 +117,7 @@ impl Finder {
             Approach::Wait
         } else if is_shared || storage.nest_before_format(WITH_ROUNDS).is_none() {
             Approach::Try
-        } else if self.misses.0 == 0 && !Lobby::of(storage).is_named(bird) {
+        } else if self.misses.0 == 0 && !WaitQueues::of(storage).is_named(bird) {
             // An old nest knows no tries, and without contention a cycle is unlikely.
             Approach::Wait
         } else {
@@ -128,14 +128,14 @@ impl Finder {
 
 /// Marks a bird as stuck until it answers. Otherwise each transaction that needs this bird would try it in vain,
 /// and would keep its other birds locked meanwhile.
-async fn avoid_while_stuck(plan: Arc<Plan>, bird: Named) {
+async fn avoid_while_stuck(plan: Arc<Plan>, bird: BirdTarget) {
     let Plan { plane, storage, .. } = &*plan;
     if !lock(&storage.transactions.stuck).insert(bird.hash()) {
         return;
     }
     let end = plane.now() + TAKE_WITHIN;
-    let knock = || wake::knock(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
-    while knock().await.is_err_and(|it| it.is_transient())
+    let ping = || wake::knock(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+    while ping().await.is_err_and(|error| error.is_transient())
         && plane.now() < end
         && !plane.is_closed()
     {
@@ -145,10 +145,10 @@ async fn avoid_while_stuck(plan: Arc<Plan>, bird: Named) {
 }
 
 /// A refusal doesn't say whether the bird sleeps or is held. A held bird answers the knock at once.
-async fn try_or_wake(plan: &Plan, bird: &Named) -> Result<Granted, CallError> {
-    if let Ok(granted) = hold::try_take(plan, bird, Vec::new()).await {
+async fn try_or_wake(plan: &Plan, bird: &BirdTarget) -> Result<Granted, CallError> {
+    if let Ok(granted) = hold::try_acquire(plan, bird, Vec::new()).await {
         return Ok(granted);
     }
     wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN).await?;
-    hold::try_take(plan, bird, Vec::new()).await
+    hold::try_acquire(plan, bird, Vec::new()).await
 }

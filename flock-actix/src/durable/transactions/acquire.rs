@@ -8,20 +8,20 @@ use flock_proto::Time;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose, all};
 use crate::durable::transactions::limits::{LEASE, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN};
-use crate::durable::transactions::pacer::Pacer;
-use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::CallError;
 
-pub(super) enum Begun<T> {
+pub(super) enum Acquired<T> {
     Holds(T),
     /// An earlier attempt has left this receipt.
     Receipt(Bytes),
 }
 
-struct Taking<'a> {
+struct Acquisition<'a> {
     plan: &'a Plan,
     purpose: Purpose,
-    pacer: &'a mut Pacer,
+    timer: &'a mut LeaseTimer,
     holds: Vec<Hold>,
     /// When the first of them was granted.
     since: Time,
@@ -31,67 +31,67 @@ struct Taking<'a> {
 }
 
 /// Takes the birds in the order of their names, so that transactions can't deadlock.
-pub(super) async fn take_all(
+pub(super) async fn acquire_all(
     plan: &Plan,
-    birds: &[Named],
+    birds: &[BirdTarget],
     purpose: Purpose,
-    pacer: &mut Pacer,
-) -> Result<Begun<Vec<Hold>>, CallError> {
+    timer: &mut LeaseTimer,
+) -> Result<Acquired<Vec<Hold>>, CallError> {
     let holds = Vec::with_capacity(birds.len());
-    let mut taking = Taking {
+    let mut acquisition = Acquisition {
         plan,
         purpose,
-        pacer,
+        timer,
         holds,
         since: Time::NEVER,
         patience: STUCK_AFTER,
         longest: LEASE,
     };
-    while let Some(bird) = birds.get(taking.holds.len()) {
-        let place = taking.holds.len();
-        match taking.take(bird).await? {
-            Granted::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
-            Granted::Hold(hold) if taking.holds.len() == place => taking.keep(hold),
+    while let Some(bird) = birds.get(acquisition.holds.len()) {
+        let index = acquisition.holds.len();
+        match acquisition.acquire(bird).await? {
+            Granted::Receipt(receipt) => return Ok(Acquired::Receipt(receipt)),
+            Granted::Hold(hold) if acquisition.holds.len() == index => acquisition.keep(hold),
             // The earlier birds were freed, and must be taken first.
             Granted::Hold(_) => {}
         }
     }
-    Ok(Begun::Holds(taking.holds))
+    Ok(Acquired::Holds(acquisition.holds))
 }
 
 /// Waits until all birds but the first answer. So no bird is held for one that sleeps, or is already stuck.
-pub(super) async fn greet_later_birds(plan: &Plan, birds: &[Named]) -> Result<(), CallError> {
+pub(super) async fn wait_until_later_birds_are_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
     if let [first, _, ..] = birds {
         // Nests remember a `delete` only if its bird was awake. Nobody needs this answer.
         drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
     }
-    greet(plan, &birds[1..]).await
+    wait_until_free(plan, &birds[1..]).await
 }
 
 /// Waits until each of these birds has been free.
-pub(super) async fn greet(plan: &Plan, birds: &[Named]) -> Result<(), CallError> {
+pub(super) async fn wait_until_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
     let chirp =
-        |it: &Named| wake::chirp(&plan.plane, it.name(), it.species, plan.made(), TAKE_WITHIN);
+        |bird: &BirdTarget| wake::chirp(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
     all(birds.iter().map(chirp).collect()).await.map(drop)
 }
 
-impl Taking<'_> {
-    async fn take(&mut self, bird: &Named) -> Result<Granted, CallError> {
+impl Acquisition<'_> {
+    async fn acquire(&mut self, bird: &BirdTarget) -> Result<Granted, CallError> {
         let Plan { plane, storage, .. } = self.plan;
         let asked_at = plane.now();
-        let waiter = storage.transactions.queues.join(bird.name(), asked_at);
-        let mut request = hold::take(self.plan, bird, self.purpose);
+        let waiter = storage.transactions.queue_progress.join(bird.name(), asked_at);
+        let mut request = hold::acquire(self.plan, bird, self.purpose);
         let mut granted = None;
         if !self.holds.is_empty() {
             let until = || (waiter.moved_at() + self.patience).min(self.since + self.longest);
-            granted = self.pacer.wait_while(until, &mut request).await?;
+            granted = self.timer.wait_while(until, &mut request).await?;
             if granted.is_none() {
-                self.stand_back();
+                self.release_all();
             }
         }
         let granted = match granted {
             Some(granted) => granted,
-            None => self.pacer.wait(request).await,
+            None => self.timer.wait(request).await,
         };
         let now = plane.now();
         // Those in a queue count their own waits.
@@ -105,14 +105,14 @@ impl Taking<'_> {
         if self.holds.is_empty() {
             self.since = self.plan.plane.now();
         }
-        self.pacer.leases.push(hold.address);
+        self.timer.leases.push(hold.address);
         self.holds.push(hold);
     }
 
     /// Frees all birds. The next try is more patient, so that a bird that is always slow starves nobody.
-    fn stand_back(&mut self) {
+    fn release_all(&mut self) {
         self.holds.clear();
-        self.pacer.leases.clear();
+        self.timer.leases.clear();
         self.patience = (self.patience * PATIENCE_GROWS_BY).min(TAKE_WITHIN);
         self.longest = TAKE_WITHIN;
         self.plan.storage.transactions.stats.note_abort();

@@ -6,13 +6,13 @@
 use flock_proto::Time;
 
 #[derive(Default)]
-pub(super) struct Precedence {
+pub(super) struct Fairness {
     /// When the last round began, if its member went alone.
     lone_round_began: Option<Time>,
     sharers_until: Time,
 }
 
-impl Precedence {
+impl Fairness {
     pub(super) const fn on_lone_round(&mut self, now: Time) {
         self.lone_round_began = Some(now);
     }

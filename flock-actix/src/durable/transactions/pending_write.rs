@@ -11,14 +11,14 @@ use crate::durable::calls::admission::{LOOK_EVERY, Need, fail_calls};
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
-use crate::durable::transactions::held_back::HeldBack;
+use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::wire::Verdict;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Row;
 
-pub(super) struct Proposal {
+pub(super) struct PendingWrite {
     pub(super) turns: Rc<Turns>,
     pub(super) entry: Arc<BirdEntry>,
     /// The stamp on which the write builds, and its own.
@@ -26,10 +26,10 @@ pub(super) struct Proposal {
     pub(super) stamp: i64,
 }
 
-impl Proposal {
+impl PendingWrite {
     /// Lets the bird go on if the write has landed. Otherwise the bird hatches again, once the write can no
     /// longer land. The bird's gate holds all effects until then.
-    pub(super) async fn settle(self, verdict: Verdict, held_back: &[HeldBack]) {
+    pub(super) async fn settle(self, verdict: Verdict, deferred: &[DeferredCastsGuard]) {
         let has_landed = match verdict {
             Verdict::Committed => true,
             Verdict::Aborted => false,
@@ -42,7 +42,7 @@ impl Proposal {
         }
         if has_landed {
             self.turns.gate().on_lent_write_accepted();
-            held_back.iter().for_each(HeldBack::release);
+            deferred.iter().for_each(DeferredCastsGuard::release);
         } else {
             self.turns.end(End::Halt(Halt::Restarted));
             self.turns.gate().on_lent_write_refused();
@@ -60,7 +60,7 @@ impl Proposal {
                     continue;
                 }
             };
-            let stamp = row.as_ref().map(|it| it.stamp);
+            let stamp = row.as_ref().map(|row| row.stamp);
             if stamp != self.seen {
                 return stamp == Some(self.stamp);
             }
