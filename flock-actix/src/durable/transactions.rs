@@ -35,6 +35,7 @@
 //! reads it.
 
 mod attempt;
+mod attempt_error;
 pub(crate) mod body;
 pub(crate) mod builder;
 mod coordinator;

@@ -69,7 +69,7 @@ impl Admission<'_> {
         for hold in self.holds.iter().filter(|hold| !hold.has_new_keys()) {
             let keys = self.keys_at(&hold.bird);
             if !keys.is_empty() {
-                let answer = hold.send::<Vec<KeyState>>(&Step::LookUp(keys), LOOK_UP_WITHIN);
+                let answer = hold.send::<Vec<KeyState>>(Step::LookUp(keys), LOOK_UP_WITHIN);
                 questions.push((hold.bird.clone(), answer));
             }
         }

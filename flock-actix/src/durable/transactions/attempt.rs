@@ -10,6 +10,7 @@ use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::round::Membership;
 use crate::durable::transactions::scope;
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::CallError;
 use crate::overload::origin::Origin;
 
@@ -18,7 +19,7 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     timer: &mut LeaseTimer,
     unnamed_birds: Arc<UnnamedBirds>,
     body: impl FnOnce(Transaction) -> F,
-) -> Result<Returned, CallError> {
+) -> Result<Returned, AttemptError> {
     let (calls, mut interrupted) = Calls::new(membership.round_state.clone(), membership.member, unnamed_birds);
     if let Some(leases) = membership.leases() {
         timer.leases = leases;
@@ -44,12 +45,12 @@ async fn supervise(
     membership: &mut Membership,
     timer: &mut LeaseTimer,
     calls: &Calls,
-    body: impl Future<Output = Result<Returned, CallError>>,
-) -> Result<Returned, CallError> {
+    body: impl Future<Output = Result<Returned, AttemptError>>,
+) -> Result<Returned, AttemptError> {
     let mut body = pin!(body);
     let returned = tokio::select! {
         biased;
-        () = membership.evicted() => Some(Err(CallError::Interrupted)),
+        error = membership.evicted() => Some(Err(error)),
         returned = timer.wait_while(|| calls.deadline(), &mut body) => returned?,
     };
     calls.check_time()?;
@@ -62,5 +63,5 @@ async fn supervise(
     // Only the open call's answer tells a method that blocks from a nest that is frozen.
     let _ = timer.wait_until(calls.plan.plane.now() + RUN_WITHIN, body).await;
     calls.check_time()?;
-    Err(CallError::TimedOut)
+    Err(CallError::TimedOut.into())
 }

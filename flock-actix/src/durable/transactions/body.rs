@@ -28,6 +28,7 @@ use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::scope;
 use crate::durable::transactions::stopwatch::Stopwatch;
 use crate::durable::transactions::wire::{self, MethodAnswer, MethodCall, not_stored};
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::BoxFuture;
@@ -55,7 +56,7 @@ struct State {
     /// The first bird whose method has returned `Err`.
     failed: Option<BirdName>,
     /// Makes the coordinator drop the user's code.
-    interrupt: Option<oneshot::Sender<CallError>>,
+    interrupt: Option<oneshot::Sender<AttemptError>>,
     has_returned: bool,
 }
 
@@ -79,7 +80,7 @@ impl Transaction {
         M: Wire,
     {
         assert!(!lock(&self.0.state).has_returned, "`tx` was used after its transaction had ended");
-        self.or_fail(self.try_call(call).await).await
+        self.0.or_interrupt(self.try_call(call).await).await
     }
 
     /// Undoes all calls, and leaves the key unused. Use this instead of an `Err` if the client's retry may
@@ -93,11 +94,7 @@ impl Transaction {
 
     /// An error ends the attempt, and this never returns.
     pub(in crate::durable) async fn or_fail<T>(&self, result: Result<T, CallError>) -> T {
-        match result {
-            Ok(value) => return value,
-            Err(error) => self.0.interrupt(error),
-        }
-        pending().await
+        self.0.or_interrupt(result.map_err(AttemptError::from)).await
     }
 
     pub(in crate::durable) fn plane(&self) -> &Arc<DataPlane> {
@@ -125,13 +122,13 @@ impl Transaction {
         let call = MethodCall { message: message.0, payload, trace: None, is_excused: true };
         let bird = BirdTarget { target: target.clone(), species };
         let answer = self.0.send(&bird, call).await;
-        self.or_fail(answer.and_then(|answer| codec::decode(&answer))).await
+        self.0.or_interrupt(answer.and_then(|answer| Ok(codec::decode(&answer)?))).await
     }
 
     async fn try_call<B: Hears<M>, M: Wire>(
         &self,
         call: Outgoing<B, M>,
-    ) -> Result<M::Result, CallError> {
+    ) -> Result<M::Result, AttemptError> {
         let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
             return Err(TransactionRefusal::UnawaitedCall.into());
         };
@@ -146,9 +143,12 @@ impl Transaction {
         let call = MethodCall { message: B::ID.0, payload, trace, is_excused: true };
         let bird = BirdTarget { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
         let answer = self.0.send(&bird, call).await;
-        span.inspect(|span| spans::finish(span, answer.as_ref().err().map(CallError::label)));
+        if let Some(span) = &span {
+            let error = answer.as_ref().err().map(|error| error.clone().into_call_error());
+            spans::finish(span, error.as_ref().map(CallError::label));
+        }
         let refusal = "the transaction is undone, because an answer is refused";
-        self.0.plan.plane.decode_by(&const { field_rules::of::<B>() }, refusal, &answer?)
+        Ok(self.0.plan.plane.decode_by(&const { field_rules::of::<B>() }, refusal, &answer?)?)
     }
 }
 
@@ -158,7 +158,7 @@ impl Calls {
         round_state: Arc<RoundState>,
         member: usize,
         unnamed_birds: Arc<UnnamedBirds>,
-    ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
+    ) -> (Arc<Self>, oneshot::Receiver<AttemptError>) {
         let plan = round_state.plan(member).clone();
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
@@ -172,7 +172,7 @@ impl Calls {
         &'a self,
         bird: &'a BirdTarget,
         call: MethodCall,
-    ) -> BoxFuture<'a, Result<Bytes, CallError>> {
+    ) -> BoxFuture<'a, Result<Bytes, AttemptError>> {
         Box::pin(async move {
             self.unnamed_birds.admit(bird)?;
             let plane = &self.plan.plane;
@@ -192,7 +192,16 @@ impl Calls {
         })
     }
 
-    fn interrupt(&self, error: CallError) {
+    /// After an error this never returns, and the coordinator drops the user's code.
+    async fn or_interrupt<T>(&self, result: Result<T, AttemptError>) -> T {
+        match result {
+            Ok(value) => return value,
+            Err(error) => self.interrupt(error),
+        }
+        pending().await
+    }
+
+    fn interrupt(&self, error: AttemptError) {
         if let Some(interrupt) = lock(&self.state).interrupt.take() {
             let _ = interrupt.send(error);
         }
@@ -202,7 +211,7 @@ impl Calls {
     pub(super) async fn watch(
         &self,
         body: impl Future<Output = Result<Returned, CallError>>,
-    ) -> Result<Returned, CallError> {
+    ) -> Result<Returned, AttemptError> {
         let mut body = pin!(body);
         let set_polled =
             |is_polled| lock(&self.stopwatch).set_polled(is_polled, self.plan.plane.now());
@@ -215,12 +224,12 @@ impl Calls {
             if may_query && let Err(error) = self.round_state.admit_query(self.member) {
                 return Poll::Ready(Err(error));
             }
-            polled
+            polled.map_err(AttemptError::from)
         });
         let returned = returned.await?;
         // The `Err` is most likely that of the query, and must not become the key's answer.
         let outage = scope::outage().filter(|_| returned.is_err);
-        outage.map_or(Ok(returned), |why| Err(not_stored(why)))
+        outage.map_or(Ok(returned), |why| Err(not_stored(why).into()))
     }
 
     fn awaits_no_call(&self) -> bool {
@@ -238,10 +247,10 @@ impl Calls {
     }
 
     /// Slow code must leave a round that it shares.
-    pub(super) fn check_share(&self) -> Result<(), CallError> {
+    pub(super) fn check_share(&self) -> Result<(), AttemptError> {
         if self.round_state.is_shared() && self.used() >= SHARE_OF_ROUND {
             self.round_state.blame(self.member);
-            return Err(CallError::Interrupted);
+            return Err(AttemptError::NeedsOwnRound);
         }
         Ok(())
     }
@@ -254,12 +263,12 @@ impl Calls {
     pub(super) fn close(&self, is_err: bool) -> Result<(), TransactionRefusal> {
         let mut state = lock(&self.state);
         state.has_returned = true;
-        match is_err {
-            true => Ok(()),
-            false if lock(&self.stopwatch).has_open_calls() => {
-                Err(TransactionRefusal::UnawaitedCall)
-            }
-            false => state.refuse_after_failure(),
+        if is_err {
+            Ok(())
+        } else if lock(&self.stopwatch).has_open_calls() {
+            Err(TransactionRefusal::UnawaitedCall)
+        } else {
+            state.refuse_after_failure()
         }
     }
 }

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::joining::Joining;
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::lease_timer::LeaseTimer;
-use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::round::{Membership, make_check_rows};
 use crate::durable::transactions::stats::Ending;
@@ -103,7 +104,7 @@ impl Coordinator {
     }
 
     /// This, `finish` and `conclude` have a box, or each user's program would compile them.
-    fn begin(&mut self) -> BoxFuture<'_, Result<Acquired<Membership>, CallError>> {
+    fn begin(&mut self) -> BoxFuture<'_, Result<Acquired<Membership>, AttemptError>> {
         Box::pin(async {
             self.check_conditions().await?;
             self.joining.join(&mut self.timer).await
@@ -140,14 +141,16 @@ impl Coordinator {
     fn finish<'a>(
         &'a mut self,
         membership: &'a mut Membership,
-        returned: Result<Returned, CallError>,
-    ) -> BoxFuture<'a, Result<Finished, CallError>> {
+        returned: Result<Returned, AttemptError>,
+    ) -> BoxFuture<'a, Result<Finished, AttemptError>> {
         Box::pin(async move {
-            if self.plan.key.is_none() && membership.round_state.has_missed(membership.member) {
-                // A reader ends as after an `Err`, because undoing its calls could restart their birds.
+            if self.plan.key.is_none() && matches!(returned, Err(AttemptError::MissedBird)) {
+                // A read transaction ends as if it had returned `Err`, because undoing its calls could restart
+                // their birds.
                 let declined = Returned { answer: Bytes::new(), is_err: true };
-                membership.finish(&declined, &mut self.timer).await?;
-                return returned.and(Err(CallError::Interrupted));
+                let finished = membership.finish(&declined, &mut self.timer).await;
+                let failure = finished.err().filter(|error| error.cause().is_some());
+                return Err(failure.unwrap_or(AttemptError::MissedBird));
             }
             let returned = returned?;
             if self.plan.key.is_some() {
@@ -160,19 +163,21 @@ impl Coordinator {
         })
     }
 
-    /// A bird that an earlier attempt has found may be gone or stuck. That counts only if the closure calls it again.
-    fn on_not_begun(&mut self, error: CallError) -> Result<(), CallError> {
-        use CallError::{Busy, Interrupted, Overloaded};
-        let error = self.plan.refine(error, &[]);
-        if !matches!(error, Busy | Interrupted | Overloaded)
-            && let Some(plan) = self.plan.forget()
-        {
+    /// Passes the error on, unless it may be due to a bird that only an earlier attempt has called.
+    ///
+    /// Such a bird may be gone or stuck. That matters only if the closure calls it again, so the next attempt begins
+    /// without it.
+    fn on_not_begun(&mut self, error: AttemptError) -> Result<(), CallError> {
+        let error = self.refine(error, &[]);
+        let may_be_due_to_bird =
+            error.cause().is_some_and(|cause| !matches!(cause, CallError::Busy | CallError::Overloaded));
+        if may_be_due_to_bird && let Some(plan) = self.plan.forget() {
             self.change_plan(plan);
             if !error.is_transient() {
                 return Ok(());
             }
         }
-        Err(error)
+        Err(error.into_call_error())
     }
 
     /// Passes the error on, unless the attempt has only missed a bird.
@@ -180,29 +185,40 @@ impl Coordinator {
         &mut self,
         membership: &Membership,
         unnamed_birds: &UnnamedBirds,
-        error: CallError,
+        error: AttemptError,
     ) -> Result<(), CallError> {
         let found = unnamed_birds.found();
-        let error = self.plan.refine(error, &found);
+        let mut error = self.refine(error, &found);
         self.is_in_doubt |= membership.may_have_landed();
-        if !error.is_transient() || membership.round_state.is_to_blame(membership.member) {
-            self.joining.go_alone();
-        }
         // The cause may be a change of an earlier member, which can still be undone.
-        let is_premature = is_final(&error) && membership.round_state.follows_changes(membership.member);
-        let error = if is_premature { CallError::Interrupted } else { error };
+        if error.cause().is_some_and(is_final) && membership.follows_changes() {
+            error = AttemptError::NeedsOwnRound;
+        }
+        if error.needs_own_round() {
+            self.joining.use_own_round();
+        }
         if error.is_transient()
             && let Some(plan) = self.plan.learn(found)
         {
             self.change_plan(plan);
         }
-        if error != CallError::Interrupted || !membership.round_state.has_missed(membership.member) {
+        if !matches!(error, AttemptError::MissedBird) {
             self.joining.on_failed(membership);
-            return Err(error);
+            return Err(error.into_call_error());
         }
         self.joining.misses.0 += 1;
         self.plan.storage.transactions.stats.note_miss();
         if self.plan.plane.now() < self.timer.deadline { Ok(()) } else { Err(CallError::TimedOut) }
+    }
+
+    /// Replaces `NoSuchBird` with `NoEligibleNest` if no nest has a bird's species, because that bird may exist.
+    fn refine(&self, error: AttemptError, found: &[BirdTarget]) -> AttemptError {
+        match error {
+            AttemptError::Failed(CallError::NoSuchBird) if self.plan.lacks_nest(found) => {
+                AttemptError::Failed(CallError::NoEligibleNest)
+            }
+            error => error,
+        }
     }
 
     fn change_plan(&mut self, plan: Plan) {

@@ -128,8 +128,5 @@ fn send(to: &Target, message: Envelope) {
 }
 
 fn discard(_: &Target, message: Envelope) {
-    match message.info().is_call {
-        true => message.fail(CallError::NotStored { reason: "its transaction was undone".into() }),
-        false => message.disarm(),
-    }
+    if message.info().is_call { message.fail(CallError::NotStored { reason: "its transaction was undone".into() }) } else { message.disarm() }
 }

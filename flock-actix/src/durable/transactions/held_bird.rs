@@ -28,7 +28,7 @@ use crate::durable::transactions::members::MemberOutcomes;
 use crate::durable::transactions::pending_write::PendingWrite;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, HandOver, Handed, KeyedAnswer, MethodAnswer, MethodCall, SentWrite,
+    self, Checked, Dialect, Form, STEP_REFUSED, Handed, KeyedAnswer, MethodAnswer, MethodCall, SentWrite,
     Step, PendingReply, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
@@ -58,14 +58,6 @@ pub(super) struct HeldBird {
     pub(super) _flight: Flight,
 }
 
-/// How the members have ended.
-struct Summary {
-    outcomes: MemberOutcomes,
-    receipts: Vec<KeyedAnswer>,
-    /// If not, the coordinator expects the answers for a transaction that is alone.
-    is_shared: bool,
-}
-
 /// Passes what a held bird's method has returned to the coordinator.
 #[cold]
 pub(crate) fn answer_method(
@@ -77,9 +69,10 @@ pub(crate) fn answer_method(
 ) {
     let began = METHOD_BEGAN.try_with(|began| *began).ok().flatten();
     let micros = began.map(|began| reply.plane.now().since(began).as_micros() as u64);
-    let returned = match is_stopping {
-        true => Err(TransactionRefusal::Stopped(turns.gate().name().as_str().into()).into()),
-        false => answer.encode().map(|answer| MethodAnswer { answer, is_err, micros }),
+    let returned = if is_stopping {
+        Err(TransactionRefusal::Stopped(turns.gate().name().as_str().into()).into())
+    } else {
+        answer.encode().map(|answer| MethodAnswer { answer, is_err, micros })
     };
     wire::answer(reply, returned);
 }
@@ -95,16 +88,11 @@ impl HeldBird {
                     reply.send(Ok(Box::pin(keys::look_up(&self.turns, &keys)).await));
                     self.serve()
                 }
-                Step::Call(call) => self.call(0, MemberOutcomes::default(), call, reply),
-                Step::MemberCall { member, outcomes, call } => self.call(member, outcomes, call, reply),
-                Step::HandOver(HandOver { undoes, receipt }) => {
-                    Box::pin(self.hand_over(Summary::of_one(undoes, receipt), reply)).await
+                Step::Call { member, outcomes, call, .. } => self.call(member, outcomes, call, reply),
+                Step::HandOver { outcomes, receipts, form } => {
+                    Box::pin(self.hand_over(outcomes, receipts, form, reply)).await
                 }
-                Step::HandOverAll(outcomes, receipts) => {
-                    Box::pin(self.hand_over(Summary::of_all(outcomes, receipts), reply)).await
-                }
-                Step::Check => self.check(&Summary::of_one(false, None), reply),
-                Step::CheckAll(outcomes) => self.check(&Summary::of_all(outcomes, Vec::new()), reply),
+                Step::Check { outcomes, form } => self.check(outcomes, form, reply),
                 // A bird that must end doesn't wait with its coordinator.
                 Step::Renew if self.entry.phase() == BirdPhase::Running => {
                     wire::answer(reply, Ok(()));
@@ -137,7 +125,7 @@ impl HeldBird {
             Wrapped::of(envelope).is_some_and(|call| matches!(call.terms, Terms::Hold { .. }))
         };
         let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(asks_for_hold)));
-        entry.home.losses.fail_all(requests, &CallError::Interrupted);
+        entry.home.losses.fail_all(requests, &STEP_REFUSED);
     }
 
     fn call(
@@ -190,7 +178,7 @@ impl HeldBird {
         let payload = (Part::Message(call.message), &call.payload[..]);
         // The bird moves when this round has freed it, and the next attempt finds it there.
         if entry.home.builds.differ() && !entry.suits_build(Some(payload)) {
-            return reply.send::<()>(Err(CallError::Interrupted));
+            return reply.send::<()>(Err(STEP_REFUSED));
         }
         let Some(method) = handlers.with_id(message).filter(|method| method.is_method) else {
             entry.home.note_unheard(handlers.species, message, steps.coordinator);
@@ -224,11 +212,10 @@ impl HeldBird {
     }
 
     /// Ends a round that only reads.
-    fn check(mut self, summary: &Summary, reply: ReplyTo) -> Script {
+    fn check(mut self, outcomes: MemberOutcomes, form: Form, reply: ReplyTo) -> Script {
         let mut reply = PendingReply(Some(reply));
-        if let Err(error) = self.held.end_reading(summary.outcomes) {
-            let failed_member = self.held.failed_member.filter(|_| summary.is_shared);
-            reply.send(failed_member.map(Checked::FailedBy).ok_or(error));
+        if let Err(error) = self.held.end_reading(outcomes) {
+            form.send_failure(&mut reply, self.held.failed_member.map(Checked::FailedBy), error);
             return self.abort();
         }
         self.held.restart_if_tainted();
@@ -246,14 +233,13 @@ impl HeldBird {
         })
     }
 
-    async fn hand_over(mut self: Box<Self>, summary: Summary, reply: ReplyTo) -> Script {
+    async fn hand_over(mut self: Box<Self>, outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>, form: Form, reply: ReplyTo) -> Script {
         let turns = self.turns.clone();
         let mut reply = PendingReply(Some(reply));
-        let write = match self.seal(summary.outcomes, summary.receipts).await {
+        let write = match self.seal(outcomes, receipts).await {
             Ok(write) => write,
             Err(error) => {
-                let failed_member = self.held.failed_member.filter(|_| summary.is_shared);
-                reply.send(failed_member.map(Handed::FailedBy).ok_or(error));
+                form.send_failure(&mut reply, self.held.failed_member.map(Handed::FailedBy), error);
                 return self.abort();
             }
         };
@@ -263,10 +249,7 @@ impl HeldBird {
             PendingWrite { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
         let write = Some(SentWrite::new(write)).filter(|write| write.size() <= MAX_BYTES);
         let write = write.ok_or(TransactionRefusal::TooLarge.into());
-        match summary.is_shared {
-            true => reply.send(write.map(|write| Handed::Write(Box::new(write), self.held.changed_by))),
-            false => reply.send(write),
-        }
+        form.send_write(&mut reply, write, self.held.changed_by);
         self.held.restart_if_tainted();
         // A task of its own, because the write must be settled even if the actor ends.
         let settled = actix_rt::spawn(self.settle(pending_write));
@@ -289,10 +272,10 @@ impl HeldBird {
                 self.obey(verdict, pending_write).await;
                 // If the instance is gone, the coordinator must ask the next one to check its row.
                 let is_current = self.turns.gate().is_open();
-                return wire::answer(reply, is_current.then_some(()).ok_or(CallError::Interrupted));
+                return wire::answer(reply, is_current.then_some(()).ok_or(STEP_REFUSED));
             }
             let is_renewal = matches!(step, Step::Renew);
-            wire::answer(reply, is_renewal.then_some(()).ok_or(CallError::Interrupted));
+            wire::answer(reply, is_renewal.then_some(()).ok_or(STEP_REFUSED));
         }
         self.obey(Verdict::Unknown, pending_write).await;
     }
@@ -301,18 +284,6 @@ impl HeldBird {
         // A bird that must ask the store isn't well, so knocks wait for it.
         self.occupied.set(Occupancy::Free);
         pending_write.settle(verdict, &self.held.deferred).await;
-    }
-}
-
-impl Summary {
-    fn of_one(is_err: bool, receipt: Option<KeyedAnswer>) -> Self {
-        let mut outcomes = MemberOutcomes::default();
-        outcomes.note(0, is_err);
-        Self { outcomes, receipts: Vec::from_iter(receipt), is_shared: false }
-    }
-
-    const fn of_all(outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>) -> Self {
-        Self { outcomes, receipts, is_shared: true }
     }
 }
 

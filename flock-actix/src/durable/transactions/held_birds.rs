@@ -15,8 +15,7 @@ use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::durable::transactions::limits::{LEASE, LOOK_EVERY, MAX_CALLS};
-use crate::durable::transactions::wire::Step;
-use crate::error::CallError;
+use crate::durable::transactions::wire::{STEP_REFUSED, Step};
 use crate::runtime::lock;
 
 #[derive(Clone, Default)]
@@ -73,7 +72,7 @@ impl HeldBirds {
         let queue = tickets.open.get_mut(&ticket);
         let Some(queue) = queue.filter(|queue| queue.requests.len() < 2 * MAX_CALLS) else {
             drop(tickets);
-            return reply.fail(CallError::Interrupted);
+            return reply.fail(STEP_REFUSED);
         };
         queue.requests.push_back(StepRequest { step, reply });
         let bird = queue.bird.take();
@@ -121,7 +120,7 @@ impl Drop for StepReceiver {
     fn drop(&mut self) {
         let queue = lock(&self.held_birds.0).open.remove(&self.ticket);
         for request in queue.into_iter().flat_map(|queue| queue.requests) {
-            request.reply.fail(CallError::Interrupted);
+            request.reply.fail(STEP_REFUSED);
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::gate::outlets::Loan;
 use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::members::{MemberOutcomes, Members};
-use crate::durable::transactions::wire::KeyedAnswer;
+use crate::durable::transactions::wire::{KeyedAnswer, STEP_REFUSED};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::{CallError, TransactionRefusal};
@@ -75,16 +75,16 @@ impl HeldTurns {
                 return Err(TransactionRefusal::Deleted(self.name()).into());
             }
             // This member has left the round while its call was on the way.
-            Some(open) if open > member => return Err(CallError::Interrupted),
+            Some(open) if open > member => return Err(STEP_REFUSED),
             Some(open) if must_be_last && outcomes.kept.has(open) => {
-                return Err(CallError::Interrupted);
+                return Err(STEP_REFUSED);
             }
             Some(open) if open < member => self.end_turn_for_next(outcomes),
             _ => {}
         }
         self.check_not_failed()?;
         if self.tainted_from.is_some() {
-            return Err(CallError::Interrupted);
+            return Err(STEP_REFUSED);
         }
         Ok(self.open.get_or_insert_with(|| MemberTurn {
             member,
@@ -102,10 +102,7 @@ impl HeldTurns {
 
     fn end_turn_for_next(&mut self, outcomes: MemberOutcomes) {
         // A failure leaves a culprit, whom the coordinator learns at the end.
-        let _ = match self.only_reads {
-            true => self.end_reading(outcomes),
-            false => self.end_writing(outcomes),
-        };
+        let _ = if self.only_reads { self.end_reading(outcomes) } else { self.end_writing(outcomes) };
         if !self.turns.is_halted() {
             self.turns.keep_open();
         }
@@ -147,12 +144,12 @@ impl HeldTurns {
         let last = self.undo_unless(outcomes.kept)?;
         self.seal(last, receipts, life)?;
         self.turns.publish();
-        self.loan.take().and_then(Loan::into_write).ok_or(CallError::Interrupted)
+        self.loan.take().and_then(Loan::into_write).ok_or(STEP_REFUSED)
     }
 
     fn check_not_failed(&self) -> Result<(), CallError> {
         if self.failed_member.is_some() || self.turns.is_halted() {
-            Err(CallError::Interrupted)
+            Err(STEP_REFUSED)
         } else {
             Ok(())
         }
@@ -189,7 +186,7 @@ impl HeldTurns {
         let sealed = self.turns.end_call(End::KeepOrUndo);
         if sealed.is_err() || self.turns.machine().is_guarded() {
             self.failed_member = member;
-            return sealed.and(Err(CallError::Interrupted));
+            return sealed.and(Err(STEP_REFUSED));
         }
         self.loan.get_or_insert_with(|| self.turns.gate().lend());
         self.close_turn(member.map(Members::only).unwrap_or_default());

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD, TRY};
+use crate::delivery::pending_calls::DecodeAnswer;
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
@@ -18,8 +19,9 @@ use crate::durable::transactions::limits::{
 };
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, RoundRequest, Sharing, Step, Taken, Verdict,
+    self, Address, Dialect, Form, Handed, KeyedAnswer, RoundRequest, Sharing, Step, Taken, Verdict,
 };
+use crate::durable::transactions::members::MemberOutcomes;
 use crate::error::CallError;
 
 /// Dropping this frees the bird.
@@ -108,12 +110,20 @@ fn ask(
 pub(super) fn send<R: DeserializeOwned + Send + 'static>(
     plane: &Arc<DataPlane>,
     to: Address,
-    step: &Step,
+    step: Step,
     within: Duration,
 ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-    wire::with_encoded(&(to.ticket, step), |body| {
-        plane.send_step(to.nest, to.bird, body, within, |_, answer| wire::read_answer(answer))
-    })
+    send_decoding(plane, to, step, within, |_, answer| wire::read_answer(answer))
+}
+
+fn send_decoding<R: Send + 'static>(
+    plane: &Arc<DataPlane>,
+    to: Address,
+    step: Step,
+    within: Duration,
+    decode: DecodeAnswer<R>,
+) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+    step.with_encoded(to.ticket, |body| plane.send_step(to.nest, to.bird, body, within, decode))
 }
 
 /// Awaits calls that are all under way.
@@ -130,10 +140,21 @@ pub(super) async fn all<T>(
 impl Hold {
     pub(super) fn send<R: DeserializeOwned + Send + 'static>(
         &self,
-        step: &Step,
+        step: Step,
         within: Duration,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
         send(&self.plane, self.address, step, within)
+    }
+
+    /// Asks the bird for its write.
+    pub(super) fn hand_over(
+        &self,
+        outcomes: MemberOutcomes,
+        receipts: Vec<KeyedAnswer>,
+        form: Form,
+    ) -> impl Future<Output = Result<Handed, CallError>> + Send + use<> {
+        let step = Step::HandOver { outcomes, receipts, form };
+        send_decoding(&self.plane, self.address, step, LEASE, form.handed_decoder())
     }
 
     /// Whether the members' keys need no look-up. A wanted bird was asked before the members were known.
@@ -157,7 +178,7 @@ impl Hold {
         verdict: Verdict,
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         self.verdict = None;
-        send(&self.plane, self.address, &Step::End(verdict), LEASE)
+        send(&self.plane, self.address, Step::End(verdict), LEASE)
     }
 
     /// For a bird that has freed itself.
@@ -169,7 +190,7 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         if let Some(verdict) = self.verdict {
-            drop(send::<()>(&self.plane, self.address, &Step::End(verdict), LEASE));
+            drop(send::<()>(&self.plane, self.address, Step::End(verdict), LEASE));
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::ANSWER_MARGIN;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, RoundRequest, Sharing, Taken, PendingReply,
+    self, Address, Dialect, RoundRequest, STEP_REFUSED, Sharing, Taken, PendingReply,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -102,7 +102,7 @@ impl HoldRequest {
             let left = request.deadline.since(self.entry.home.now()).saturating_sub(ANSWER_MARGIN);
             // The future that holds a guard can't run now.
             if left.is_zero() || turns.is_halted() || turns.machine().is_guarded() {
-                return Err(CallError::Interrupted);
+                return Err(STEP_REFUSED);
             }
             if turns.is_committed() {
                 return Ok(());

@@ -19,6 +19,7 @@ use crate::durable::transactions::siblings::Sibling;
 use crate::durable::transactions::acquire::{Acquired, wait_until_free, wait_until_later_birds_are_free, acquire_all};
 use crate::durable::transactions::{optimistic, round_scheduler};
 use crate::durable::turns::Turns;
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::runtime::bugs::{Bug, planted};
@@ -40,14 +41,24 @@ pub(super) struct Joining {
     /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
     shed_after: Option<Duration>,
     is_first_attempt: bool,
-    shared_attempts: u32,
+    mode: Mode,
     pub(super) misses: Misses,
-    /// Set if it must take its birds itself.
-    avoids_queues: bool,
     /// The birds that have refused a try.
     refused_by: Vec<BirdTarget>,
     /// The birds that it waits for, in the plan's order. Empty until it first meets contention.
     queues_for: Vec<BirdTarget>,
+}
+
+/// How the next attempt gets its birds, if other transactions of this nest need them too. A transaction only ever
+/// moves down this list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// It queues, and shares a round with others.
+    SharedRound { failed_attempts: u32 },
+    /// It queues for a round of its own.
+    OwnRound,
+    /// It waits in the birds' mailboxes, because no round can serve it.
+    Unqueued,
 }
 
 /// Dropping this leaves the queue.
@@ -60,21 +71,20 @@ struct QueueEntry<'a> {
 impl Joining {
     pub(super) fn new(plan: Arc<Plan>, pass: Option<Pass>) -> Self {
         Self {
-            ticket: WaitQueues::of(&plan.storage).enter(&plan),
+            ticket: plan.storage.transactions.wait_queues.enter(&plan),
             shed_after: plan.plane.settings.shed_after.filter(|_| pass.is_some()),
             plan,
             pass,
             is_first_attempt: true,
             // Another member might hold the bird whose actor polls this transaction.
-            shared_attempts: if Turns::current().is_some() { SHARED_ATTEMPTS } else { 0 },
+            mode: if Turns::current().is_some() { Mode::OwnRound } else { Mode::FIRST },
             misses: Misses::default(),
-            avoids_queues: planted(Bug::UnorderedTakes),
             refused_by: Vec::new(),
             queues_for: Vec::new(),
         }
     }
 
-    pub(super) async fn join(&mut self, timer: &mut LeaseTimer) -> Result<Acquired<Membership>, CallError> {
+    pub(super) async fn join(&mut self, timer: &mut LeaseTimer) -> Result<Acquired<Membership>, AttemptError> {
         let plan = self.plan.clone();
         if self.may_try() {
             let sibling = Sibling::of(&plan);
@@ -99,18 +109,18 @@ impl Joining {
                     timer.wait(wait_until_free(&plan, &birds)).await?;
                 }
                 Reply::UnknownKey if !self.is_alone() => {
-                    self.shared_attempts += 1;
-                    return Err(CallError::Interrupted);
+                    self.mode.note_failed_attempt();
+                    return Err(AttemptError::Evicted);
                 }
-                Reply::UnknownKey | Reply::OldBird => self.avoids_queues = true,
-                Reply::Failed(error) => return Err(error),
+                Reply::UnknownKey | Reply::OldBird => self.mode = Mode::Unqueued,
+                Reply::Failed(error) => return Err(error.into()),
             }
         }
     }
 
     /// Goes on with other birds, of which another may be the busiest. The ticket stays.
     pub(super) fn change_plan(&mut self, plan: Arc<Plan>) {
-        let wait_queues = WaitQueues::of(&plan.storage);
+        let wait_queues = &plan.storage.transactions.wait_queues;
         wait_queues.enter(&plan);
         wait_queues.leave(&self.plan);
         self.plan = plan;
@@ -121,41 +131,48 @@ impl Joining {
     /// An attempt has failed, and not by missing a bird.
     pub(super) fn on_failed(&mut self, membership: &Membership) {
         self.shed_after = None;
-        self.shared_attempts += u32::from(membership.round_state.is_shared());
+        if membership.round_state.is_shared() {
+            self.mode.note_failed_attempt();
+        }
     }
 
-    /// In a round of its own, a transaction spoils no other's attempt, and each error is its own.
-    pub(super) const fn go_alone(&mut self) {
-        self.shared_attempts = SHARED_ATTEMPTS;
+    pub(super) const fn use_own_round(&mut self) {
+        if let Mode::SharedRound { .. } = self.mode {
+            self.mode = Mode::OwnRound;
+        }
     }
 
     const fn is_alone(&self) -> bool {
-        self.shared_attempts >= SHARED_ATTEMPTS || self.misses.call_for_waiting()
+        !matches!(self.mode, Mode::SharedRound { .. }) || self.misses.call_for_waiting()
+    }
+
+    /// Whether the transaction may use the steps that came with rounds: tries and queues.
+    fn may_use_rounds(&self) -> bool {
+        self.mode != Mode::Unqueued
+            && !planted(Bug::UnorderedTakes)
+            && self.plan.storage.nest_before_format(WITH_ROUNDS).is_none()
     }
 
     /// Only a first attempt tries. A single bird is taken just as fast.
     fn may_try(&mut self) -> bool {
         std::mem::take(&mut self.is_first_attempt)
             && self.plan.birds.len() > 1
-            && !self.avoids_queues
             && !self.may_queue()
-            && self.plan.storage.nest_before_format(WITH_ROUNDS).is_none()
+            && self.may_use_rounds()
             && self.plan.storage.transactions.try_breaker.allows()
     }
 
     fn may_queue(&mut self) -> bool {
         let storage = &self.plan.storage;
         if self.queues_for.is_empty() {
-            self.queues_for.extend(WaitQueues::of(storage).busiest(&self.plan));
+            self.queues_for.extend(storage.transactions.wait_queues.busiest(&self.plan));
         }
-        !self.queues_for.is_empty()
-            && !self.avoids_queues
-            && storage.nest_before_format(WITH_ROUNDS).is_none()
+        !self.queues_for.is_empty() && self.may_use_rounds()
     }
 
-    async fn queue(&mut self, timer: &mut LeaseTimer) -> Result<Reply, CallError> {
+    async fn queue(&mut self, timer: &mut LeaseTimer) -> Result<Reply, AttemptError> {
         let Plan { plane, storage, .. } = &*self.plan;
-        let wait_queues = WaitQueues::of(storage);
+        let wait_queues = &storage.transactions.wait_queues;
         let queue_key = QueueKey::new(&self.plan, &self.queues_for);
         if let Some(aim) = self.shed_after {
             wait_queues.admit(&queue_key, aim, plane.now())?;
@@ -185,14 +202,14 @@ impl Joining {
         };
         let now = plane.now();
         storage.transactions.stats.note_wait(self.queues_for[0].name(), now.since(since), now);
-        reply?.or(Err(CallError::Interrupted))
+        reply?.or(Err(AttemptError::Evicted))
     }
 
     /// So the round tries no bird that sleeps or is stuck.
     async fn wake_birds(&self, wait_queues: &WaitQueues) -> Result<(), CallError> {
         let plan = &*self.plan;
         let now = plan.plane.now();
-        let is_first = self.shared_attempts == 0;
+        let is_first = self.mode == Mode::FIRST;
         let mut pings = Vec::new();
         for bird in plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now))) {
             let ping =
@@ -221,6 +238,19 @@ impl Joining {
     }
 }
 
+impl Mode {
+    const FIRST: Self = Self::SharedRound { failed_attempts: 0 };
+
+    const fn note_failed_attempt(&mut self) {
+        if let Self::SharedRound { failed_attempts } = self {
+            *failed_attempts += 1;
+            if *failed_attempts >= SHARED_ATTEMPTS {
+                *self = Self::OwnRound;
+            }
+        }
+    }
+}
+
 fn begin_lone_round(plan: &Arc<Plan>, acquired: Acquired<Vec<Hold>>, sibling: Option<Sibling>) -> Acquired<Membership> {
     match acquired {
         Acquired::Holds(holds) => {
@@ -232,7 +262,7 @@ fn begin_lone_round(plan: &Arc<Plan>, acquired: Acquired<Vec<Hold>>, sibling: Op
 
 impl Drop for Joining {
     fn drop(&mut self) {
-        WaitQueues::of(&self.plan.storage).leave(&self.plan);
+        self.plan.storage.transactions.wait_queues.leave(&self.plan);
     }
 }
 

@@ -63,10 +63,10 @@ impl LeaseTimer {
         }
     }
 
-    pub(super) async fn wait<T>(
+    pub(super) async fn wait<T, E: From<CallError>>(
         &mut self,
-        work: impl Future<Output = Result<T, CallError>>,
-    ) -> Result<T, CallError> {
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
         self.wait_until(Time::NEVER, work).await?
     }
 
@@ -110,7 +110,7 @@ impl LeaseTimer {
             } else if now >= self.renew_at {
                 self.renew_at = now + RENEW_EVERY;
                 for lease in &*lock(&self.leases.0) {
-                    drop(hold::send::<()>(&self.plane, *lease, &Step::Renew, LEASE));
+                    drop(hold::send::<()>(&self.plane, *lease, Step::Renew, LEASE));
                 }
             }
             self.set_timer(until.min(self.deadline).min(self.renew_at))?;

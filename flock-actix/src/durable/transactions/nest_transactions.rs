@@ -1,9 +1,8 @@
 //! What one nest keeps for all its transactions.
 
-use std::any::Any;
 use std::collections::HashSet;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
 use flock_proto::Time;
 
@@ -11,12 +10,12 @@ use crate::durable::transactions::held_birds::HeldBirds;
 use crate::durable::transactions::queue_progress::QueueProgress;
 use crate::durable::transactions::stats::Stats;
 use crate::durable::transactions::try_breaker::TryBreaker;
+use crate::durable::transactions::wait_queues::WaitQueues;
 
 #[derive(Default)]
 pub(crate) struct NestTransactions {
     pub(crate) held_birds: HeldBirds,
-    /// For `WaitQueues::of`. The storage can't name that type, whose transactions build on the storage.
-    pub(super) wait_queues: OnceLock<Box<dyn Any + Send + Sync>>,
+    pub(super) wait_queues: WaitQueues,
     pub(super) queue_progress: QueueProgress,
     pub(super) try_breaker: TryBreaker,
     /// See `siblings`.

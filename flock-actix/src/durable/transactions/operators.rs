@@ -1,13 +1,13 @@
 //! What health, the metrics, the inspector and repairs need of transactions.
 
 use crate::durable::storage::Storage;
-use crate::durable::transactions::wait_queues::{Crowded, WaitQueues};
+use crate::durable::transactions::wait_queues::Crowded;
 pub(crate) use crate::durable::transactions::scope::refuse_request;
 #[cfg(feature = "metrics")]
 use crate::durable::transactions::stats::Stats;
 
 pub(crate) fn most_crowded(storage: &Storage) -> Option<Crowded> {
-    WaitQueues::of(storage).most_crowded(storage.clocks.now())
+    storage.transactions.wait_queues.most_crowded(storage.clocks.now())
 }
 
 #[cfg(feature = "metrics")]

@@ -127,16 +127,11 @@ impl Plan {
         own.map_or(Ok(()), |bird| Err(TransactionRefusal::OwnBird(bird.as_str().into())))
     }
 
-    /// Replaces `NoSuchBird` with `NoEligibleNest` if no nest has a bird's species, because that bird may exist.
-    pub(super) fn refine(&self, error: CallError, found: &[BirdTarget]) -> CallError {
+    /// Whether no nest can run one of the plan's birds, or one of these.
+    pub(super) fn lacks_nest(&self, found: &[BirdTarget]) -> bool {
         let view = self.plane.view();
-        let lacks_nest = |bird: &BirdTarget| view.runner(bird.hash(), Needs::new(bird.species, &[])).is_none();
-        match error {
-            CallError::NoSuchBird if self.birds.iter().chain(found).any(lacks_nest) => {
-                CallError::NoEligibleNest
-            }
-            error => error,
-        }
+        let mut birds = self.birds.iter().chain(found);
+        birds.any(|bird| view.runner(bird.hash(), Needs::new(bird.species, &[])).is_none())
     }
 
     /// The key, if this bird keeps it.

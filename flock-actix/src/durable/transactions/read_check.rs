@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::durable::transactions::held_birds::StepReceiver;
 use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, Step, PendingReply, Verdict, not_stored,
+    self, Checked, Dialect, STEP_REFUSED, Step, PendingReply, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -49,6 +49,6 @@ impl ReadCheck {
             return Ok(());
         }
         let own_row = self.turns.gate().check_row(|| self.turns.version(), || false).await;
-        own_row.map_err(not_stored)?.map(drop).ok_or(CallError::Interrupted)
+        own_row.map_err(not_stored)?.map(drop).ok_or(STEP_REFUSED)
     }
 }

@@ -1,6 +1,4 @@
 //! A round that holds all its birds, and its end: each bird hands over one write, and one group commits them.
-//!
-//! A round with one member sends only the steps that version 0.1.5 knows.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -18,8 +16,9 @@ use crate::durable::transactions::round_birds::BirdUsage;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::siblings::Sibling;
-use crate::durable::transactions::wire::{Checked, HandOver, Handed, SentWrite, Step, Verdict};
+use crate::durable::transactions::wire::{Checked, Handed, SentWrite, Step, Verdict};
 use crate::durable::transactions::{group, part_receipts};
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Write;
@@ -41,7 +40,7 @@ enum Role {
     /// The only member finishes its round itself, which saves the way to another thread.
     Alone(Round),
     /// The usher tells the outcome.
-    Shared(oneshot::Receiver<Result<(), CallError>>),
+    Shared(oneshot::Receiver<Result<(), AttemptError>>),
     /// The member has stopped waiting for that, and the round goes on.
     Detached,
     Left,
@@ -65,7 +64,7 @@ impl Membership {
     pub(super) const fn shared(
         round_state: Arc<RoundState>,
         member: usize,
-        outcome: oneshot::Receiver<Result<(), CallError>>,
+        outcome: oneshot::Receiver<Result<(), AttemptError>>,
     ) -> Self {
         Self { round_state, member, role: Role::Shared(outcome) }
     }
@@ -76,10 +75,11 @@ impl Membership {
     }
 
     /// Resolves if the round goes on without this member.
-    pub(super) async fn evicted(&mut self) {
+    pub(super) async fn evicted(&mut self) -> AttemptError {
         let Role::Shared(outcome) = &mut self.role else { return pending().await };
         let _ = outcome.await;
         self.role = Role::Left;
+        self.round_state.error_for(self.member, AttemptError::Evicted)
     }
 
     pub(super) fn leave(&mut self) {
@@ -92,21 +92,29 @@ impl Membership {
         &mut self,
         returned: &Returned,
         timer: &mut LeaseTimer,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), AttemptError> {
         self.round_state.end(self.member, Some(returned));
+        let outcome = self.await_outcome(timer).await;
+        outcome.map_err(|error| self.round_state.error_for(self.member, error))
+    }
+
+    async fn await_outcome(&mut self, timer: &mut LeaseTimer) -> Result<(), AttemptError> {
         match std::mem::replace(&mut self.role, Role::Left) {
             Role::Alone(round) => {
                 let confirmed = round.finish(timer).await?;
                 timer.leases.clear();
-                timer.wait_until(Time::NEVER, confirmed).await
+                Ok(timer.wait_until(Time::NEVER, confirmed).await?)
             }
             Role::Shared(outcome) => {
                 let told = timer.wait_until(Time::NEVER, outcome).await;
-                told.inspect_err(|_| self.role = Role::Detached)?
-                    .unwrap_or(Err(CallError::Interrupted))
+                told.inspect_err(|_| self.role = Role::Detached)?.unwrap_or(Err(AttemptError::Evicted))
             }
-            Role::Detached | Role::Left => Err(CallError::Interrupted),
+            Role::Detached | Role::Left => Err(AttemptError::Evicted),
         }
+    }
+
+    pub(super) fn follows_changes(&self) -> bool {
+        self.round_state.follows_changes(self.member)
     }
 
     pub(super) fn may_have_landed(&self) -> bool {
@@ -128,7 +136,7 @@ impl Round {
     }
 
     /// Call this when all members have ended. They may be answered once the returned future has resolved.
-    pub(super) async fn finish(self, timer: &mut LeaseTimer) -> Result<RunToCompletion<()>, CallError> {
+    pub(super) async fn finish(self, timer: &mut LeaseTimer) -> Result<RunToCompletion<()>, AttemptError> {
         let closing = self.free_unused_birds();
         let plane = closing.plan().plane.clone();
         if closing.plan().key.is_none() || closing.needed.is_empty() {
@@ -140,11 +148,11 @@ impl Round {
         closing.round_state.set_bytes_in_store(Some(bytes));
         let mut commit = RunToCompletion::new(plane, closing.commit_and_tell(writes, since));
         if let Ok(outcome) = timer.wait_until(since + LEASE, &mut commit).await {
-            return outcome;
+            return Ok(outcome?);
         }
         // The birds' own nests may have a better way to the store.
         timer.leases.clear();
-        timer.wait(commit).await
+        Ok(timer.wait(commit).await?)
     }
 
     fn free_unused_birds(mut self) -> Closing {
@@ -175,16 +183,17 @@ impl Closing {
     }
 
     /// Ends a round that only reads. No rival had changed a row when the last bird was taken.
-    async fn check(self) -> Result<(), CallError> {
+    async fn check(self) -> Result<(), AttemptError> {
         let Self { round_state, outcomes, needed, idle, .. } = self;
-        let step = if round_state.is_shared() { Step::CheckAll(outcomes) } else { Step::Check };
-        let checks = needed.iter().map(|(hold, _)| hold.send(&step, TAKE_WITHIN)).collect();
+        let form = round_state.form();
+        let ask = |(hold, _): &(Hold, _)| hold.send(Step::Check { outcomes, form }, TAKE_WITHIN);
+        let checks = needed.iter().map(ask).collect();
         drop(idle);
         let answers: Vec<Option<Checked>> = all(checks).await?;
         for answer in &answers {
             if let Some(Checked::FailedBy(member)) = answer {
                 round_state.blame(*member);
-                return Err(CallError::Interrupted);
+                return Err(AttemptError::Evicted);
             }
         }
         let verdict = if outcomes.kept.is_empty() { Verdict::Aborted } else { Verdict::Committed };
@@ -198,11 +207,8 @@ impl Closing {
     }
 
     /// Returns one write for each needed bird, and the size of all.
-    async fn collect_writes(&self) -> Result<(Vec<Write>, usize), CallError> {
-        let sent = match self.round_state.is_shared() {
-            true => self.hand_over_for_all().await?,
-            false => self.hand_over_for_one().await?,
-        };
+    async fn collect_writes(&self) -> Result<(Vec<Write>, usize), AttemptError> {
+        let sent = self.hand_over().await?;
         let bytes = sent.iter().map(|(write, _)| write.size()).sum();
         if bytes > MAX_BYTES {
             let largest = sent.iter().zip(&self.needed).max_by_key(|((write, _), _)| write.size());
@@ -220,33 +226,26 @@ impl Closing {
     }
 
     /// Returns each write with the members that have changed its bird.
-    async fn hand_over_for_all(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
+    async fn hand_over(&self) -> Result<Vec<(SentWrite, Members)>, AttemptError> {
+        let Self { round_state, outcomes, needed, .. } = self;
         let ask = |(hold, used): &(Hold, BirdUsage)| {
-            hold.send(&Step::HandOverAll(self.outcomes, self.round_state.receipts(*used)), LEASE)
+            hold.hand_over(*outcomes, round_state.receipts(*used), round_state.form())
         };
-        let answers = Vec::from_iter(self.needed.iter().map(ask));
+        let answers = Vec::from_iter(needed.iter().map(ask));
         let mut sent = Vec::with_capacity(answers.len());
-        for (answer, (_, used)) in answers.into_iter().zip(&self.needed) {
-            match answer.await.inspect_err(|_| self.round_state.blame_sole_user(*used))? {
-                Handed::Write(write, changed_by) => sent.push((*write, changed_by)),
-                Handed::FailedBy(member) => self.round_state.blame(member),
+        for (answer, (_, used)) in answers.into_iter().zip(needed) {
+            match answer.await {
+                Ok(Handed::Write(write, changed_by)) => sent.push((write, changed_by)),
+                Ok(Handed::FailedBy(member)) => round_state.blame(member),
+                Err(error) => {
+                    if round_state.is_shared() {
+                        round_state.blame_sole_user(*used);
+                    }
+                    return Err(error.into());
+                }
             }
         }
-        if sent.len() == self.needed.len() { Ok(sent) } else { Err(CallError::Interrupted) }
-    }
-
-    async fn hand_over_for_one(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
-        let kept = self.outcomes.kept;
-        let ask = |(hold, used): &(Hold, BirdUsage)| {
-            let receipt = self.round_state.receipts(*used).pop();
-            hold.send(&Step::HandOver(HandOver { undoes: kept.is_empty(), receipt }), LEASE)
-        };
-        let answers = all(self.needed.iter().map(ask).collect()).await?;
-        let with_member = |write: SentWrite| match write.may_change_bird() {
-            true => (write, kept),
-            false => (write, Members::default()),
-        };
-        Ok(answers.into_iter().map(with_member).collect())
+        if sent.len() == needed.len() { Ok(sent) } else { Err(AttemptError::Evicted) }
     }
 
     async fn commit_and_tell(

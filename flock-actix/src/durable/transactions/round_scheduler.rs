@@ -14,13 +14,15 @@ use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::hold::{self, Hold, Purpose};
 use crate::durable::transactions::limits::ROUND_WITHIN;
-use crate::durable::transactions::wait_queues::{WaitQueues, Reply, Waiter, QueueKey};
+use crate::durable::transactions::wait_queues::{Reply, Waiter, QueueKey};
 use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::round::{Round, Membership};
 use crate::durable::transactions::round_size::RoundReport;
 use crate::durable::transactions::admission;
 use crate::durable::transactions::acquire::{Acquired, wait_until_later_birds_are_free, acquire_all};
+use crate::durable::transactions::attempt_error::AttemptError;
+use crate::durable::transactions::wire::STEP_REFUSED;
 use crate::error::CallError;
 
 /// How long a queue for several birds keeps the other such queues from asking. One of its birds may be stuck.
@@ -34,7 +36,7 @@ struct RoundScheduler {
 }
 
 /// Tells a member how its round has ended.
-type OutcomeSender = oneshot::Sender<Result<(), CallError>>;
+type OutcomeSender = oneshot::Sender<Result<(), AttemptError>>;
 
 pub(super) fn start(first: &Plan, birds: Vec<BirdTarget>) {
     let queue_key = QueueKey::new(first, &birds);
@@ -51,7 +53,7 @@ impl RoundScheduler {
 
     /// `None` once the queue is empty.
     async fn next_holds(&self) -> Option<Vec<Hold>> {
-        let wait_queues = WaitQueues::of(&self.storage);
+        let wait_queues = &self.storage.transactions.wait_queues;
         loop {
             let request_lock = match wait_queues.request_lock(&self.queue_key) {
                 Some(request_lock) => Some(request_lock.lock_owned().await),
@@ -81,12 +83,13 @@ impl RoundScheduler {
         timer.wait(wait_until_later_birds_are_free(newest, &self.birds)).await?;
         match acquire_all(newest, &self.birds, Purpose::Queued, &mut timer).await? {
             Acquired::Holds(holds) => Ok(holds),
-            Acquired::Receipt(_) => Err(CallError::Interrupted),
+            // Only a request with a key gets a receipt, and this one has none.
+            Acquired::Receipt(_) => Err(STEP_REFUSED),
         }
     }
 
     async fn serve(&self, holds: Vec<Hold>) {
-        let wait_queues = WaitQueues::of(&self.storage);
+        let wait_queues = &self.storage.transactions.wait_queues;
         let mut timer = self.timer();
         let candidates = wait_queues.take_members(&self.queue_key, self.plane.now());
         let patience = hold::patience(&self.plane, &self.storage);
@@ -134,7 +137,7 @@ impl RoundScheduler {
             }
             Err(error) if error.is_transient() => tell_all(senders, &Err(error)),
             // This may be due to one member, who gets it again when it goes alone.
-            Err(_) => tell_all(senders, &Err(CallError::Interrupted)),
+            Err(_) => tell_all(senders, &Err(AttemptError::Evicted)),
         }
         report
     }
@@ -159,15 +162,12 @@ async fn run_closures(round: &Round, members: Vec<Waiter>, timer: &mut LeaseTime
         // Whoever takes the whole second half would hold up the next round, too.
         let first = round_state.first_running();
         let _ = timer.wait_until(began + ROUND_WITHIN, all_ended).await;
-        let evicted = round_state.evict_the_rest();
-        if let Some(member) = first.filter(|member| evicted.has(*member)) {
-            round_state.blame(member);
-        }
+        round_state.evict_the_rest(first);
     }
     let returned = round_state.outcomes().returned;
     senders.into_iter().filter(|(number, _)| returned.has(*number)).map(|(_, to)| to).collect()
 }
 
-fn tell_all(members: Vec<OutcomeSender>, outcome: &Result<(), CallError>) {
+fn tell_all(members: Vec<OutcomeSender>, outcome: &Result<(), AttemptError>) {
     members.into_iter().for_each(|member| _ = member.send(outcome.clone()));
 }

@@ -11,7 +11,8 @@ use crate::durable::transactions::members::{MemberOutcomes, Members};
 use crate::durable::transactions::lease_timer::Leases;
 use crate::durable::transactions::round_birds::{MemberAccess, Next, RoundBirds, BirdUsage};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
-use crate::durable::transactions::wire::{KeyedAnswer, MethodAnswer, MethodCall, Step};
+use crate::durable::transactions::wire::{Form, KeyedAnswer, MethodAnswer, MethodCall, Step};
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -42,8 +43,6 @@ struct State {
     failed_members: Members,
     /// Those that have lost their seats before their closures could return.
     evicted: Members,
-    /// Those that have found a bird, and couldn't get it.
-    missers: Members,
     bytes_in_store: Option<usize>,
 }
 
@@ -63,6 +62,10 @@ impl RoundState {
         self.plans.len() > 1
     }
 
+    pub(super) const fn form(&self) -> Form {
+        if self.is_shared() { Form::SeveralMembers } else { Form::OneMember }
+    }
+
     pub(super) fn plan(&self, member: usize) -> &Arc<Plan> {
         &self.plans[member]
     }
@@ -74,7 +77,7 @@ impl RoundState {
         bird: &BirdTarget,
         call: MethodCall,
         take: impl Fn() -> F,
-    ) -> Result<MethodAnswer, CallError>
+    ) -> Result<MethodAnswer, AttemptError>
     where
         F: Future<Output = Result<Option<Hold>, CallError>> + Send + 'static,
     {
@@ -82,7 +85,7 @@ impl RoundState {
         let access = lock(&self.state).access(member, bird)?;
         let permit = match access.call_order.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => access.call_order.acquire().await.or(Err(CallError::Interrupted))?,
+            Err(_) => access.call_order.acquire().await.or(Err(AttemptError::Evicted))?,
         };
         let address = loop {
             let next = lock(&self.state).next(&access, plan, bird)?;
@@ -90,31 +93,26 @@ impl RoundState {
                 Next::Send(address) => break address,
                 Next::Wait => access.changed.notified().await,
                 Next::Take => self.add_bird(access.clone(), take()).await?,
-                Next::Miss => return Err(lock(&self.state).miss(member, bird)),
+                Next::Miss => return Err(missed(bird)),
             }
         };
-        let outcomes = self.outcomes();
-        let step = match self.is_shared() {
-            true => Step::MemberCall { member, outcomes, call },
-            false => Step::Call(call),
-        };
-        let answer = hold::send(&plan.plane, address, &step, RUN_WITHIN);
+        let step = Step::Call { member, outcomes: self.outcomes(), call, form: self.form() };
+        let answer = hold::send(&plan.plane, address, step, RUN_WITHIN);
         drop(permit);
-        answer.await.inspect_err(|_| lock(&self.state).evicted.add(member))
+        Ok(answer.await.inspect_err(|_| lock(&self.state).evicted.add(member))?)
     }
 
     /// Lets a member read the store, which lacks the changes of this round. So a member that follows such changes
     /// must leave, and go alone.
     ///
     /// The answer may rest on the hold of any of its birds. So each is committed or checked, even without a call.
-    pub(super) fn admit_query(&self, member: usize) -> Result<(), CallError> {
+    pub(super) fn admit_query(&self, member: usize) -> Result<(), AttemptError> {
         if planted(Bug::BlindQueries) {
             return Ok(());
         }
         if self.follows_changes(member) {
-            // Unlike `blame`, this doesn't make the next round smaller. The other members have lost no time.
-            lock(&self.state).failed_members.add(member);
-            return Err(CallError::Interrupted);
+            // No `blame`, which would make the next round smaller. The other members have lost no time.
+            return Err(AttemptError::NeedsOwnRound);
         }
         lock(&self.state).birds.rely_on_all(member);
         Ok(())
@@ -174,12 +172,15 @@ impl RoundState {
         lock(&self.state).running.first()
     }
 
-    /// Ends the members that still run, and returns them.
-    pub(super) fn evict_the_rest(&self) -> Members {
+    /// Ends the members that still run. If `slowest` is among them, it is to blame.
+    pub(super) fn evict_the_rest(&self, slowest: Option<usize>) {
         let mut state = lock(&self.state);
-        let rest = std::mem::take(&mut state.running);
-        rest.each().for_each(|member| state.evicted.add(member));
-        rest
+        for member in std::mem::take(&mut state.running).each() {
+            state.evicted.add(member);
+            if slowest == Some(member) {
+                state.failed_members.add(member);
+            }
+        }
     }
 
     pub(super) fn evicted(&self) -> Members {
@@ -201,18 +202,13 @@ impl RoundState {
         }
     }
 
-    pub(super) fn is_to_blame(&self, member: usize) -> bool {
-        lock(&self.state).failed_members.has(member)
+    /// What one member gets if the round fails with this error, or goes on without that member.
+    pub(super) fn error_for(&self, member: usize, error: AttemptError) -> AttemptError {
+        lock(&self.state).error_for(member, error)
     }
 
     pub(super) fn outcomes(&self) -> MemberOutcomes {
         lock(&self.state).outcomes
-    }
-
-    pub(super) fn has_missed(&self, member: usize) -> bool {
-        let state = lock(&self.state);
-        let may_commit = self.plan(member).key.is_some() && state.outcomes.returned.has(member);
-        state.missers.has(member) && !may_commit
     }
 
     pub(super) fn bird_count(&self) -> usize {
@@ -247,23 +243,26 @@ impl RoundState {
 }
 
 impl State {
-    fn access(&mut self, member: usize, bird: &BirdTarget) -> Result<Arc<MemberAccess>, CallError> {
+    fn access(&mut self, member: usize, bird: &BirdTarget) -> Result<Arc<MemberAccess>, AttemptError> {
         self.check_running(member)?;
-        self.birds.access(member, bird).ok_or_else(|| self.miss(member, bird))
+        self.birds.access(member, bird).ok_or_else(|| missed(bird))
     }
 
-    fn next(&mut self, access: &MemberAccess, plan: &Plan, bird: &BirdTarget) -> Result<Next, CallError> {
+    fn next(&mut self, access: &MemberAccess, plan: &Plan, bird: &BirdTarget) -> Result<Next, AttemptError> {
         self.check_running(access.member)?;
-        self.birds.next(access, plan, bird, self.running)
+        Ok(self.birds.next(access, plan, bird, self.running)?)
     }
 
-    fn miss(&mut self, member: usize, bird: &BirdTarget) -> CallError {
-        tracing::debug!(bird = %bird.name(), "a transaction runs again, to wait for a bird that it hasn't named");
-        self.missers.add(member);
-        CallError::Interrupted
+    fn check_running(&self, member: usize) -> Result<(), AttemptError> {
+        if self.running.has(member) { Ok(()) } else { Err(self.error_for(member, AttemptError::Evicted)) }
     }
 
-    const fn check_running(&self, member: usize) -> Result<(), CallError> {
-        if self.running.has(member) { Ok(()) } else { Err(CallError::Interrupted) }
+    fn error_for(&self, member: usize, error: AttemptError) -> AttemptError {
+        if self.failed_members.has(member) { error.for_failed_member() } else { error }
     }
+}
+
+fn missed(bird: &BirdTarget) -> AttemptError {
+    tracing::debug!(bird = %bird.name(), "a transaction runs again, to wait for a bird that it hasn't named");
+    AttemptError::MissedBird
 }

@@ -22,9 +22,9 @@ struct Body {
 }
 
 /// Runs the user's code. It fails if anything in it was refused, even if it has ignored that error.
-pub(super) async fn as_body<T>(
-    body: impl Future<Output = Result<T, CallError>>,
-) -> Result<T, CallError> {
+pub(super) async fn as_body<T, E: From<TransactionRefusal>>(
+    body: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
     let checked = async {
         let returned = body.await;
         let mistake = BODY.with(|body| body.first_mistake.get().cloned());

@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
 use crate::durable::storage::queues::{Lane, Place};
-use crate::durable::transactions::wait_queues::WaitQueues;
 use crate::durable::transactions::plan::Plan;
 
 /// With fewer, the nest isn't busy enough to gain from a wait.
@@ -30,7 +29,7 @@ impl Sibling {
     pub(super) fn into_place(self) -> Place {
         let storage = &self.0.storage;
         let is_busy = storage.transactions.siblings.load(Relaxed) > MIN_SIBLINGS;
-        if is_busy && WaitQueues::of(storage).busiest(&self.0).is_none() {
+        if is_busy && storage.transactions.wait_queues.busiest(&self.0).is_none() {
             Place::Gathering(Instant::now())
         } else {
             Place::Last(Lane::Small)

@@ -12,7 +12,6 @@ use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
 use crate::durable::transactions::limits::{
     FIND_WITHIN, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN,
 };
-use crate::durable::transactions::wait_queues::WaitQueues;
 use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::{CallError, TransactionRefusal};
@@ -117,7 +116,7 @@ impl UnnamedBirds {
             Approach::Wait
         } else if is_shared || storage.nest_before_format(WITH_ROUNDS).is_none() {
             Approach::Try
-        } else if self.misses.0 == 0 && !WaitQueues::of(storage).is_named(bird) {
+        } else if self.misses.0 == 0 && !storage.transactions.wait_queues.is_named(bird) {
             // An old nest knows no tries, and without contention a cycle is unlikely.
             Approach::Wait
         } else {

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Hlc, SpeciesId, Time};
 use tokio::sync::oneshot;
 
-use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{MAX_BIRDS_IN_ROUND, MAX_MEMBERS, STUCK_AFTER};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::fairness::Fairness;
@@ -116,11 +115,6 @@ impl Waiter {
 }
 
 impl WaitQueues {
-    pub(super) fn of(storage: &Storage) -> &Self {
-        let wait_queues = storage.transactions.wait_queues.get_or_init(|| Box::new(Self::default()));
-        wait_queues.downcast_ref().expect("only this function sets the field")
-    }
-
     /// Returns a ticket, which keeps the transaction's place in all queues.
     pub(super) fn enter(&self, plan: &Plan) -> u64 {
         let mut state = lock(&self.0);

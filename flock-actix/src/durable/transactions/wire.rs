@@ -1,25 +1,29 @@
 //! What a coordinator and its birds send each other. `docs/internals/wire.md` specifies it.
 //!
 //! Structs travel as arrays, so a later version may only append fields, and only for a [`Dialect`] that has them.
+//!
+//! - `step`: what a held bird is told to do. `sent_write`: the write that it hands over.
+
+mod sent_write;
+mod step;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::ops::Range;
-use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Hlc, NestId};
+use flock_proto::{Hlc, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::decode;
-use crate::collections::btree_map;
 use crate::delivery::reply::ReplyTo;
-use crate::durable::format::record::Record;
-use crate::durable::transactions::members::{MemberOutcomes, Members};
+use crate::durable::transactions::members::Members;
+pub(super) use crate::durable::transactions::wire::sent_write::SentWrite;
+pub(super) use crate::durable::transactions::wire::step::{Form, Step};
 use crate::error::{CallError, TransactionRefusal};
-use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
-use crate::store::{Changes, Receipt, Row, Status, Write};
+
+/// A bird's answer to a request or a step that it can't serve now. For example, its hold has ended, or it takes no
+/// further member in this round. The transaction then tries again.
+pub(super) const STEP_REFUSED: CallError = CallError::Interrupted;
 
 /// Which answers a coordinator can read. It says so in the payload of its request for a bird.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,30 +87,6 @@ pub(super) struct Sharing {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Step {
-    /// Answered with a [`MethodAnswer`].
-    Call(MethodCall),
-    Renew,
-    /// Answered with a [`SentWrite`].
-    HandOver(HandOver),
-    /// Ends a transaction that only reads. Answered with an optional [`Checked`].
-    Check,
-    End(Verdict),
-    /// Answered with a [`KeyState`] for each key.
-    LookUp(Vec<Bytes>),
-    /// Like `Call`. All earlier members that name the bird have ended.
-    MemberCall {
-        member: usize,
-        outcomes: MemberOutcomes,
-        call: MethodCall,
-    },
-    /// Answered with [`Handed`].
-    HandOverAll(MemberOutcomes, Vec<KeyedAnswer>),
-    /// Like `Check`.
-    CheckAll(MemberOutcomes),
-}
-
-#[derive(Serialize, Deserialize)]
 pub(super) enum KeyState {
     New,
     Receipt(Bytes),
@@ -115,9 +95,10 @@ pub(super) enum KeyState {
 }
 
 #[derive(Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "nearly every answer is a write")]
 pub(super) enum Handed {
     /// With the members that have changed the bird.
-    Write(Box<SentWrite>, Members),
+    Write(SentWrite, Members),
     /// This member's turn can't be stored. The bird has undone all turns.
     #[serde(rename = "SpoiltBy")]
     FailedBy(usize),
@@ -142,14 +123,6 @@ pub(super) struct MethodAnswer {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct HandOver {
-    /// Whether the calls are undone first. The write then only guards what they have read.
-    pub(super) undoes: bool,
-    /// Set for the bird that keeps the key.
-    pub(super) receipt: Option<KeyedAnswer>,
-}
-
-#[derive(Serialize, Deserialize)]
 pub(super) struct KeyedAnswer {
     pub(super) key: Bytes,
     pub(super) digest: u64,
@@ -162,7 +135,7 @@ pub(super) enum Checked {
     /// The bird is free, but holds messages back until [`Step::End`].
     AwaitsVerdict,
     /// The member with this number has changed the bird in a round that may only read.
-    /// Only [`Step::CheckAll`] gets this answer.
+    /// Only a round with several members gets this answer.
     #[serde(rename = "SpoiltBy")]
     FailedBy(usize),
 }
@@ -176,51 +149,12 @@ pub(super) enum Verdict {
     Unknown,
 }
 
-/// A [`Write`] without its bird's name.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SentWrite {
-    seen: Option<i64>,
-    species: String,
-    stamp: i64,
-    #[serde(with = "SentStatus")]
-    status: Status,
-    wake_at: Option<i64>,
-    record: Bytes,
-    clears_entries: bool,
-    cleared_ranges: Vec<Range<Bytes>>,
-    trashed_ranges: Vec<Range<Bytes>>,
-    entries: BTreeMap<Bytes, Option<Bytes>>,
-    receipts: Vec<(Bytes, Bytes, Duration)>,
-    /// `None` stands for all views.
-    kept_views: Option<Vec<i64>>,
-    views: Vec<SentView>,
-    erased_rows: usize,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Status")]
-enum SentStatus {
-    Live,
-    Stopped,
-    Deleted,
-}
-
-#[derive(Serialize, Deserialize)]
-struct SentView {
-    id: i64,
-    is_whole: bool,
-    sources: Vec<(Bytes, Vec<SentRow>)>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct SentRow(Bytes, Bytes, String);
-
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     with_encoded(value, <[u8]>::to_vec)
 }
 
 /// Encodes into a buffer of this thread, so that a step allocates nothing.
-pub(super) fn with_encoded<R>(value: &impl Serialize, then: impl FnOnce(&[u8]) -> R) -> R {
+fn with_encoded<R>(value: &impl Serialize, then: impl FnOnce(&[u8]) -> R) -> R {
     const MAX_KEPT: usize = 16 << 10;
     thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
     // A hold may be dropped while its thread ends, and the buffer is gone.
@@ -257,7 +191,7 @@ impl PendingReply {
 
 impl Drop for PendingReply {
     fn drop(&mut self) {
-        self.send::<()>(Err(CallError::Interrupted));
+        self.send::<()>(Err(STEP_REFUSED));
     }
 }
 
@@ -267,95 +201,4 @@ pub(super) fn not_stored(error: impl ToString) -> CallError {
 
 pub(super) fn read_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     Ok(decode::<Result<T, TransactionRefusal>>(bytes)??)
-}
-
-impl SentWrite {
-    pub(super) fn new(Write { seen, row, changes, group: _ }: Write) -> Self {
-        // Each field is named, so that a new one can't be forgotten. Rows of the inbox have turns of their own.
-        let Changes {
-            clears_entries,
-            cleared_ranges,
-            trashed_ranges,
-            entries,
-            receipts,
-            views: ViewChanges { kept, rows, erased },
-            taken_rows: _,
-            required_rows: _,
-        } = changes;
-        Self {
-            seen,
-            species: row.species,
-            stamp: row.stamp,
-            status: row.status,
-            wake_at: row.wake_at,
-            record: row.record,
-            clears_entries,
-            cleared_ranges,
-            trashed_ranges,
-            entries,
-            receipts: receipts.into_iter().map(|(key, receipt)| (key, receipt.value, receipt.life)).collect(),
-            kept_views: match kept {
-                Kept::None => Some(Vec::new()),
-                Kept::Only(views) => Some(views.iter().map(|view| view.0).collect()),
-                Kept::All => None,
-            },
-            views: rows.into_iter().map(SentView::new).collect(),
-            erased_rows: erased,
-        }
-    }
-
-    /// The bytes of its record, entries, receipts and view rows.
-    pub(super) fn size(&self) -> usize {
-        let entries =
-            self.entries.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
-        let receipts = self.receipts.iter().map(|(key, value, _)| key.len() + value.len());
-        let sources = self.views.iter().flat_map(|view| &view.sources).map(|(source, rows)| {
-            source.len() + rows.iter().map(|row| row.0.len() + row.1.len() + row.2.len()).sum::<usize>()
-        });
-        self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
-    }
-
-    /// A turn that changes its bird notes its stamp in the record, but a deletion leaves no record.
-    pub(super) fn may_change_bird(&self) -> bool {
-        self.status == Status::Deleted
-            || Record::transaction_in(&self.record) == Some(self.stamp.cast_unsigned())
-    }
-
-    pub(super) fn of_bird(self, name: BirdName) -> Write {
-        let kept = match self.kept_views {
-            None => Kept::All,
-            Some(views) if views.is_empty() => Kept::None,
-            Some(views) => Kept::Only(views.into_iter().map(ViewId).collect()),
-        };
-        let rows = btree_map(self.views.into_iter().map(SentView::into_changes));
-        let receipts = self.receipts.into_iter();
-        let changes = Changes {
-            clears_entries: self.clears_entries,
-            cleared_ranges: self.cleared_ranges,
-            trashed_ranges: self.trashed_ranges,
-            entries: self.entries,
-            receipts: btree_map(receipts.map(|(key, value, life)| (key, Receipt { value, life }))),
-            views: ViewChanges { kept, rows, erased: self.erased_rows },
-            ..Changes::default()
-        };
-        let row = Row::new(name, self.species, self.stamp, self.status, self.wake_at, self.record);
-        Write { changes, ..Write::new(self.seen, row) }
-    }
-}
-
-impl SentView {
-    fn new((ViewId(id), RowChanges { is_whole, sources }): (ViewId, RowChanges)) -> Self {
-        let row = |StoredRow { position, value, columns }| SentRow(position, value, columns);
-        let sources =
-            sources.into_iter().map(|(source, rows)| (source, rows.into_iter().map(row).collect()));
-        Self { id, is_whole, sources: sources.collect() }
-    }
-
-    fn into_changes(self) -> (ViewId, RowChanges) {
-        let row = |SentRow(position, value, columns)| StoredRow { position, value, columns };
-        let sources = self.sources.into_iter();
-        let sources =
-            btree_map(sources.map(|(source, rows)| (source, rows.into_iter().map(row).collect())));
-        (ViewId(self.id), RowChanges { is_whole: self.is_whole, sources })
-    }
 }
