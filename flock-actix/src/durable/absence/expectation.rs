@@ -32,10 +32,10 @@ pub(crate) struct Expectation {
     pub(super) due: i64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Phase {
-    /// The reminder only wakes the bird. The lookout replaces it before it fires.
+    /// The reminder only wakes the bird. The tracker replaces it before it fires.
     Present,
     /// The reminder brings `Absent`.
     Missing {

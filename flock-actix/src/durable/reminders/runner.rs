@@ -13,7 +13,7 @@ use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::durable::absence::expectation::Expectation;
-use crate::durable::absence::lookout::Lookout;
+use crate::durable::absence::tracker::AbsenceTracker;
 use crate::durable::alarm::Alarm;
 use crate::durable::calls::methods::end_notice;
 use crate::durable::reminders::declared::{self, Schedules};
@@ -30,14 +30,14 @@ use crate::spans::{self, Parent};
 pub(crate) struct ReminderRunner {
     handlers: &'static Handlers,
     schedules: Option<Box<Schedules>>,
-    lookout: Option<Box<Lookout>>,
+    absences: Option<Box<AbsenceTracker>>,
     alarm: Alarm,
 }
 
 impl ReminderRunner {
     pub(crate) fn new(handlers: &'static Handlers, entry: &BirdEntry, turns: &Turns) -> Self {
         let schedules = Schedules::of(entry, turns.parts().reminders.list());
-        Self { handlers, schedules, lookout: Lookout::of(entry), alarm: Alarm::new(&entry.home) }
+        Self { handlers, schedules, absences: AbsenceTracker::of(entry), alarm: Alarm::new(&entry.home) }
     }
 
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
@@ -47,7 +47,7 @@ impl ReminderRunner {
             schedules.apply(turns);
         }
         let due_at = turns.parts().reminders.due_at();
-        let is_due = self.lookout.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
+        let is_due = self.absences.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
             || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
         is_due && !turns.gate().storage().is_work_paused
     }
@@ -62,7 +62,7 @@ impl ReminderRunner {
         in_flight: &Rc<InFlight>,
         task: &Waker,
     ) -> Poll<()> {
-        if self.lookout.as_ref().is_some_and(|it| !it.review(turns)) {
+        if self.absences.as_ref().is_some_and(|it| !it.review(turns)) {
             return Poll::Ready(());
         }
         let suspect = turns.parts().reminders.suspect(turns.gate());
