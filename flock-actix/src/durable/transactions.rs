@@ -1,35 +1,38 @@
 //! Transactions across birds. `docs/internals/transactions.md` explains the protocol.
 //!
-//! Each attempt at a transaction is a *member* of a *round*, which holds birds and commits once. Without
-//! contention it is the only member.
+//! A transaction locks its birds, runs the user's closure, and commits the birds' writes together. The lock on a bird
+//! is called a *hold*. Transactions that wait for the same bird share their holds and their commit. Such a group is a
+//! *round*, and each transaction is a *member* of it. Without contention, a round has one member.
 //!
 //! In the caller's task:
 //!
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
-//! - `coordinator`: repeats attempts. `joining`: finds a round for each. `attempt`: runs the user's code.
-//! - `unnamed_birds`: gets the birds that weren't named.
-//! - `stopwatch`: the time of that code. `scope`: what the current task is within.
+//! - `coordinator`: repeats attempts. `attempt`: runs the user's code. `attempt_error`: why an attempt has failed.
+//! - `joining`: chooses a round for each attempt.
+//! - `unnamed_birds`: acquires the birds that the closure calls without having named them.
+//! - `stopwatch`: measures the time of the user's code. `scope`: tells whether a task runs inside of a transaction.
 //! - `part_receipts`: tells a repeat that a restore has discarded one bird's changes.
 //!
-//! The way of a round:
+//! A round, from its beginning to its commit:
 //!
+//! - `optimistic`: asks for all birds at once, if there is no contention. `try_breaker`: stops that while it often fails.
 //! - `wait_queues`: where transactions queue for busy birds. `round_scheduler`: the task that serves one queue.
-//! - `fairness`: keeps those that go alone from holding up the others.
-//! - `optimistic`: tries all birds of a transaction that meets no other. `try_breaker`: stops that while it often fails.
-//! - `acquire`: waits for birds. `queue_progress`: tells a bird that is in demand from one that is stuck.
-//! - `admission`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
-//! - `round_state`: the members and their fates. `round_birds`: which member may call which bird.
-//! - `round`: commits the birds' writes. `group`: these writes in the committer's queue.
-//! - `siblings`: when they wait there for those of other rounds.
-//! - `hold`: reaches a held bird. `lease_timer`: bounds each wait, and renews the birds' leases.
+//! - `fairness`: keeps transactions that need a round of their own from holding up the others.
+//! - `acquire`: acquires birds one after another. `queue_progress`: tells a busy bird from one that is stuck.
+//! - `admission`: decides which queued transactions become members. `round_size`: how many there may be.
+//! - `round_state`: the members' calls and outcomes. `round_birds`: which member may call which bird now.
+//! - `round`: collects the birds' writes, and commits them. `group`: these writes in the committer's queue.
+//! - `siblings`: lets them wait there for those of other rounds.
+//! - `hold`: sends steps to a held bird. `lease_timer`: limits each wait, and renews the birds' leases.
 //!
 //! On the side of each bird:
 //!
-//! - `hold_request`: grants a hold. `keys`: looks up the keys of members.
-//! - `held_bird`: carries out the steps. `held_turns`: one turn for each member, and the write of all.
-//! - `pending_write`: finds out what has become of that write. `orphans`: the writes of birds that have died.
-//! - `deferred_casts`: what its methods send to durable birds. `read_check`: the end of a round that only reads.
-//! - `held_birds`: passes steps to the held birds on a nest.
+//! - `hold_request`: grants a hold. `keys`: looks up the idempotency keys of members.
+//! - `held_birds`: delivers each step to its bird. `held_bird`: carries out the steps.
+//! - `held_turns`: one turn for each member, and the write of all.
+//! - `pending_write`: finds out whether that write was committed. `orphans`: the writes of birds that have died.
+//! - `deferred_casts`: keeps what the bird's methods send to durable birds, until the commit.
+//! - `read_check`: ends a round that only reads.
 //!
 //! All use `wire`, `members`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators`
 //! reads it.

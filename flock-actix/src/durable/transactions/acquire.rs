@@ -1,4 +1,4 @@
-//! Takes the birds that a round waits for, and holds none of them for long while another is stuck.
+//! Acquires the birds of a round one after another, waiting for each. If one is stuck, it frees the others meanwhile.
 
 use std::time::Duration;
 
@@ -25,12 +25,13 @@ struct Acquisition<'a> {
     holds: Vec<Hold>,
     /// When the first of them was granted.
     since: Time,
-    /// How long they are kept while the next bird's queue stands still, and how long at most.
+    /// How long they are kept while the next bird's queue stands still.
     patience: Duration,
+    /// How long they are kept even if that queue moves.
     longest: Duration,
 }
 
-/// Takes the birds in the order of their names, so that transactions can't deadlock.
+/// Acquires the birds in the order of their names, so that transactions can't deadlock.
 pub(super) async fn acquire_all(
     plan: &Plan,
     birds: &[BirdTarget],
@@ -52,17 +53,18 @@ pub(super) async fn acquire_all(
         match acquisition.acquire(bird).await? {
             Granted::Receipt(receipt) => return Ok(Acquired::Receipt(receipt)),
             Granted::Hold(hold) if acquisition.holds.len() == index => acquisition.keep(hold),
-            // The earlier birds were freed, and must be taken first.
+            // The earlier birds were freed, and must be acquired again first.
             Granted::Hold(_) => {}
         }
     }
     Ok(Acquired::Holds(acquisition.holds))
 }
 
-/// Waits until all birds but the first answer. So no bird is held for one that sleeps, or is already stuck.
+/// Waits until all birds but the first answer a ping. Otherwise the first would be held while another loads its
+/// state, or is stuck.
 pub(super) async fn wait_until_later_birds_are_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
     if let [first, _, ..] = birds {
-        // Nests remember a `delete` only if its bird was awake. Nobody needs this answer.
+        // This only wakes the bird, because nests remember a `delete` only if its bird was awake.
         drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
     }
     wait_until_free(plan, &birds[1..]).await
@@ -109,7 +111,7 @@ impl Acquisition<'_> {
         self.holds.push(hold);
     }
 
-    /// Frees all birds. The next try is more patient, so that a bird that is always slow starves nobody.
+    /// Frees all birds. The next wait may be longer, so that the transaction also gets a bird that is always slow.
     fn release_all(&mut self) {
         self.holds.clear();
         self.timer.leases.clear();

@@ -1,4 +1,7 @@
-//! Decides which of the transactions at the head of a queue take part in a round that holds their wanted birds.
+//! Decides which transactions at the head of a queue become members of a round.
+//!
+//! The round already holds the birds that they have queued for. A transaction is admitted if its other birds are free,
+//! too, and its key is new.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +41,7 @@ pub(super) async fn admit(
 }
 
 impl Admission<'_> {
-    /// A bird that has got stuck since its wake can't refuse its try. So the wait ends when the answers cease.
+    /// A bird that is stuck can't even refuse. So the wait ends when no further answer has come for a while.
     async fn try_other_birds(&mut self, patience: Duration) {
         let mut asked = Vec::from_iter(self.holds.iter().map(|hold| hold.bird.hash()));
         let mut tries = Vec::new();

@@ -186,7 +186,7 @@ impl TransactionBuilder {
     }
 }
 
-/// A transaction without a pass is never shed.
+/// Asks the load shedder. A transaction that gets `None` is never shed.
 fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<Pass>, CallError> {
     let Some(shedder) = &plane.shedder else { return Ok(None) };
     let pass = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());

@@ -16,10 +16,10 @@ tokio::task_local! {
     static CURRENT: DeferredCasts;
 }
 
-/// The messages of one member's turn. Dropping this discards them.
+/// Decides what becomes of the messages of one member's turn. Dropping this discards them.
 pub(super) struct DeferredCastsGuard(DeferredCasts);
 
-/// Takes the messages of one turn, also from a router, which may get them after the verdict.
+/// Collects the messages of one turn. A message that goes through the router may arrive here after the verdict.
 #[derive(Clone)]
 pub(crate) struct DeferredCasts(Arc<Mutex<State>>);
 
@@ -78,7 +78,7 @@ impl DeferredCastsGuard {
         });
     }
 
-    /// The tray stays open until it is empty, so that no message overtakes another.
+    /// The list stays open until it is empty, so that no message overtakes another.
     fn settle(&self, end: State, pass_on: fn(&Target, Envelope)) {
         loop {
             let mut state = lock(&self.0.0);

@@ -1,13 +1,13 @@
-//! Divides a bird's time between the transactions that go alone, and those that share rounds.
+//! Divides a bird's time between the transactions that need a round of their own, and those that share rounds.
 //!
-//! One that goes alone is often slow, and keeps its early place in the queue. Many of them would hold up all others.
-//! So after each, the others go first for as long as it has taken, and for at least one round.
+//! The former are often slow, and keep their early places in the queue, so many of them would hold up all others.
+//! Therefore the others go first after each such round: for as long as it has taken, and for at least one round.
 
 use flock_proto::Time;
 
 #[derive(Default)]
 pub(super) struct Fairness {
-    /// When the last round began, if its member went alone.
+    /// When the last round began, if it was for one transaction only.
     lone_round_began: Option<Time>,
     sharers_until: Time,
 }

@@ -46,8 +46,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// A suspect is made to fence. It then answers nobody until its row can be written, so the transactions of all
-    /// nests wait for it before they take other birds.
+    /// A bird whose row may have blocked the commit gets `Unknown`, so it must rewrite that row before it answers
+    /// anybody. The transactions of all nests then wait for this bird before they acquire others.
     pub(super) fn verdict_for(&self, bird: &BirdName) -> Verdict {
         match self.result {
             Ok(()) => Verdict::Committed,
@@ -174,7 +174,7 @@ impl Entrant for Group {
         self.end(Err(CallError::OutcomeUnknown));
     }
 
-    /// The nest of each bird keeps the witness.
+    /// Each bird's own nest remembers the write, to notice if the store loses it.
     fn lineage(&self) -> Option<Lineage> {
         None
     }

@@ -226,7 +226,7 @@ impl HeldBird {
         if !has_sent {
             return rest;
         }
-        // The casts of the next handler would overtake those that are held back.
+        // The casts of the next handler would overtake the deferred ones.
         Script::after(async move {
             let _ = checked.await;
             rest
@@ -281,7 +281,8 @@ impl HeldBird {
     }
 
     async fn obey(&self, verdict: Verdict, pending_write: PendingWrite) {
-        // A bird that must ask the store isn't well, so knocks wait for it.
+        // A held bird answers `ping_even_if_held` at once. From here on this bird may have to wait for the store, so such
+        // pings must wait too. Otherwise transactions would acquire their other birds, and then wait for this one.
         self.occupied.set(Occupancy::Free);
         pending_write.settle(verdict, &self.held.deferred).await;
     }

@@ -38,7 +38,7 @@ pub(super) struct StepRequest {
     pub(super) reply: ReplyTo,
 }
 
-/// The steps for one held bird. Once this is dropped, they fail with `Interrupted`.
+/// The steps for one held bird. Once this is dropped, they are refused.
 pub(super) struct StepReceiver {
     held_birds: HeldBirds,
     plane: Arc<DataPlane>,

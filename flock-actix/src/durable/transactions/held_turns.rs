@@ -1,6 +1,6 @@
 //! The turns of a held bird: one for each member that calls it, and the write of them all.
 //!
-//! A member's turn stays open until a later step tells its fate. It is then sealed or undone in place. A sealed turn
+//! A member's turn stays open until a later step says whether its closure has returned `Ok`. It is then sealed or undone in place. A sealed turn
 //! can't be undone, so the bird hatches again if the round doesn't commit.
 
 use std::rc::Rc;
@@ -24,9 +24,9 @@ pub(super) struct HeldTurns {
     open: Option<MemberTurn>,
     /// Keeps the sealed turns from the committer.
     loan: Option<Loan>,
-    /// Whether a turn that has ended has left traces.
+    /// Whether a turn that has ended had side effects, which an undo doesn't reverse.
     has_side_effects: bool,
-    /// The number of a turn that was undone, and has left traces. No later member may see those.
+    /// The number of a turn that was undone, but had side effects. No later member may see those.
     tainted_from: Option<u64>,
     /// The member whose turn couldn't be kept. A later one may have seen its turn on another bird.
     pub(super) failed_member: Option<usize>,
@@ -60,7 +60,7 @@ impl HeldTurns {
         }
     }
 
-    /// Returns this member's turn, and ends that of an earlier one. `Interrupted` sends it to another round.
+    /// Returns this member's turn, and ends that of an earlier one. If this is refused, the member needs another round.
     pub(super) fn enter(
         &mut self,
         member: usize,
@@ -101,7 +101,7 @@ impl HeldTurns {
     }
 
     fn end_turn_for_next(&mut self, outcomes: MemberOutcomes) {
-        // A failure leaves a culprit, whom the coordinator learns at the end.
+        // An error sets `failed_member`, which the coordinator learns at the hand-over or the check.
         let _ = if self.only_reads { self.end_reading(outcomes) } else { self.end_writing(outcomes) };
         if !self.turns.is_halted() {
             self.turns.keep_open();
@@ -201,7 +201,7 @@ impl HeldTurns {
         }
     }
 
-    /// Ends the instance if an undone turn has left traces. The sealed turns aren't lost by that.
+    /// Ends the instance if an undone turn had side effects. The sealed turns aren't lost by that.
     pub(super) fn restart_if_tainted(&self) {
         if let Some(turn) = self.tainted_from {
             self.turns.restart_without(turn);

@@ -1,4 +1,6 @@
-//! A round's hold on one bird.
+//! A round's hold on one bird: an exclusive lock with a lease.
+//!
+//! [`acquire`] waits until the bird is free. [`try_acquire`] is refused instead, like a `try_lock`, and so can't deadlock.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -38,10 +40,11 @@ pub(super) struct Hold {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A transaction takes the bird for itself.
+    /// One transaction acquires the bird for itself.
     Alone,
-    /// All members of a round have waited for it.
+    /// All members of a round have queued for it.
     Queued,
+    /// Some members of a round need it, and haven't queued for it.
     Tried,
 }
 
@@ -60,7 +63,9 @@ pub(super) fn try_acquire_alone(plan: &Plan, bird: &BirdTarget) -> Request {
     ask(plan, bird, TRY, Purpose::Alone, Vec::new())
 }
 
-/// Fails if the bird sleeps, or is held by a transaction that may still wait for others. It keeps these keys.
+/// Fails if the bird sleeps, or is held by a transaction that may still wait for others.
+///
+/// `keys` are the members' idempotency keys whose receipts this bird stores.
 pub(super) fn try_acquire(plan: &Plan, bird: &BirdTarget, keys: Vec<Bytes>) -> Request {
     ask(plan, bird, TRY, Purpose::Tried, keys)
 }
@@ -157,7 +162,8 @@ impl Hold {
         send_decoding(&self.plane, self.address, step, LEASE, form.handed_decoder())
     }
 
-    /// Whether the members' keys need no look-up. A wanted bird was asked before the members were known.
+    /// Whether the members' keys need no look-up. The request for a bird with a queue has no keys, because the
+    /// members weren't known yet.
     pub(super) fn has_new_keys(&self) -> bool {
         self.purpose == Purpose::Tried && self.sharing.is_some_and(|sharing| sharing.has_new_keys)
     }

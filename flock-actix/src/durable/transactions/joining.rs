@@ -24,7 +24,7 @@ use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::runtime::bugs::{Bug, planted};
 
-/// A transaction goes alone after this many attempts in shared rounds.
+/// A transaction gets a round of its own after this many attempts in shared rounds.
 const SHARED_ATTEMPTS: u32 = 3;
 
 /// After this many refused tries, a transaction waits for all its birds. Among many, one would always be busy.
@@ -33,7 +33,7 @@ const MOST_REFUSALS: usize = 4;
 /// A transaction is shed after this many times `shed_after`, even if its queue is short.
 const SHED_ANYWAY_FACTOR: u32 = 5;
 
-/// Counts as a demand for the transaction's birds, until it is dropped.
+/// Until this is dropped, the wait queues count the transaction among those that need its birds.
 pub(super) struct Joining {
     plan: Arc<Plan>,
     ticket: u64,
@@ -45,7 +45,7 @@ pub(super) struct Joining {
     pub(super) misses: Misses,
     /// The birds that have refused a try.
     refused_by: Vec<BirdTarget>,
-    /// The birds that it waits for, in the plan's order. Empty until it first meets contention.
+    /// The birds that it queues for, in the plan's order. Empty until it first meets contention.
     queues_for: Vec<BirdTarget>,
 }
 
@@ -95,7 +95,7 @@ impl Joining {
         loop {
             if !self.may_queue() {
                 timer.wait(wait_until_later_birds_are_free(&plan, &plan.birds)).await?;
-                // The first of a crowd gets company meanwhile.
+                // Meanwhile, other transactions may have come that need the same birds.
                 if !self.may_queue() {
                     let acquired = acquire_all(&plan, &plan.birds, Purpose::Alone, timer).await?;
                     return Ok(begin_lone_round(&plan, acquired, None));
@@ -153,7 +153,7 @@ impl Joining {
             && self.plan.storage.nest_before_format(WITH_ROUNDS).is_none()
     }
 
-    /// Only a first attempt tries. A single bird is taken just as fast.
+    /// Whether to ask for all birds at once. Only a first attempt does, and with one bird it would save nothing.
     fn may_try(&mut self) -> bool {
         std::mem::take(&mut self.is_first_attempt)
             && self.plan.birds.len() > 1
@@ -178,7 +178,8 @@ impl Joining {
             wait_queues.admit(&queue_key, aim, plane.now())?;
         }
         timer.wait(self.wake_birds(wait_queues)).await?;
-        // A queue sheds by itself. With their passes, its transactions would crowd out the calls to other birds.
+        // The queue has its own rule for shedding. If its transactions kept their permits, the nest would shed the calls
+        // to other birds instead.
         self.pass = None;
 
         let since = plane.now();
@@ -205,7 +206,8 @@ impl Joining {
         reply?.or(Err(AttemptError::Evicted))
     }
 
-    /// So the round tries no bird that sleeps or is stuck.
+    /// Waits until the transaction's other birds answer. The round would be refused by one that sleeps, and held up by
+    /// one that is stuck.
     async fn wake_birds(&self, wait_queues: &WaitQueues) -> Result<(), CallError> {
         let plan = &*self.plan;
         let now = plan.plane.now();
@@ -214,7 +216,8 @@ impl Joining {
         for bird in plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now))) {
             let ping =
                 wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
-            // A wanted bird is woken only because nests don't remember the `delete` of one that sleeps.
+            // The bird that it queues for needn't answer. That one is woken only because nests don't remember the
+            // `delete` of a sleeping bird.
             if !self.queues_for.contains(bird) {
                 pings.push(ping);
             }

@@ -28,7 +28,7 @@ pub(super) struct LeaseTimer {
     alarm: Option<Alarm>,
 }
 
-/// The birds to renew. Clones share them, because a round gains birds while its leader waits.
+/// The birds to renew. Clones share them, because a round gains birds while its scheduler waits.
 #[derive(Clone, Default)]
 pub(super) struct Leases(Arc<Mutex<SmallVec<[Address; 3]>>>);
 

@@ -1,7 +1,7 @@
 //! Tries all birds of a transaction side by side. Without contention, that takes one round trip, whatever their
 //! number.
 //!
-//! A bird that sleeps or is held refuses its try. The transaction then frees the others, and takes its birds in order.
+//! A bird that sleeps or is held refuses its try. The transaction then frees the others, and acquires its birds in order.
 
 use std::future::poll_fn;
 use std::pin::Pin;

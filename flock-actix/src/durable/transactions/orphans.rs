@@ -1,9 +1,11 @@
-//! Guards against *orphans*: writes whose bird has ended before it knew their fate.
+//! Guards against orphaned writes: a bird has handed its write over, and has ended before it knew whether that was
+//! committed.
 //!
-//! The bird's next instance may load the old row just before such a write lands, and would then answer from
-//! half a transaction. So an instance that may follow an orphan commits a new stamp before its first answer. A
-//! note in the store spares that commit to all flocks that use no transactions. Another says that a nest has left
-//! without an orphan.
+//! The bird's next instance may load the old row just before such a write lands, and would then answer from half a
+//! transaction. So an instance that may follow an orphaned write commits a new stamp before its first answer.
+//!
+//! Two notes in the store avoid that commit where it isn't needed. One says that the flock uses transactions at all.
+//! The other says that a nest has left without an orphaned write.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +36,7 @@ const ABSENT_FOR: Duration = Duration::from_millis(500);
 /// How long a nest that leaves waits for the store.
 const NOTE_LEAVE_WITHIN: Duration = Duration::from_millis(500);
 
-/// Makes sure that the store has the note. A coordinator awaits this before it takes a bird.
+/// Makes sure that the store has the note. A coordinator awaits this before it acquires a bird.
 pub(super) async fn announce(plane: &DataPlane, storage: &Arc<Storage>) -> Result<(), CallError> {
     if is_announced(storage) {
         return Ok(());
@@ -97,7 +99,7 @@ pub(crate) async fn note_clean_leave(storage: Arc<Storage>) {
     let write = async {
         if has_note(&storage).await == Ok(true) {
             let note = Note { key: key_of_leave(directory.id()), value: FORMAT, life: NOTE_LIFE };
-            // Without the note, the other nests fence.
+            // If this fails, the birds commit a new stamp on their next nests, which is safe.
             let _ = notes::commit(&storage, vec![note]).await;
         }
     };

@@ -1,4 +1,4 @@
-//! A write that a bird has handed over, until the bird knows its fate.
+//! A write that a bird has handed over, until the bird knows whether it was committed.
 
 use std::pin::pin;
 use std::rc::Rc;

@@ -26,7 +26,7 @@ pub(super) struct Plan {
     pub(super) storage: Arc<Storage>,
     /// The bird on which the transaction was begun, which keeps its key.
     pub(super) home: BirdTarget,
-    /// All birds, and their names, in the order of these.
+    /// All birds and their names, both sorted by name.
     pub(super) birds: Vec<BirdTarget>,
     pub(super) names: Arc<[BirdName]>,
     /// Those among them that earlier attempts have found, the latest first.
@@ -115,7 +115,8 @@ impl Plan {
         MAX_BIRDS.saturating_sub(self.birds.len() - self.learned.len())
     }
 
-    /// All attempts count as made when the transaction began, so that none gets a bird that is stopped meanwhile.
+    /// When the transaction began. Every attempt sends this time with its requests, so that no attempt starts a bird
+    /// again that was stopped since.
     pub(super) fn made(&self) -> Hlc {
         if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.made }
     }

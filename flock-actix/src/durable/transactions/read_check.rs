@@ -2,7 +2,7 @@
 //!
 //! The bird is free meanwhile, so a store that fails delays none of its reads. If the row has a later stamp of the
 //! same instance, the store has accepted that on top of what was read, which proves the same.
-//! Only a bird that holds casts back waits for the check.
+//! Only a bird with deferred casts waits for the check.
 
 use std::rc::Rc;
 

@@ -39,7 +39,7 @@ pub(super) struct Membership {
 enum Role {
     /// The only member finishes its round itself, which saves the way to another thread.
     Alone(Round),
-    /// The usher tells the outcome.
+    /// The queue's scheduler finishes the round, and sends the outcome.
     Shared(oneshot::Receiver<Result<(), AttemptError>>),
     /// The member has stopped waiting for that, and the round goes on.
     Detached,
@@ -51,7 +51,8 @@ struct Closing {
     round_state: Arc<RoundState>,
     outcomes: MemberOutcomes,
     needed: Vec<(Hold, BirdUsage)>,
-    /// Wanted birds that need no write. The next round would get them too early, and try the others in vain.
+    /// Birds with a queue that need no write. If they were freed now, the next round would begin while this one still
+    /// holds its other birds.
     idle: Vec<Hold>,
     sibling: Option<Sibling>,
 }
@@ -182,7 +183,7 @@ impl Closing {
         self.round_state.plan(0)
     }
 
-    /// Ends a round that only reads. No rival had changed a row when the last bird was taken.
+    /// Ends a round that only reads. No rival had changed a row when the last bird was acquired.
     async fn check(self) -> Result<(), AttemptError> {
         let Self { round_state, outcomes, needed, idle, .. } = self;
         let form = round_state.form();
@@ -283,8 +284,8 @@ impl Closing {
     }
 }
 
-/// Makes sure that no instance of these birds still has its row from before a commit. One that can't be
-/// reached has no trust, and checks its row anyway.
+/// Makes sure that no instance of these birds still has its row from before a commit. A bird that can't be
+/// reached is cut off from its flock, and then checks its row anyway.
 pub(super) async fn make_check_rows(plan: &Plan, birds: &[BirdTarget]) {
     if planted(Bug::NoConfirmation) {
         return;

@@ -1,8 +1,10 @@
-//! The birds of one round, and whose turn it is at each.
+//! The birds of one round, and which member may call each of them now.
 //!
-//! A member may call a bird only after each earlier member that uses it has ended. A member that finds a bird uses it
-//! from then on, unless a later one has called it. So all birds see the members in one order, and a member waits only
-//! for earlier ones.
+//! A member may call a bird only after each earlier member that uses it has ended. So all birds see the members in one
+//! order, and a member waits only for earlier ones.
+//!
+//! A member uses the birds that it has named. It may add a further bird by calling it, unless a later member has
+//! already called that bird.
 
 use std::sync::Arc;
 
@@ -36,7 +38,7 @@ enum HoldState {
 /// What the members have to do with one bird.
 #[derive(Clone, Copy, Default)]
 pub(super) struct BirdUsage {
-    /// Those that have named or found it.
+    /// Those that have named it, or have called it without naming it.
     pub(super) users: Members,
     called_by: Members,
     /// Those that have read the store while they held it.
@@ -44,7 +46,7 @@ pub(super) struct BirdUsage {
     pub(super) keeps_key_of: Members,
 }
 
-/// One member's way to one bird.
+/// Where one member's calls to one bird wait.
 pub(super) struct MemberAccess {
     pub(super) member: usize,
     index: usize,

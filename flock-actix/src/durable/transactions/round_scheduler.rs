@@ -1,4 +1,4 @@
-//! The task that serves one queue of the lobby, round after round.
+//! The task that serves one wait queue, round after round.
 //!
 //! It belongs to the nest, so that no round depends on a caller who may be slow or gone.
 
@@ -25,7 +25,7 @@ use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::wire::STEP_REFUSED;
 use crate::error::CallError;
 
-/// How long a queue for several birds keeps the other such queues from asking. One of its birds may be stuck.
+/// How long a scheduler keeps `WaitQueues::request_lock` at most. One of its birds may be stuck.
 const REQUEST_LOCK_FOR: Duration = Duration::from_secs(1);
 
 struct RoundScheduler {
@@ -136,7 +136,7 @@ impl RoundScheduler {
                 });
             }
             Err(error) if error.is_transient() => tell_all(senders, &Err(error)),
-            // This may be due to one member, who gets it again when it goes alone.
+            // This may be due to one member, who gets it again in a round of its own.
             Err(_) => tell_all(senders, &Err(AttemptError::Evicted)),
         }
         report
@@ -147,7 +147,7 @@ impl RoundScheduler {
     }
 }
 
-/// Returns those whose closures have returned in time. The others are interrupted.
+/// Returns those whose closures have returned in time. The others are evicted.
 async fn run_closures(round: &Round, members: Vec<Waiter>, timer: &mut LeaseTimer) -> Vec<OutcomeSender> {
     let round_state = &round.round_state;
     let mut senders = Vec::with_capacity(members.len());

@@ -39,9 +39,9 @@ struct State {
     answers: Vec<Bytes>,
     running: Members,
     outcomes: MemberOutcomes,
-    /// Those that have held up or spoilt the round.
+    /// Those that have held up the round, or have made it fail.
     failed_members: Members,
-    /// Those that have lost their seats before their closures could return.
+    /// Those that were removed from the round before their closures could return.
     evicted: Members,
     bytes_in_store: Option<usize>,
 }
@@ -70,7 +70,8 @@ impl RoundState {
         &self.plans[member]
     }
 
-    /// Calls the bird once it is the member's turn there. If the round lacks it, `take` gets it or misses it.
+    /// Calls the bird once it is the member's turn there. If the round doesn't hold it yet, `take` tries to
+    /// acquire it.
     pub(super) async fn call<F>(
         self: &Arc<Self>,
         member: usize,
@@ -103,7 +104,7 @@ impl RoundState {
     }
 
     /// Lets a member read the store, which lacks the changes of this round. So a member that follows such changes
-    /// must leave, and go alone.
+    /// must leave, and needs a round of its own.
     ///
     /// The answer may rest on the hold of any of its birds. So each is committed or checked, even without a call.
     pub(super) fn admit_query(&self, member: usize) -> Result<(), AttemptError> {
@@ -126,7 +127,7 @@ impl RoundState {
             && (is_earlier(state.running) || is_earlier(state.outcomes.kept))
     }
 
-    /// Other members may wait for the bird, so this goes on if its finder leaves.
+    /// Other members may wait for the bird, so this goes on if the member that has asked for it leaves.
     fn add_bird(
         self: &Arc<Self>,
         access: Arc<MemberAccess>,

@@ -1,7 +1,8 @@
-//! Lets transactions that meet no other share a commit. Most of a small commit's cost to the server is fixed.
+//! Lets transactions without a common bird share a commit, like `commit_siblings` in PostgreSQL. Most of a small commit's
+//! cost to the server is fixed.
 //!
-//! The *siblings* of a transaction are the others of its nest that try their birds or have got them that way, and so
-//! will soon commit. While there are many, its writes wait for theirs.
+//! A transaction's siblings are the others on its nest that have asked for all their birds at once, and so will soon
+//! commit. While there are many, its writes wait for theirs.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -58,9 +58,9 @@ struct Period {
 }
 
 struct TopBird {
-    /// The waits since this bird took the place.
+    /// The waits since this bird got this entry.
     bird: WaitedFor,
-    /// The waits for all birds that have had the place. A new bird takes the lightest place.
+    /// The waits for all birds that have had this entry. A new bird replaces the one with the least weight.
     weight: Duration,
 }
 
@@ -104,7 +104,7 @@ impl Stats {
         self.expired_holds.fetch_add(1, Relaxed);
     }
 
-    /// A transaction has taken this bird. `now` is by the nest's own clock.
+    /// A transaction has acquired this bird. `now` is by the nest's own clock.
     pub(super) fn note_wait(&self, bird: &BirdName, wait: Duration, now: Time) {
         let mut waits = lock(&self.waits);
         waits.times.add(wait, 1);

@@ -1,7 +1,7 @@
-//! Gets the birds that a closure calls without having named them.
+//! Acquires the birds that a closure calls without having named them. These are its *found* birds.
 //!
-//! Its round holds other birds by then, so waiting could deadlock. It *tries* the bird instead. If that fails,
-//! the attempt has *missed* the bird, and the next one takes it beforehand, like a named bird.
+//! Its round holds other birds by then, so waiting could deadlock. It therefore only tries to acquire such a bird. If the
+//! bird is busy, the attempt has *missed* it. The next attempt acquires it beforehand, like a named bird.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,14 +17,15 @@ use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 
-/// Tries alone could starve a closure that finds another bird in each attempt. So an attempt waits after this many misses.
+/// After this many misses, an attempt waits for a busy bird. Otherwise a closure that calls another bird in each attempt
+/// could starve.
 const MISSES_BEFORE_WAIT: u32 = 4;
 
 /// How many attempts at a transaction have missed a bird.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Misses(pub(super) u32);
 
-/// Finds the birds of one attempt.
+/// The birds that one attempt has called without naming them.
 pub(super) struct UnnamedBirds {
     plan: Arc<Plan>,
     misses: Misses,
@@ -143,7 +144,7 @@ async fn avoid_while_stuck(plan: Arc<Plan>, bird: BirdTarget) {
     lock(&storage.transactions.stuck).remove(&bird.hash());
 }
 
-/// A refusal doesn't say whether the bird sleeps or is held. A held bird answers the knock at once.
+/// A refusal doesn't say whether the bird sleeps or is held. A held bird answers this ping at once.
 async fn try_or_wake(plan: &Plan, bird: &BirdTarget) -> Result<Granted, CallError> {
     if let Ok(granted) = hold::try_acquire(plan, bird, Vec::new()).await {
         return Ok(granted);

@@ -32,7 +32,7 @@ pub(super) struct WaitQueues(Mutex<State>);
 struct State {
     /// By the hashes of the birds' names. A collision only costs time.
     demands: HashMap<u64, Demand>,
-    /// Each has an usher, who removes it.
+    /// Each has a `RoundScheduler`, which removes it when it is empty.
     queues: HashMap<QueueKey, Queue>,
     last_ticket: u64,
     /// The bird for which a transaction was last shed.
@@ -84,7 +84,7 @@ pub(super) enum Reply {
     Lacks(Vec<BirdTarget>),
     /// Its bird couldn't look up the key.
     UnknownKey,
-    /// One of its birds knows no rounds.
+    /// One of its birds runs on a nest of version 0.1.5, which can't serve several members.
     OldBird,
     Failed(CallError),
 }
@@ -109,7 +109,7 @@ impl QueueKey {
 
 impl Waiter {
     pub(super) fn tell(self, reply: Reply) {
-        // The caller may have gone. Dropping its seat then lets the round go on.
+        // The caller may have gone. Dropping its membership then lets the round go on.
         let _ = self.reply.send(reply);
     }
 }
@@ -135,7 +135,7 @@ impl WaitQueues {
         }
     }
 
-    /// The plan's bird that the most other transactions name. In a tie, a bird that is already wanted wins,
+    /// The plan's bird that the most other transactions name. In a tie, a bird that already has a queue wins,
     /// and then the first by name.
     pub(super) fn busiest(&self, plan: &Plan) -> Option<BirdTarget> {
         let demands = &lock(&self.0).demands;
@@ -172,7 +172,7 @@ impl WaitQueues {
         Ok(())
     }
 
-    /// Returns whether the queue is new, and so needs an usher.
+    /// Returns whether the queue is new, and so needs a scheduler.
     pub(super) fn push(&self, queue_key: &QueueKey, ticket: u64, waiter: Waiter) -> bool {
         let mut state = lock(&self.0);
         state.demands.entry(queue_key.first().hash64()).and_modify(|demand| demand.has_queue = true);
@@ -193,7 +193,8 @@ impl WaitQueues {
         }
     }
 
-    /// The queues for several birds take turns to ask for the busiest, or their holds could fill its mailbox.
+    /// A lock that the scheduler of a queue for several birds takes before it asks for them. Many such queues can
+    /// share one busy bird, and their requests would otherwise fill its mailbox.
     pub(super) fn request_lock(&self, queue_key: &QueueKey) -> Option<Arc<tokio::sync::Mutex<()>>> {
         let mut state = (queue_key.birds.len() > 1).then(|| lock(&self.0))?;
         let busiest = state.busiest_of(queue_key).hash64();

@@ -80,7 +80,7 @@ pub(super) enum Taken {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Sharing {
-    /// A transaction that was made until then has meant an earlier bird.
+    /// When a bird of this name was last stopped. A transaction that began before that is meant for the stopped bird.
     pub(super) last_stop: Option<Hlc>,
     /// Whether the bird knows that no key of the request has a receipt.
     pub(super) has_new_keys: bool,
@@ -132,7 +132,7 @@ pub(super) struct KeyedAnswer {
 /// Since [`Dialect::Second`].
 #[derive(Serialize, Deserialize)]
 pub(super) enum Checked {
-    /// The bird is free, but holds messages back until [`Step::End`].
+    /// The bird is free, but defers its messages until [`Step::End`].
     AwaitsVerdict,
     /// The member with this number has changed the bird in a round that may only read.
     /// Only a round with several members gets this answer.
@@ -178,7 +178,7 @@ pub(super) fn answer<T: Serialize>(reply: ReplyTo, outcome: Result<T, CallError>
     with_encoded(&answer, |answer| reply.send_slice(answer));
 }
 
-/// A reply that blames no panic if the instance ends first.
+/// If this is dropped, it refuses the step. A plain reply would report a crash.
 pub(super) struct PendingReply(pub(super) Option<ReplyTo>);
 
 impl PendingReply {
