@@ -79,7 +79,7 @@ impl Check {
 
     /// Says that the `hatch` of `B` calls [`state::<T>`](crate::Hatching::state).
     pub fn state<B: Durable, T: Serialize + DeserializeOwned + 'static>(self) -> Self {
-        self.declare::<B>(|it| it.add(None, StoredPart::state::<T>()))
+        self.declare::<B>(|reader| reader.add(None, StoredPart::state::<T>()))
     }
 
     /// Says that the `hatch` of `B` calls [`state_with`](crate::Hatching::state_with) with this version,
@@ -90,8 +90,8 @@ impl Check {
         upgrade: impl Fn(OldState) -> anyhow::Result<T> + Send + Sync + 'static,
     ) -> Self {
         let read = move |old, limit| rollback::read_state(old, version, &upgrade, limit);
-        self.declare::<B>(|it| {
-            it.state = Some(Box::new(read));
+        self.declare::<B>(|reader| {
+            reader.state = Some(Box::new(read));
             Ok(())
         })
     }
@@ -102,12 +102,12 @@ impl Check {
         K: Serialize + DeserializeOwned + 'static,
         V: Serialize + DeserializeOwned + 'static,
     {
-        self.declare::<B>(|it| it.add(name, StoredPart::map::<K, V>()))
+        self.declare::<B>(|reader| reader.add(name, StoredPart::map::<K, V>()))
     }
 
     /// Says that the `hatch` of `B` calls [`log::<T>`](crate::Hatching::log) with this name.
     pub fn log<B: Durable, T: Serialize + DeserializeOwned + 'static>(self, name: &str) -> Self {
-        self.declare::<B>(|it| it.add(Some(name), StoredPart::log::<T>()))
+        self.declare::<B>(|reader| reader.add(Some(name), StoredPart::log::<T>()))
     }
 
     /// Leaves out the species with this wire name, and the messages to it, for example because another
@@ -127,7 +127,7 @@ impl Check {
 
     fn declare<B: Durable>(mut self, add: impl FnOnce(&mut Reader) -> Result<(), String>) -> Self {
         let Ok(build) = &mut self.build else { return self };
-        let reader = build.readers.iter_mut().find(|it| it.stored_as[0] == B::SPECIES);
+        let reader = build.readers.iter_mut().find(|reader| reader.stored_as[0] == B::SPECIES);
         let lacking = || format!("the builder lacks the species {}; add it there", B::SHOWN_AS);
         self.build = reader.ok_or_else(lacking).and_then(add).and(self.build);
         self

@@ -66,10 +66,10 @@ mod tests {
     #[test]
     fn sorting_keeps_equal_items_in_order() {
         for len in 0..100 {
-            let mut items = Vec::from_iter((0..len).map(|it| (random(it) % 10, it)));
+            let mut items = Vec::from_iter((0..len).map(|n| (random(n) % 10, n)));
             let mut expected = items.clone();
             expected.sort();
-            sort_by_key(&mut items, |it| it.0);
+            sort_by_key(&mut items, |item| item.0);
             assert_eq!(items, expected);
         }
     }
@@ -85,7 +85,7 @@ mod tests {
                 (true, ..50) => assert_eq!(map.insert(key, step), tree.insert(key, step)),
                 (true, _) => assert_eq!(map.entry(key).or_default(), tree.entry(key).or_default()),
                 (false, 0) => {
-                    let is_near = |it: &u64, _: &mut u64| it.abs_diff(key) < 60;
+                    let is_near = |other: &u64, _: &mut u64| other.abs_diff(key) < 60;
                     assert!(map.remove_if(is_near).eq(tree.extract_if(.., is_near)));
                 }
                 (false, 1..60) => assert_eq!(map.pop_first(), tree.pop_first()),
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn a_sorted_map_is_encoded_like_a_btree_map() {
         for len in [0, 1, 100] {
-            let entries = (0..len).map(|it| (random(it), it));
+            let entries = (0..len).map(|n| (random(n), n));
             let map = SortedMap::from_iter(entries.clone());
             let bytes = rmp_serde::to_vec(&btree_map(entries)).unwrap();
             assert_eq!(rmp_serde::to_vec(&map).unwrap(), bytes);

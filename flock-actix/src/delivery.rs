@@ -280,13 +280,14 @@ impl DataPlane {
 
     /// The program's own species.
     pub(crate) fn all_species(&self) -> impl Iterator<Item = &Species> {
-        self.hosted_species().filter(|it| !it.is_built_in)
+        self.hosted_species().filter(|species| !species.is_built_in)
     }
 
     /// Operators see a built-in species only once it is used.
     #[cfg(feature = "metrics")]
     pub(crate) fn shown_species(&self) -> impl Iterator<Item = &Species> {
-        self.hosted_species().filter(|it| !it.is_built_in || it.handled.all().next().is_some())
+        self.hosted_species()
+            .filter(|species| !species.is_built_in || species.handled.all().next().is_some())
     }
 
     /// The program's species and the built-in ones.

@@ -137,10 +137,10 @@ impl Directory {
         let mut known = lock(&self.members);
         if *known != members {
             let listing = self.listing();
-            let gone = known.iter().filter(|it| !members.contains(it));
+            let gone = known.iter().filter(|name| !members.contains(name));
             let mut departures = lock(&self.departures);
             departures.retain(|(at, _)| at.elapsed() < DEPARTURES_KEPT_FOR);
-            departures.extend(gone.map(|it| (Instant::now(), listing.id_of(it))));
+            departures.extend(gone.map(|name| (Instant::now(), listing.id_of(name))));
         }
         *known = members;
     }

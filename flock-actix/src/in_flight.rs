@@ -125,10 +125,13 @@ impl InFlight {
             _ if is_firing => Pick::Take,
             Admits::Reminders => Pick::Skip,
             // The sender of a cast can't wait for it, and relies on its order.
-            Admits::QuickMessages if self.open.is_slow(info.message) => match info.is_call {
-                true => Pick::Skip,
-                false => Pick::Stop,
-            },
+            Admits::QuickMessages if self.open.is_slow(info.message) => {
+                if info.is_call {
+                    Pick::Skip
+                } else {
+                    Pick::Stop
+                }
+            }
             Admits::QuickMessages | Admits::Everything => Pick::Take,
         }
     }
@@ -170,9 +173,8 @@ impl Flight {
         };
         tokio::select! {
             biased;
-            answer = sent => answer.ok_or_else(|| match in_flight.gentle.get() {
-                true => CallError::Interrupted,
-                false => CallError::Crashed,
+            answer = sent => answer.ok_or_else(|| {
+                if in_flight.gentle.get() { CallError::Interrupted } else { CallError::Crashed }
             }),
             () = cut => Err(CallError::Interrupted),
         }

@@ -213,7 +213,7 @@ impl Inspector {
         view: &'a View,
         query: impl Fn(NestId) -> Query,
     ) -> Vec<(&'a Member, Result<T, Absent>)> {
-        let ask = |it: &Member| self.ask_for_json(it.id, query(it.id));
+        let ask = |member: &Member| self.ask_for_json(member.id, query(member.id));
         let questions: Vec<_> = view.members().iter().map(ask).collect();
         let answers = join_all(questions).await;
         view.members().iter().zip(answers.into_iter().map(parse_answer)).collect()
@@ -281,7 +281,7 @@ impl Inspector {
                     json!(flock.unblock(move |flock| reporter.report(flock)).await?)
                 }
                 Query::Search(search) => {
-                    json!(self.scan(move |it| search.run(it, &view, view.me())).await?)
+                    json!(self.scan(move |flock| search.run(flock, &view, view.me())).await?)
                 }
                 Query::Bird(name) => json!(birds::describe(flock, name, for_peer).await?),
                 Query::StoredReminders(name) => json!(reminders::stored(flock, &name).await?),

@@ -139,7 +139,7 @@ impl Budget {
     }
 
     fn used(&self) -> usize {
-        self.used.iter().map(|it| it.load(Relaxed)).sum()
+        self.used.iter().map(|bytes| bytes.load(Relaxed)).sum()
     }
 
     /// Lets the bird of this task be asked to sleep early.

@@ -65,14 +65,15 @@ pub(crate) fn all_read_extended(view: &View) -> bool {
 /// Whether this member can read payloads in the extended format. Every nest that announces a
 /// profile can.
 pub(crate) fn reads_extended(view: &View, member: NestId) -> bool {
-    view.member(member).is_some_and(|it| it.profile.is_some())
+    view.member(member).is_some_and(|member| member.profile.is_some())
 }
 
 /// Checks that version 0.1.0 can decode a value that was written in the plain format.
 pub(crate) fn check_plain(bytes: &[u8], some_became_none: bool) -> Result<(), String> {
-    let checked = match some_became_none {
-        true => Err("`Some(None)` or `Some(())` would arrive as `None`"),
-        false => check_payload(bytes),
+    let checked = if some_became_none {
+        Err("`Some(None)` or `Some(())` would arrive as `None`")
+    } else {
+        check_payload(bytes)
     };
     checked.map_err(|why| {
         format!(

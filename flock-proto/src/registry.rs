@@ -227,11 +227,13 @@ impl Registry {
         let siblings = || self.live.siblings(hash, name.as_str());
         let rank = |entry: &Entry<'_>| (entry.hlc, entry.dot);
         let mut has_mark = false;
-        let latest = siblings().inspect(|it| has_mark |= it.is_stopping()).max_by_key(rank)?;
+        let latest =
+            siblings().inspect(|sibling| has_mark |= sibling.is_stopping()).max_by_key(rank)?;
         if !has_mark {
             return Some(latest);
         }
-        let marks = siblings().filter(|it| it.birth == latest.birth && it.is_stopping());
+        let marks =
+            siblings().filter(|sibling| sibling.birth == latest.birth && sibling.is_stopping());
         marks.max_by_key(rank).or(Some(latest))
     }
 
@@ -255,7 +257,8 @@ impl Registry {
         &self,
         hashes: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (u64, Needs<'_>)> {
-        self.first_records_in(hashes).map(|it| (it.hash(), Needs::new(it.species, it.args)))
+        self.first_records_in(hashes)
+            .map(|record| (record.hash(), Needs::new(record.species, record.args)))
     }
 
     /// Iterates over the birds in this hash range: name, species, and whether the bird is grounded.
@@ -264,8 +267,12 @@ impl Registry {
         hashes: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (BirdName, SpeciesId, bool)> {
         let entries = self.first_records_in(hashes);
-        entries.map(|it| {
-            (BirdName::trusted(it.name), it.species, it.grounded.is_some() && !it.is_stopping())
+        entries.map(|entry| {
+            (
+                BirdName::trusted(entry.name),
+                entry.species,
+                entry.grounded.is_some() && !entry.is_stopping(),
+            )
         })
     }
 
@@ -503,7 +510,9 @@ impl Registry {
             Op::Add(entry) => covers.contains(&entry.birth).then(|| lives(entry.birth))?,
             // `op` may have rewritten the winning record. It arrives as `Void`, without a record,
             // if a later operation has already replaced that record.
-            Op::Void => covers.iter().find_map(|&dot| lives(dot)).filter(|it| it.birth == it.dot),
+            Op::Void => {
+                covers.iter().find_map(|&dot| lives(dot)).filter(|life| life.birth == life.dot)
+            }
             Op::Remove(_) => None,
         };
         Some((winner?, covers.iter().copied().find(|&dot| lives(dot).is_none())?))

@@ -60,7 +60,7 @@ fn the_other_planted_bugs_violate_their_invariants() {
 fn assert_found(bugs: &[(Bug, &str, Kind)]) {
     let is_found = |&(bug, invariant, kind): &(Bug, &str, Kind)| {
         (1..=500).any(|seed| {
-            violation(seed, kind, Some(bug)).is_some_and(|it| it.invariant == invariant)
+            violation(seed, kind, Some(bug)).is_some_and(|found| found.invariant == invariant)
                 && violation(seed, kind, None).is_none()
         })
     };

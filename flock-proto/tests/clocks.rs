@@ -23,7 +23,7 @@ fn fence_on(flock: &mut Direct, at: usize, name: &str) -> Fence {
     }
     flock.feed(at, start);
     flock.pass(Duration::from_millis(100));
-    let fence = flock.hatching.iter().find(|(on, it, _)| (*on, it) == (at, &name));
+    let fence = flock.hatching.iter().find(|(on, bird, _)| (*on, bird) == (at, &name));
     fence.expect("the bird hatches on its owner").2
 }
 

@@ -100,20 +100,21 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn first_calls_from_all_nests_start_one_bird_even_during_a_join(seed: u64) {
-        tell(seed, |it| {
-            let newcomer = it.world.add_host();
+        tell(seed, |scene| {
+            let newcomer = scene.world.add_host();
             // Delay frames to nests 1 and 2, so that they are slow to learn that the new nest has taken
             // over some of their names.
             for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
-                it.world.slow(from, to, 60 * MS);
+                scene.world.slow(from, to, 60 * MS);
             }
             let mut calls = Vec::new();
             for bird in names(100) {
-                calls.extend(it.world.up().into_iter().map(|host| it.world.call(host, &bird)));
-                it.world.run(10 * MS);
+                calls
+                    .extend(scene.world.up().into_iter().map(|host| scene.world.call(host, &bird)));
+                scene.world.run(10 * MS);
             }
             ensure!(
-                calls.into_iter().all(|call| matches!(it.end(call), Some(CallEnd::Answered(_))))
+                calls.into_iter().all(|call| matches!(scene.end(call), Some(CallEnd::Answered(_))))
             );
             Ok(())
         });
@@ -124,17 +125,17 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict(seed: u64) {
-        tell(seed, |it| {
-            it.isolate(0);
-            it.world.run(12 * SECOND);
+        tell(seed, |scene| {
+            scene.isolate(0);
+            scene.world.run(12 * SECOND);
             for (from, key) in [(0, "left"), (1, "right")] {
-                let host = it.call(from)?;
-                it.remind(host, key, 20 * SECOND, ONCE)?;
+                let host = scene.call(from)?;
+                scene.remind(host, key, 20 * SECOND, ONCE)?;
             }
-            ensure!(it.hosts().len() == 2);
-            it.world.heal();
-            ensure!(it.fired_in(25 * SECOND) == 2);
-            ensure!(it.hosts().len() == 1 && !it.world.events.contains_key("conflict"));
+            ensure!(scene.hosts().len() == 2);
+            scene.world.heal();
+            ensure!(scene.fired_in(25 * SECOND) == 2);
+            ensure!(scene.hosts().len() == 1 && !scene.world.events.contains_key("conflict"));
             Ok(())
         });
     }
@@ -144,15 +145,15 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead(seed: u64) {
-        tell(seed, |it| {
-            it.world.set_build(4, Build { lacks_species: true, ..Build::default() });
-            let caller = it.world.add_host_with_skew(5_000_000);
-            it.world.run(3 * SECOND);
-            let host = it.call(caller)?;
-            let call = it.world.call(caller, &it.bird);
-            it.world.stall(caller, host, 500 * MS);
-            it.stop(host)?;
-            ensure!(it.end(call) == Some(CallEnd::NoSuchBird) && it.hosts().is_empty());
+        tell(seed, |scene| {
+            scene.world.set_build(4, Build { lacks_species: true, ..Build::default() });
+            let caller = scene.world.add_host_with_skew(5_000_000);
+            scene.world.run(3 * SECOND);
+            let host = scene.call(caller)?;
+            let call = scene.world.call(caller, &scene.bird);
+            scene.world.stall(caller, host, 500 * MS);
+            scene.stop(host)?;
+            ensure!(scene.end(call) == Some(CallEnd::NoSuchBird) && scene.hosts().is_empty());
             Ok(())
         });
     }
@@ -162,12 +163,12 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
             let caller = (host + 1) % 4;
-            it.world.slow(host, caller, 80 * MS);
-            it.stop((host + 2) % 4)?;
-            it.call(caller).map(drop)
+            scene.world.slow(host, caller, 80 * MS);
+            scene.stop((host + 2) % 4)?;
+            scene.call(caller).map(drop)
         });
     }
 );
@@ -176,16 +177,16 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn the_next_instance_answers_a_call_that_meets_an_idle_end(seed: u64) {
-        tell(seed, |it| {
-            let mut host = it.call(0)?;
+        tell(seed, |scene| {
+            let mut host = scene.call(0)?;
             for pause in 0..30 {
-                it.world.idle(host, &it.bird);
-                it.world.run(pause * MS);
-                host = it.call(pause as usize % 4)?;
+                scene.world.idle(host, &scene.bird);
+                scene.world.run(pause * MS);
+                host = scene.call(pause as usize % 4)?;
             }
-            it.world.idle(host, &it.bird);
-            it.world.run(SECOND);
-            ensure!(it.is_forgotten());
+            scene.world.idle(host, &scene.bird);
+            scene.world.run(SECOND);
+            ensure!(scene.is_forgotten());
             Ok(())
         });
     }
@@ -195,15 +196,15 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_first_hatch_that_fails_frees_the_name(seed: u64) {
-        tell(seed, |it| {
-            it.world.take_store_away(3 * SECOND);
+        tell(seed, |scene| {
+            scene.world.take_store_away(3 * SECOND);
             for from in 0..4 {
-                let call = it.world.call(from, &it.bird);
-                ensure!(it.end(call) == Some(CallEnd::NoSuchBird));
+                let call = scene.world.call(from, &scene.bird);
+                ensure!(scene.end(call) == Some(CallEnd::NoSuchBird));
             }
-            it.world.run(3 * SECOND);
-            ensure!(it.is_forgotten());
-            it.call(3).map(drop)
+            scene.world.run(3 * SECOND);
+            ensure!(scene.is_forgotten());
+            scene.call(3).map(drop)
         });
     }
 );
@@ -213,22 +214,22 @@ seeded!(
     #[test]
     #[seeds(1..=80, few = 2)]
     fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance(seed: u64) {
-        tell(seed, |it| {
-            let owner = it.call(0)?;
-            it.world.run(SECOND);
-            it.isolate(owner);
-            it.world.run(12 * SECOND);
-            let other_side = it.world.call((owner + 1) % 4, &it.bird);
-            ensure!(matches!(it.end(other_side), Some(CallEnd::Answered(_))));
-            it.world.heal();
+        tell(seed, |scene| {
+            let owner = scene.call(0)?;
+            scene.world.run(SECOND);
+            scene.isolate(owner);
+            scene.world.run(12 * SECOND);
+            let other_side = scene.world.call((owner + 1) % 4, &scene.bird);
+            ensure!(matches!(scene.end(other_side), Some(CallEnd::Answered(_))));
+            scene.world.heal();
             // The state from the other side of the partition should arrive while the owner's instance
             // is shutting down. So keep shutting the bird down as idle and restarting it.
             for _ in 0..1600 {
-                it.world.idle(owner, &it.bird);
-                it.world.call(owner, &it.bird);
-                it.world.run(5 * MS);
+                scene.world.idle(owner, &scene.bird);
+                scene.world.call(owner, &scene.bird);
+                scene.world.run(5 * MS);
             }
-            ensure!(it.world.saved.contains(&other_side));
+            ensure!(scene.world.saved.contains(&other_side));
             Ok(())
         });
     }
@@ -239,25 +240,25 @@ seeded!(
     #[test]
     #[seeds(1..=150, few = 2)]
     fn a_state_that_an_idle_bird_has_saved_is_not_merged_again_on_another_nest(seed: u64) {
-        tell(seed, |it| {
-            it.isolate(0);
-            it.world.run(12 * SECOND);
-            let calls = [0, 1].map(|from| it.world.call(from, &it.bird));
-            it.world.run(SECOND);
-            it.world.heal();
-            it.world.run(8 * SECOND);
-            let host = it.call(0)?;
-            it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
-            it.world.idle(host, &it.bird);
-            ensure!(calls.iter().all(|call| it.world.saved.remove(call)));
-            it.world.run(SECOND);
-            it.world.add_host();
-            it.world.run(SECOND);
-            it.world.leave(host);
-            it.world.run(2 * SECOND);
-            let next = it.call(4)?;
-            it.world.idle(next, &it.bird);
-            ensure!(!calls.iter().any(|call| it.world.saved.contains(call)));
+        tell(seed, |scene| {
+            scene.isolate(0);
+            scene.world.run(12 * SECOND);
+            let calls = [0, 1].map(|from| scene.world.call(from, &scene.bird));
+            scene.world.run(SECOND);
+            scene.world.heal();
+            scene.world.run(8 * SECOND);
+            let host = scene.call(0)?;
+            scene.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+            scene.world.idle(host, &scene.bird);
+            ensure!(calls.iter().all(|call| scene.world.saved.remove(call)));
+            scene.world.run(SECOND);
+            scene.world.add_host();
+            scene.world.run(SECOND);
+            scene.world.leave(host);
+            scene.world.run(2 * SECOND);
+            let next = scene.call(4)?;
+            scene.world.idle(next, &scene.bird);
+            ensure!(!calls.iter().any(|call| scene.world.saved.contains(call)));
             Ok(())
         });
     }
@@ -267,22 +268,22 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks(seed: u64) {
-        tell(seed, |it| {
-            let holder = |it: &Scene| {
-                (0..4).find(|&at| it.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
+        tell(seed, |scene| {
+            let holder = |scene: &Scene| {
+                (0..4).find(|&at| scene.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
             };
-            it.world.set_standby(1);
-            let host = it.call(0)?;
-            it.call(0)?;
-            it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
-            it.world.run(SECOND);
-            let standby = holder(it).ok_or("no checkpoint")?;
-            it.world.slow(host, standby, 200 * MS);
-            it.world.idle(host, &it.bird);
-            it.world.run(50 * MS);
-            it.world.break_link(host, standby);
-            it.world.run(3 * SECOND);
-            ensure!(holder(it).is_none());
+            scene.world.set_standby(1);
+            let host = scene.call(0)?;
+            scene.call(0)?;
+            scene.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+            scene.world.run(SECOND);
+            let standby = holder(scene).ok_or("no checkpoint")?;
+            scene.world.slow(host, standby, 200 * MS);
+            scene.world.idle(host, &scene.bird);
+            scene.world.run(50 * MS);
+            scene.world.break_link(host, standby);
+            scene.world.run(3 * SECOND);
+            ensure!(holder(scene).is_none());
             Ok(())
         });
     }
@@ -292,12 +293,12 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_reminder_wakes_its_bird(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.remind(host, "rent", 3 * SECOND, ONCE)?;
-            it.world.idle(host, &it.bird);
-            ensure!(it.fired_in(2 * SECOND) == 0 && it.hosts().is_empty());
-            ensure!(it.fired_in(9 * SECOND) == 1);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.remind(host, "rent", 3 * SECOND, ONCE)?;
+            scene.world.idle(host, &scene.bird);
+            ensure!(scene.fired_in(2 * SECOND) == 0 && scene.hosts().is_empty());
+            ensure!(scene.fired_in(9 * SECOND) == 1);
             Ok(())
         });
     }
@@ -307,20 +308,20 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            let due = it.world.elapsed() + 2 * SECOND;
-            it.remind(host, "rent", 2 * SECOND, ONCE)?;
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            let due = scene.world.elapsed() + 2 * SECOND;
+            scene.remind(host, "rent", 2 * SECOND, ONCE)?;
             ensure!(
                 (0..4)
-                    .filter_map(|at| it.world.nest(at))
+                    .filter_map(|at| scene.world.nest(at))
                     .filter(|nest| nest.reminder_count() == 1)
                     .count()
                     >= 2
             );
-            ensure!(it.fired_in(due + 10 * MS - it.world.elapsed()) == 0);
-            it.world.kill(host);
-            ensure!(it.fired_in(10 * SECOND) == 1);
+            ensure!(scene.fired_in(due + 10 * MS - scene.world.elapsed()) == 0);
+            scene.world.kill(host);
+            ensure!(scene.fired_in(10 * SECOND) == 1);
             Ok(())
         });
     }
@@ -330,14 +331,14 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn reminders_survive_the_replacement_of_all_nests(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.remind(host, "rent", 60 * SECOND, ONCE)?;
-            it.world.idle(host, &it.bird);
-            let new = it.world.add_host();
-            ensure!(it.world.run_until(5 * SECOND, |world| world.is_up(new)));
-            (0..4).for_each(|old| _ = it.world.leave(old));
-            ensure!(it.fired_in(70 * SECOND) == 1);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.remind(host, "rent", 60 * SECOND, ONCE)?;
+            scene.world.idle(host, &scene.bird);
+            let new = scene.world.add_host();
+            ensure!(scene.world.run_until(5 * SECOND, |world| world.is_up(new)));
+            (0..4).for_each(|old| _ = scene.world.leave(old));
+            ensure!(scene.fired_in(70 * SECOND) == 1);
             Ok(())
         });
     }
@@ -347,12 +348,12 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn missed_periods_fire_once(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.remind(host, "tick", SECOND, SECOND)?;
-            it.world.freeze_hard(host, 3200 * MS);
-            ensure!(it.fired_in(3500 * MS) == 1);
-            ensure!(it.fired_in(3 * SECOND) == 3);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.remind(host, "tick", SECOND, SECOND)?;
+            scene.world.freeze_hard(host, 3200 * MS);
+            ensure!(scene.fired_in(3500 * MS) == 1);
+            ensure!(scene.fired_in(3 * SECOND) == 3);
             Ok(())
         });
     }
@@ -362,19 +363,19 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit(seed: u64) {
-        tell(seed, |it| {
+        tell(seed, |scene| {
             for stops in [true, false] {
-                let host = it.call(0)?;
+                let host = scene.call(0)?;
                 (0..MAX_REMINDERS)
-                    .try_for_each(|n| it.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
-                let req = it.world.remind(host, &it.bird, &name("more"), SECOND, ONCE);
-                ensure!(answer(&mut it.world, req) == Some(Answer::TooManyReminders));
+                    .try_for_each(|n| scene.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
+                let req = scene.world.remind(host, &scene.bird, &name("more"), SECOND, ONCE);
+                ensure!(answer(&mut scene.world, req) == Some(Answer::TooManyReminders));
                 if stops {
-                    it.stop(1)?
+                    scene.stop(1)?
                 } else {
-                    _ = it.world.end_some_bird(host)
+                    _ = scene.world.end_some_bird(host)
                 }
-                ensure!(it.fired_in(8 * SECOND) == 0 && it.is_forgotten());
+                ensure!(scene.fired_in(8 * SECOND) == 0 && scene.is_forgotten());
             }
             Ok(())
         });
@@ -385,29 +386,29 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.remind(host, "tick", SECOND, SECOND)?;
-            it.world.run(SECOND);
-            it.isolate(host);
-            it.world.run(12 * SECOND);
-            let way = it.rng.below(3);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.remind(host, "tick", SECOND, SECOND)?;
+            scene.world.run(SECOND);
+            scene.isolate(host);
+            scene.world.run(12 * SECOND);
+            let way = scene.rng.below(3);
             if way == 0 {
-                it.world.ask_about_reminders(
+                scene.world.ask_about_reminders(
                     host,
-                    &it.bird,
+                    &scene.bird,
                     ReminderAction::Cancel { key: name("tick") },
                 );
             } else {
-                it.stop(host)?;
+                scene.stop(host)?;
             }
             if way == 1 {
-                it.call(host)?;
+                scene.call(host)?;
             }
-            ensure!(it.fired_in(90 * SECOND) > 80);
-            it.world.heal();
-            it.world.run(8 * SECOND);
-            ensure!(it.fired_in(5 * SECOND) == 0 && (way < 2 || it.is_forgotten()));
+            ensure!(scene.fired_in(90 * SECOND) > 80);
+            scene.world.heal();
+            scene.world.run(8 * SECOND);
+            ensure!(scene.fired_in(5 * SECOND) == 0 && (way < 2 || scene.is_forgotten()));
             Ok(())
         });
     }
@@ -417,25 +418,25 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.remind(host, "tick", SECOND, SECOND)?;
-            it.isolate(host);
-            it.world.run(12 * SECOND);
-            it.world.ask_about_reminders(
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.remind(host, "tick", SECOND, SECOND)?;
+            scene.isolate(host);
+            scene.world.run(12 * SECOND);
+            scene.world.ask_about_reminders(
                 host,
-                &it.bird,
+                &scene.bird,
                 ReminderAction::Cancel { key: name("tick") },
             );
-            it.world.run(90 * SECOND);
-            it.world.heal();
+            scene.world.run(90 * SECOND);
+            scene.world.heal();
             for _ in 0..1000 {
-                (0..4).for_each(|other| it.world.slow(other, host, 300 * MS));
-                it.world.run(10 * MS);
+                (0..4).for_each(|other| scene.world.slow(other, host, 300 * MS));
+                scene.world.run(10 * MS);
             }
-            (0..4).for_each(|other| it.world.slow(other, host, Duration::ZERO));
-            it.world.run(8 * SECOND);
-            ensure!(it.fired_in(5 * SECOND) == 0);
+            (0..4).for_each(|other| scene.world.slow(other, host, Duration::ZERO));
+            scene.world.run(8 * SECOND);
+            ensure!(scene.fired_in(5 * SECOND) == 0);
             Ok(())
         });
     }
@@ -445,18 +446,18 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn an_idle_end_across_a_cut_deletes_no_reminder(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.world.run(SECOND);
-            it.isolate(host);
-            it.world.idle(host, &it.bird);
-            it.world.run(12 * SECOND);
-            let other = it.call((host + 1) % 4)?;
-            it.remind(other, "rent", 20 * SECOND, ONCE)?;
-            it.world.idle(other, &it.bird);
-            it.world.run(SECOND);
-            it.world.heal();
-            ensure!(it.fired_in(30 * SECOND) == 1);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.world.run(SECOND);
+            scene.isolate(host);
+            scene.world.idle(host, &scene.bird);
+            scene.world.run(12 * SECOND);
+            let other = scene.call((host + 1) % 4)?;
+            scene.remind(other, "rent", 20 * SECOND, ONCE)?;
+            scene.world.idle(other, &scene.bird);
+            scene.world.run(SECOND);
+            scene.world.heal();
+            ensure!(scene.fired_in(30 * SECOND) == 1);
             Ok(())
         });
     }
@@ -467,18 +468,18 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn an_idle_bird_stays_registered_after_a_cut_that_heals_as_soon_as_it_is_noticed(seed: u64) {
-        tell(seed, |it| {
-            let host = it.call(0)?;
-            it.world.run(SECOND);
-            it.isolate((host + 1) % 4);
+        tell(seed, |scene| {
+            let host = scene.call(0)?;
+            scene.world.run(SECOND);
+            scene.isolate((host + 1) % 4);
             let sees = |world: &World, count| {
                 world.nest(host).is_some_and(|nest| nest.view().members().len() == count)
             };
-            ensure!(it.world.run_until(20 * SECOND, |world| sees(world, 3)));
-            it.world.idle(host, &it.bird);
-            it.world.heal();
-            it.world.run(5 * SECOND);
-            ensure!(sees(&it.world, 4) && nests(&it.world).all(|nest| nest.count() == 1));
+            ensure!(scene.world.run_until(20 * SECOND, |world| sees(world, 3)));
+            scene.world.idle(host, &scene.bird);
+            scene.world.heal();
+            scene.world.run(5 * SECOND);
+            ensure!(sees(&scene.world, 4) && nests(&scene.world).all(|nest| nest.count() == 1));
             Ok(())
         });
     }
@@ -537,18 +538,18 @@ seeded!(
     #[test]
     #[seeds(1..=SEEDS, few = 2)]
     fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set(seed: u64) {
-        tell(seed, |it| {
-            it.call(0)?;
-            it.world.set_build(4, Build { old: true, ..Build::default() });
-            it.world.leave(3);
-            it.world.run(3 * SECOND);
-            it.world.add_host();
-            it.world.run(3 * SECOND);
-            let (host, call) = (it.call(0)?, it.world.call(0, &name("other")));
-            let req = it.world.remind(host, &it.bird, &name("rent"), SECOND, ONCE);
+        tell(seed, |scene| {
+            scene.call(0)?;
+            scene.world.set_build(4, Build { old: true, ..Build::default() });
+            scene.world.leave(3);
+            scene.world.run(3 * SECOND);
+            scene.world.add_host();
+            scene.world.run(3 * SECOND);
+            let (host, call) = (scene.call(0)?, scene.world.call(0, &name("other")));
+            let req = scene.world.remind(host, &scene.bird, &name("rent"), SECOND, ONCE);
             ensure!(
-                it.end(call) == Some(CallEnd::NoSuchBird)
-                    && answer(&mut it.world, req) == Some(Answer::OldNests)
+                scene.end(call) == Some(CallEnd::NoSuchBird)
+                    && answer(&mut scene.world, req) == Some(Answer::OldNests)
             );
             Ok(())
         });
@@ -563,38 +564,38 @@ seeded!(
     fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts(
         seed: u64,
     ) {
-        tell(seed, |it| {
+        tell(seed, |scene| {
             let (birds, mut set) = (names(12), Vec::new());
             for _ in 0..4 {
-                let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);
+                let (fault, victim) = (scene.rng.below(5), 1 + scene.rng.below(3) as usize);
                 for step in 0..300 {
                     match (step, fault) {
-                        (50, 0) => it.world.kill(victim),
-                        (50, 1) => _ = it.world.leave(victim),
-                        (50, 2) => it.isolate(victim),
-                        (_, 3) if step % 40 == 0 => it.world.break_link(0, victim),
+                        (50, 0) => scene.world.kill(victim),
+                        (50, 1) => _ = scene.world.leave(victim),
+                        (50, 2) => scene.isolate(victim),
+                        (_, 3) if step % 40 == 0 => scene.world.break_link(0, victim),
                         (250, _) => {
-                            it.world.heal();
-                            it.world.boot(victim);
+                            scene.world.heal();
+                            scene.world.boot(victim);
                         }
                         _ => {}
                     }
-                    let bird = it.rng.pick(&birds).ok_or("no birds")?;
-                    let host = *it.rng.pick(&it.world.up()).ok_or("no nests")?;
+                    let bird = scene.rng.pick(&birds).ok_or("no birds")?;
+                    let host = *scene.rng.pick(&scene.world.up()).ok_or("no nests")?;
                     let (key, after) =
-                        (name(&set.len().to_string()), it.rng.below(9_000) as u32 * MS);
-                    match it.rng.below(4) {
-                        0 => _ = it.world.call(host, bird),
-                        1 => set.push((it.world.remind(host, bird, &key, after, ONCE), key)),
-                        _ => it.world.idle(host, bird),
+                        (name(&set.len().to_string()), scene.rng.below(9_000) as u32 * MS);
+                    match scene.rng.below(4) {
+                        0 => _ = scene.world.call(host, bird),
+                        1 => set.push((scene.world.remind(host, bird, &key, after, ONCE), key)),
+                        _ => scene.world.idle(host, bird),
                     }
-                    it.world.run(it.rng.below(120) as u32 * MS);
+                    scene.world.run(scene.rng.below(120) as u32 * MS);
                 }
-                it.world.come_to_rest(SECOND);
+                scene.world.come_to_rest(SECOND);
             }
-            it.world.run(15 * SECOND);
-            let fired: BTreeSet<_> = it.world.reminded.iter().map(|(_, key)| key).collect();
-            set.retain(|(req, _)| it.world.answers.get(req) == Some(&Answer::Stored));
+            scene.world.run(15 * SECOND);
+            let fired: BTreeSet<_> = scene.world.reminded.iter().map(|(_, key)| key).collect();
+            set.retain(|(req, _)| scene.world.answers.get(req) == Some(&Answer::Stored));
             ensure!(set.len() > 10);
             set.retain(|(_, key)| !fired.contains(key));
             if set.is_empty() { Ok(()) } else { Err(format!("lost: {set:?}")) }

@@ -36,11 +36,11 @@ fn fences_before_and_after_a_crash(fenced: bool) -> (Fence, Fence) {
         Input::Departed { name: name.clone(), fence, crashes: Vec::new(), snapshot: None };
     flock.feed(from, departed);
     flock.now += Duration::from_millis(100);
-    while !flock.hatching.iter().any(|(at, it, _)| (*at, it) == (ahead, &name)) {
+    while !flock.hatching.iter().any(|(at, bird, _)| (*at, bird) == (ahead, &name)) {
         assert!(flock.bring_one(), "the bird never moved");
     }
     let hatched = |flock: &Direct| {
-        flock.hatching.iter().find(|(_, it, _)| *it == name).map(|(_, _, fence)| *fence)
+        flock.hatching.iter().find(|(_, bird, _)| *bird == name).map(|(_, _, fence)| *fence)
     };
     let before = hatched(&flock).expect("the bird hatches");
     flock.kill(ahead);

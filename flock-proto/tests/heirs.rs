@@ -78,17 +78,17 @@ seeded!(
     #[test]
     #[seeds(1..=12, few = 2)]
     fn the_winner_of_a_conflict_inherits_whether_or_not_the_loser_still_runs(seed: u64) {
-        let mut it = Scene::new(seed);
-        it.isolate(2);
-        it.world.run(NOTICED);
-        it.start(0);
-        it.start(2);
-        it.isolate(0);
-        it.remind(0, seed.is_multiple_of(2));
-        it.world.mend(1, 2);
-        it.world.run(NOTICED);
-        it.call(2);
-        assert!(it.fires_after_heal(2), "seed {seed}");
+        let mut scene = Scene::new(seed);
+        scene.isolate(2);
+        scene.world.run(NOTICED);
+        scene.start(0);
+        scene.start(2);
+        scene.isolate(0);
+        scene.remind(0, seed.is_multiple_of(2));
+        scene.world.mend(1, 2);
+        scene.world.run(NOTICED);
+        scene.call(2);
+        assert!(scene.fires_after_heal(2), "seed {seed}");
     }
 );
 
@@ -96,14 +96,14 @@ seeded!(
     #[test]
     #[seeds(1..=12, few = 2)]
     fn a_bird_that_is_started_after_a_stop_inherits_nothing(seed: u64) {
-        let mut it = Scene::new(seed);
-        it.start(0);
-        it.isolate(0);
-        it.remind(0, seed.is_multiple_of(2));
-        let req = it.world.stop(1, &it.bird);
-        assert_eq!(answer(&mut it.world, req), Some(Answer::Stopped));
-        it.start(1);
-        assert!(!it.fires_after_heal(1), "seed {seed}");
+        let mut scene = Scene::new(seed);
+        scene.start(0);
+        scene.isolate(0);
+        scene.remind(0, seed.is_multiple_of(2));
+        let req = scene.world.stop(1, &scene.bird);
+        assert_eq!(answer(&mut scene.world, req), Some(Answer::Stopped));
+        scene.start(1);
+        assert!(!scene.fires_after_heal(1), "seed {seed}");
     }
 );
 
@@ -111,15 +111,15 @@ seeded!(
     #[test]
     #[seeds(1..=12, few = 2)]
     fn a_bird_that_is_called_after_an_idle_end_inherits(seed: u64) {
-        let mut it = Scene::new(seed);
-        it.world.run(NOTICED);
-        it.call(0);
-        let owner = it.world.hosts_by_bird()[&it.bird][0];
+        let mut scene = Scene::new(seed);
+        scene.world.run(NOTICED);
+        scene.call(0);
+        let owner = scene.world.hosts_by_bird()[&scene.bird][0];
         let other = (owner + 1) % 3;
-        it.isolate(other);
-        it.world.idle(owner, &it.bird);
-        it.remind(other, seed.is_multiple_of(2));
-        it.call(owner);
-        assert!(it.fires_after_heal(owner), "seed {seed}");
+        scene.isolate(other);
+        scene.world.idle(owner, &scene.bird);
+        scene.remind(other, seed.is_multiple_of(2));
+        scene.call(owner);
+        assert!(scene.fires_after_heal(owner), "seed {seed}");
     }
 );

@@ -433,7 +433,9 @@ seeded!(
             up.peek().is_some() && !up.any(knows)
         };
         let ends = |world: &World| {
-            is_apart(world) || (sees_all(world, 3) && successors.iter().all(|&it| world.is_up(it)))
+            is_apart(world)
+                || (sees_all(world, 3)
+                    && successors.iter().all(|&successor| world.is_up(successor)))
         };
         assert!(world.run_until(Duration::from_secs(60), ends) && !is_apart(&world));
     }

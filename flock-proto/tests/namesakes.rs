@@ -132,14 +132,14 @@ seeded!(
         let mut world = flock(seed, 3, &[]);
         world.cut(&[0, 1], &[2, 3]);
         let twin = world.add_successor(1, &[2]);
-        assert!(world.run_until(Duration::from_secs(15), |it| it.is_up(twin)), "seed {seed}");
+        assert!(world.run_until(Duration::from_secs(15), |world| world.is_up(twin)), "seed {seed}");
         world.heal();
         let [early, late] = [(); 2].map(|()| {
             world.run(Duration::from_secs(20));
             [0, 2].map(|host| {
-                world
-                    .nest(host)
-                    .map(|it| Vec::from_iter(it.view().members().iter().map(|it| it.id)))
+                world.nest(host).map(|nest| {
+                    Vec::from_iter(nest.view().members().iter().map(|member| member.id))
+                })
             })
         });
         assert_eq!(world.broken(), None, "seed {seed}");
@@ -170,7 +170,8 @@ seeded!(
             }
             world.kill(3);
             let successor = world.add_successor(3, &[0]);
-            let joins = world.run_until(Duration::from_secs(within), |it| it.is_up(successor));
+            let joins =
+                world.run_until(Duration::from_secs(within), |world| world.is_up(successor));
             assert!(joins, "seed {seed}, silent: {is_silent}, {:?}", world.broken());
         }
     }

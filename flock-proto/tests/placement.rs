@@ -79,7 +79,7 @@ fn redeploy(world: &mut World, host: usize, build: Build) {
 }
 
 fn follows(world: &World, rule: Rule) -> bool {
-    nests(world).all(|it| it.view().ring().rule() == rule)
+    nests(world).all(|nest| nest.view().ring().rule() == rule)
 }
 
 /// Creates a flock in which one nest runs an old version, and then upgrades that nest.
@@ -103,7 +103,7 @@ fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit()
     (0..2).for_each(|host| redeploy(&mut world, host, Build::default()));
     world.rebalance(0);
     let (waited, before) = (
-        world.nest(1).is_some_and(|it| it.view().ring().rule() == Rule::Plain),
+        world.nest(1).is_some_and(|nest| nest.view().ring().rule() == Rule::Plain),
         world.events["moved"],
     );
     world.run(2 * SECOND);

@@ -39,7 +39,7 @@ fn join(world: &mut World, lacks_values: bool) -> usize {
 
 fn values(world: &World, host: usize, bird: &BirdName) -> Vec<Option<Bytes>> {
     let all = world.nest(host).expect("a nest").reminders_of(bird);
-    all.into_iter().map(|it| it.value.map(|it| it.bytes)).collect()
+    all.into_iter().map(|entry| entry.value.map(|value| value.bytes)).collect()
 }
 
 seeded!(
@@ -73,7 +73,7 @@ fn a_nest_that_has_missed_errors_pulls_them() {
     world.heal();
     world.run(25 * SECOND);
     let all = world.nest(absent).expect("a nest").reminders_of(&bird);
-    assert_eq!(all[0].value.as_ref().map(|it| it.errors), Some(6));
+    assert_eq!(all[0].value.as_ref().map(|value| value.errors), Some(6));
 }
 
 seeded!(
@@ -98,10 +98,10 @@ seeded!(
 
         world.run(60 * SECOND);
         let nest = world.nest(new).expect("a nest");
-        let is_on_old = |bird| nest.owner_of(bird) == world.nest(old).map(|it| it.id());
+        let is_on_old = |bird| nest.owner_of(bird) == world.nest(old).map(|nest| nest.id());
         let waiting = birds.iter().filter(|&bird| is_on_old(bird)).count();
         assert!(waiting > 0 && world.reminded.len() == birds.len() - waiting, "seed {seed}");
-        assert_eq!(world.nest(old).map(|it| it.reminder_count()), Some(waiting));
+        assert_eq!(world.nest(old).map(|nest| nest.reminder_count()), Some(waiting));
 
         world.leave(old);
         world.run(10 * SECOND);

@@ -236,7 +236,7 @@ fn a_start_succeeds_if_its_bird_has_hatched_and_is_stopped_during_a_move() {
         flock.pass(Duration::from_millis(600));
         assert!(answers(&flock, &stops).iter().all(|answer| *answer == Some(&Answer::Stopped)));
         let told = answers(&flock, &starts);
-        assert!(told.iter().all(|it| is_fresh(*it)), "{step}: {told:?}");
+        assert!(told.iter().all(|answer| is_fresh(*answer)), "{step}: {told:?}");
     }
 }
 
@@ -268,7 +268,7 @@ fn a_start_retried_at_a_new_nest_does_not_bring_back_its_stopped_bird() {
 
     assert_eq!(flock.hatching, []);
     let told = answers(&flock, &starts);
-    assert!(told.iter().all(|it| has_failed(*it)), "{told:?}");
+    assert!(told.iter().all(|answer| has_failed(*answer)), "{told:?}");
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn a_start_retried_at_the_next_owner_does_not_bring_back_its_stopped_bird() {
         assert!(birds.iter().all(|name| flock.nest(0).find(name).is_none()), "{case}");
         let told = answers(&flock, &starts);
         let is_right = if hatches { is_fresh } else { has_failed };
-        assert!(told.iter().all(|it| is_right(*it)), "{case}: {told:?}");
+        assert!(told.iter().all(|answer| is_right(*answer)), "{case}: {told:?}");
     }
 }
 
@@ -378,7 +378,7 @@ fn a_stop_executed_by_a_nest_that_leaves_succeeds_though_its_answer_and_seals_ar
     for _ in 0..30 {
         while !flock.wire.is_empty() {
             flock.wire.retain(|(_, _, frame)| {
-                let is_its = Header::decode(frame).is_ok_and(|it| it.author == leaver);
+                let is_its = Header::decode(frame).is_ok_and(|header| header.author == leaver);
                 let is_lost = matches!(
                     Frame::decode(frame),
                     Ok(Frame::Responses(_) | Frame::Listing(_) | Frame::Seal(_))

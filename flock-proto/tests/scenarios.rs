@@ -359,7 +359,7 @@ seeded!(
             let asked_at = world.elapsed();
             for (is_here, within) in [(false, elsewhere_within), (true, here_within)] {
                 world.run(asked_at + within - world.elapsed());
-                for (name, req) in stops.iter().filter(|it| (homes[it.0] == [0]) == is_here) {
+                for (name, req) in stops.iter().filter(|stop| (homes[stop.0] == [0]) == is_here) {
                     let answer = world.answers.get(req);
                     assert_eq!(answer, Some(&Answer::Stopped), "{name} on {:?}", homes[*name]);
                 }

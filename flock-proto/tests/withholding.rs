@@ -13,7 +13,7 @@ fn birds_on(world: &World, host: usize) -> usize {
 }
 
 fn withholds(world: &World, host: usize) -> bool {
-    world.nest(host).is_some_and(|it| !it.withheld().is_empty())
+    world.nest(host).is_some_and(|nest| !nest.withheld().is_empty())
 }
 
 #[track_caller]

@@ -50,11 +50,11 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let stored = fields.iter().filter_map(Field::stored);
-    let types = fields.iter().filter(|it| it.stored().is_some()).enumerate();
+    let types = fields.iter().filter(|field| field.stored().is_some()).enumerate();
     let types = types.map(|(number, field)| field.tell_type(&bird, number));
     let are_plain = fields.iter().filter_map(Field::is_plain);
     let may_have_cells = fields.iter().filter_map(Field::may_have_cells);
-    let needs = fields.iter().filter_map(|it| match it.source {
+    let needs = fields.iter().filter_map(|field| match field.source {
         Source::Map(_) => Some(quote!(NAMED_MAPS)),
         Source::Log(_) => Some(quote!(LOGS)),
         _ => None,
@@ -106,11 +106,13 @@ impl Source {
                     ("log", Ok(name)) => Self::Log(checked_name(name.parse()?, "log")?),
                     _ => return refuse(word, format!("unknown option; {OPTIONS}")),
                 };
-                earlier.iter().try_for_each(|it| found.differs_from(&it.source, word))?;
+                earlier.iter().try_for_each(|field| found.differs_from(&field.source, word))?;
                 set_once(&mut source, found, word)
             })?;
         }
-        if source.is_none() && last_segment(&field.ty).is_some_and(|it| it.ident == "StoredLog") {
+        if source.is_none()
+            && last_segment(&field.ty).is_some_and(|segment| segment.ident == "StoredLog")
+        {
             return refuse(
                 &field.ty,
                 "a log is stored under a name; add `#[hatch(log = \"name\")]`",
@@ -121,7 +123,7 @@ impl Source {
 
     fn map(name: LitStr, earlier: &[Field]) -> Result<Self> {
         let name = checked_name(name, "map")?;
-        if earlier.iter().filter(|it| matches!(it.source, Self::Map(_))).count() >= MAX_MAPS {
+        if earlier.iter().filter(|field| matches!(field.source, Self::Map(_))).count() >= MAX_MAPS {
             refuse(name, format!("a bird has up to {MAX_MAPS} named maps; merge some of them"))
         } else {
             Ok(Self::Map(name))
@@ -145,9 +147,10 @@ impl Source {
 }
 
 fn checked_name(name: LitStr, kind: &str) -> Result<LitStr> {
-    match (1..=MAX_NAME_BYTES).contains(&name.value().len()) {
-        true => Ok(name),
-        false => refuse(name, format!("give the {kind} a name of 1 to {MAX_NAME_BYTES} bytes")),
+    if (1..=MAX_NAME_BYTES).contains(&name.value().len()) {
+        Ok(name)
+    } else {
+        refuse(name, format!("give the {kind} a name of 1 to {MAX_NAME_BYTES} bytes"))
     }
 }
 

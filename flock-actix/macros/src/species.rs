@@ -48,8 +48,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let mut methods: Vec<_> = block.items.iter_mut().filter_map(read).collect();
     species.remove_duplicates(&mut methods, &mut mistakes);
 
-    let messages = methods.iter().map(|it| message::define(it, &species));
-    let handlers = methods.iter().map(|it| handler::implement(it, &species));
+    let messages = methods.iter().map(|method| message::define(method, &species));
+    let handlers = methods.iter().map(|method| handler::implement(method, &species));
     let (declaration, calls) = (species.declare(&methods), calls::define(&methods, &species));
     let on_demand = schedule::start_on_demand(&methods, &species);
     Ok(quote!(#mistakes #block #hooks #(#messages)* #(#handlers)* #on_demand #declaration #calls))
@@ -71,7 +71,7 @@ fn read_block(item: TokenStream) -> Result<(ItemImpl, Ident)> {
                     write a struct for each species";
         return refuse(block.generics, text);
     }
-    match last_segment(&block.self_ty).map(|it| it.ident.clone()) {
+    match last_segment(&block.self_ty).map(|segment| segment.ident.clone()) {
         Some(ident) => Ok((block, ident)),
         None => refuse(block.self_ty, "a bird is a struct; write its name here"),
     }
@@ -83,10 +83,10 @@ impl Species {
         let listed = self.options.handlers.iter();
         let mut names: BTreeSet<_> = listed
             .clone()
-            .flat_map(|it| [&it.name].into_iter().chain(&it.aliases))
-            .map(|it| it.value())
+            .flat_map(|handler| [&handler.name].into_iter().chain(&handler.aliases))
+            .map(|name| name.value())
             .collect();
-        let mut types: BTreeSet<_> = listed.map(|it| it.message.to_string()).collect();
+        let mut types: BTreeSet<_> = listed.map(|handler| handler.message.to_string()).collect();
         let mut check = |method: &Method| {
             if !types.insert(method.message.to_string()) {
                 let text = "this message already has a method or handler; \
@@ -94,12 +94,12 @@ impl Species {
                 return refuse(&method.message, text);
             }
             let mut own = [&method.name].into_iter().chain(&method.options.aliases);
-            let Some(name) = own.find(|it| !names.insert(it.value())) else { return Ok(()) };
+            let Some(name) = own.find(|name| !names.insert(name.value())) else { return Ok(()) };
             let remedy = "set another with `#[message(name = \"…\")]`";
             refuse(name, format!("two messages have the wire name {:?}; {remedy}", name.value()))
         };
         // Methods under `#[cfg]` may exclude each other. `bird!` checks those that remain.
-        methods.retain(|it| !it.cfgs.is_empty() || mistakes.note(check(it)).is_some());
+        methods.retain(|method| !method.cfgs.is_empty() || mistakes.note(check(method)).is_some());
     }
 
     /// Writes what `bird!` writes, and `ById`.
@@ -112,7 +112,8 @@ impl Species {
             .iter()
             .map(|Listed { message, name, aliases }| quote!(#message as #name #(alias #aliases)*));
         let by_id = options.id.as_ref().map(|id| {
-            let prefix = options.prefix.as_ref().map_or(format!("{name}-"), |it| it.value());
+            let prefix =
+                options.prefix.as_ref().map_or(format!("{name}-"), |prefix| prefix.value());
             quote_spanned! {at(id)=>
                 const _: fn(::flock_actix::__private::CheckId<#id>) = |_| ();
                 impl ::flock_actix::ById for #bird {

@@ -14,20 +14,20 @@ pub(crate) fn at(code: &impl Spanned) -> Span {
 
 /// Removes the attributes of this name, and returns them.
 pub(crate) fn take(attributes: &mut Vec<Attribute>, name: &str) -> Vec<Attribute> {
-    attributes.extract_if(.., |it| it.path().is_ident(name)).collect()
+    attributes.extract_if(.., |attribute| attribute.path().is_ident(name)).collect()
 }
 
 /// Returns copies of the attributes of this name.
 pub(crate) fn named(attributes: &[Attribute], name: &str) -> Vec<Attribute> {
-    attributes.iter().filter(|it| it.path().is_ident(name)).cloned().collect()
+    attributes.iter().filter(|attribute| attribute.path().is_ident(name)).cloned().collect()
 }
 
 /// `Due<u8>` for `flock_actix::Due<u8>`.
 pub(crate) fn last_segment(ty: &Type) -> Option<&PathSegment> {
     match ty {
-        Type::Path(it) => it.path.segments.last(),
+        Type::Path(path) => path.path.segments.last(),
         // A type that has passed through `macro_rules!`.
-        Type::Group(it) => last_segment(&it.elem),
+        Type::Group(group) => last_segment(&group.elem),
         _ => None,
     }
 }
@@ -35,10 +35,11 @@ pub(crate) fn last_segment(ty: &Type) -> Option<&PathSegment> {
 /// Replaces `Self`, so that a type means the same outside its `impl`.
 pub(crate) fn without_self(ty: &impl ToTokens, bird: &impl ToTokens) -> TokenStream {
     let replace = |token| match token {
-        TokenTree::Ident(it) if it == "Self" => bird.to_token_stream(),
-        TokenTree::Group(it) => {
-            let mut group = Group::new(it.delimiter(), without_self(&it.stream(), bird));
-            group.set_span(it.span());
+        TokenTree::Ident(ident) if ident == "Self" => bird.to_token_stream(),
+        TokenTree::Group(original) => {
+            let mut group =
+                Group::new(original.delimiter(), without_self(&original.stream(), bird));
+            group.set_span(original.span());
             group.into_token_stream()
         }
         other => other.into(),

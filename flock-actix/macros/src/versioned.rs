@@ -8,7 +8,7 @@ use crate::mistakes::Mistakes;
 use crate::views::spelled;
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
-    let block = syn::parse2::<ItemImpl>(item).ok().filter(|it| it.trait_.is_some());
+    let block = syn::parse2::<ItemImpl>(item).ok().filter(|block| block.trait_.is_some());
     let misplaced = "put `#[versioned]` on the `impl Versioned for …` of the state's type";
     let block = block.ok_or_else(|| Error::new(Span::call_site(), misplaced))?;
     let (state, mut mistakes) = (&block.self_ty, Mistakes::default());
@@ -17,8 +17,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     }
     let (generics, _, bounds) = block.generics.split_for_impl();
     // Views depend on this hash, and adding or removing the way back must change none.
-    let is_downgrade =
-        |item: &&ImplItem| matches!(item, ImplItem::Fn(it) if it.sig.ident == "downgrade");
+    let is_downgrade = |item: &&ImplItem| matches!(item, ImplItem::Fn(function) if function.sig.ident == "downgrade");
     let (downgrade, items): (Vec<_>, Vec<_>) = block.items.iter().partition(is_downgrade);
     let (constructor, first_version) = match downgrade[..] {
         [] => (quote!(of), None),

@@ -19,9 +19,13 @@ use quote::ToTokens;
 pub(crate) fn spelled(code: &impl ToTokens) -> String {
     fn spell(tokens: TokenStream) -> String {
         let word = |token| match token {
-            TokenTree::Group(it) if it.delimiter() == Delimiter::None => spell(it.stream()),
-            // rustfmt adds a last comma when it breaks a line.
-            TokenTree::Group(it) => format!("({})", spell(it.stream()).trim_end_matches(", ")),
+            TokenTree::Group(group) if group.delimiter() == Delimiter::None => {
+                spell(group.stream())
+            }
+            // rustfmt adds a last comma when group breaks a line.
+            TokenTree::Group(group) => {
+                format!("({})", spell(group.stream()).trim_end_matches(", "))
+            }
             other => format!("{other} "),
         };
         tokens.into_iter().map(word).collect()

@@ -234,10 +234,10 @@ impl Builder {
         let taken = self
             .species
             .values()
-            .find_map(|it| it.names().into_iter().find(|name| new.names().contains(name)));
+            .find_map(|known| known.names().into_iter().find(|name| new.names().contains(name)));
         self.duplicate = taken.or(self.duplicate);
         if new.rules.durable {
-            let kinds = handlers.all().filter_map(|it| Some(it.job?.kind(it.name)));
+            let kinds = handlers.all().filter_map(|handler| Some(handler.job?.kind(handler.name)));
             self.job_kinds.insert(new.name, kinds.collect());
         }
         self.species.insert(handlers.id, new);
@@ -668,7 +668,8 @@ impl Builder {
         let storage = store.map(|store| {
             let clocks = Clocks::new(clock, system_clock);
             let core = core.clone();
-            let client = Client::new(self.flock.clone(), store, clocks, move |it| core.event(it));
+            let client =
+                Client::new(self.flock.clone(), store, clocks, move |event| core.event(event));
             let keep_copies_for = self.settings.keep_copies_for;
             Storage::new(client, self.directory.clone(), keep_copies_for, opened.is_work_paused)
         });

@@ -158,7 +158,7 @@ impl Flock {
             match flock
                 .stop_with_store(&[(name.clone(), ())], within)
                 .await
-                .and_then(|mut it| it.pop())
+                .and_then(|mut outcomes| outcomes.pop())
             {
                 Some(stopped) => stopped,
                 None => flock.stop_registered(name, within).await,

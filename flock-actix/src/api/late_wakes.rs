@@ -36,6 +36,6 @@ fn species_to_ask_for(flock: &Flock, name: &BirdName) -> Option<SpeciesId> {
     let plane = flock.plane();
     let view = plane.view();
     view.owner(name.hash64()).filter(|owner| view.is_uniform() && *owner != view.me())?;
-    let species = plane.all_species().find(|it| it.rules.batches_wakes());
-    species.map(|it| SpeciesId::of(it.name))
+    let species = plane.all_species().find(|species| species.rules.batches_wakes());
+    species.map(|species| SpeciesId::of(species.name))
 }

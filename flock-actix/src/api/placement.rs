@@ -49,7 +49,8 @@ impl Flock {
         if !labels.is_empty() && older::may_include_0_1_0(&view) {
             return Err(RequestError::OldNests);
         }
-        let args = labelled(Bytes::new(), &labels.iter().map(|&it| it.into()).collect::<Vec<_>>())?;
+        let args =
+            labelled(Bytes::new(), &labels.iter().map(|&label| label.into()).collect::<Vec<_>>())?;
         let runner = view.runner(hash, args.needs(SpeciesId::of(B::SPECIES)));
         let runner = runner.and_then(|id| view.member(id));
         runner.map(|nest| nest.name.clone()).ok_or(RequestError::NoEligibleNest)
@@ -62,7 +63,7 @@ impl Flock {
         errors: impl IntoIterator<Item = &'a RequestError>,
     ) {
         use RequestError::{NoEligibleNest, UnknownSpecies};
-        if errors.into_iter().any(|it| matches!(it, NoEligibleNest | UnknownSpecies { .. })) {
+        if errors.into_iter().any(|error| matches!(error, NoEligibleNest | UnknownSpecies { .. })) {
             self.plane().check_labels(Need::new(B::SPECIES, B::NEST_LABELS, added));
         }
     }

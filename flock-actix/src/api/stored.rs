@@ -117,7 +117,8 @@ impl Flock {
         let (storage, after) = (self.require_storage()?, after.map(BirdName::new).transpose()?);
         let list = async move {
             let (after, limit) = (after.as_ref(), limit.min(MAX_PAGE));
-            let page = storage.client.read(|it, flock| it.list(flock, B::SPECIES, after, limit));
+            let page =
+                storage.client.read(|store, flock| store.list(flock, B::SPECIES, after, limit));
             page.await.map_err(RequestError::Store)
         };
         self.run_detached(DEADLINE, list).await
@@ -137,7 +138,7 @@ impl Flock {
         bird: &BirdRef<impl Durable>,
     ) -> Result<Option<T>, RequestError> {
         let state = self.stored_old_state(bird).await?;
-        let state = state.map(|it| versioned::read(it, OldState::decode));
+        let state = state.map(|state| versioned::read(state, OldState::decode));
         state.transpose().map_err(|error| RequestError::UnreadableState(format!("{error:#}")))
     }
 
@@ -153,8 +154,8 @@ impl Flock {
             Some(row) if row.species == B::SPECIES => Record::decode(&row.record).map(Some),
             Some(row) => Err(format!("its species is {:?}, not {:?}", row.species, B::SPECIES)),
         };
-        let state = record.map_err(RequestError::UnreadableState)?.and_then(|it| it.state);
-        Ok(state.map(|it| OldState::new(it, self.plane().decoder(field_rules::of::<B>()))))
+        let state = record.map_err(RequestError::UnreadableState)?.and_then(|record| record.state);
+        Ok(state.map(|state| OldState::new(state, self.plane().decoder(field_rules::of::<B>()))))
     }
 
     pub(crate) fn require_storage(&self) -> Result<Arc<Storage>, RequestError> {
@@ -233,7 +234,7 @@ impl Flock {
         if B::DURABLE {
             return names.iter().map(|(name, _)| scope::refuse_request(name).err()).collect();
         }
-        let storage = self.storage().filter(|it| it.client.problem().is_none());
+        let storage = self.storage().filter(|storage| storage.client.problem().is_none());
         let Some(storage) = storage else { return Vec::new() };
         let species_of = |(name, _): &(BirdName, T)| {
             let (storage, name) = (storage.clone(), name.clone());

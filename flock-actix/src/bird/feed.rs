@@ -144,7 +144,8 @@ impl<V: Clone> PresenceChange<V> {
 
 impl<V: DeserializeOwned> PresenceChange<V> {
     pub(crate) fn decode(plane: &Arc<DataPlane>, change: &Change) -> Result<Self, CallError> {
-        let joined = change.joined.iter().map(|(name, it)| Ok((name.clone(), plane.decode(it)?)));
+        let joined =
+            change.joined.iter().map(|(name, value)| Ok((name.clone(), plane.decode(value)?)));
         Ok(Self { joined: joined.collect::<Result<_, CallError>>()?, left: change.left.clone() })
     }
 }
@@ -156,10 +157,10 @@ impl Hatching {
     /// # Errors
     /// `B` isn't the bird's species, or this instance has a feed already.
     pub fn feed<B: Publishes>(&self) -> anyhow::Result<Feed<B>> {
-        let is_own = self.entry.species().is_some_and(|it| it.name == B::SPECIES);
+        let is_own = self.entry.species().is_some_and(|species| species.name == B::SPECIES);
         ensure!(is_own, "this bird isn't a {:?}; its feed has the type `Feed<Self>`", B::SPECIES);
         let turns = self.engine.as_ref().map(EngineHandle::event_turns);
-        let turns = turns.map(|it| it.context("the feed is available only within `hatch`"));
+        let turns = turns.map(|turns| turns.context("the feed is available only within `hatch`"));
         let turns = turns.transpose()?;
         let limits = Limits {
             max_followers: B::MAX_FOLLOWERS,
@@ -176,7 +177,7 @@ impl Hatching {
 /// Publishes each item that the bird appends to a log, for the sockets that carry that log.
 fn publish_items(turns: &EventTurns, publisher: Arc<Publisher>) {
     turns.listen(move |log, position, value, turns| {
-        let value = value.filter(|it| it.len() <= MAX_EVENT);
+        let value = value.filter(|value| value.len() <= MAX_EVENT);
         let item = Content::Item(LogItem { log: log.into(), position, value });
         publisher.take(Step::Publish(Record::new(item)), || until_committed(turns));
     });
@@ -323,7 +324,7 @@ impl<B: Publishes> Feed<B> {
         let plane = self.publisher.plane();
         // Each value was decoded once before it was admitted.
         list.joined()
-            .filter_map(|(name, it)| Some((name.clone(), plane.decode(it).ok()?)))
+            .filter_map(|(name, value)| Some((name.clone(), plane.decode(value).ok()?)))
             .collect()
     }
 
@@ -337,7 +338,9 @@ impl<B: Publishes> Feed<B> {
     pub fn report_presence(&self, to: Recipient<PresenceChange<B::Presence>>) {
         let plane = self.publisher.plane().clone();
         self.publisher.listen(Arc::new(move |change| {
-            PresenceChange::decode(&plane, change).into_iter().for_each(|it| to.do_send(it));
+            PresenceChange::decode(&plane, change)
+                .into_iter()
+                .for_each(|change| to.do_send(change));
         }));
     }
 }

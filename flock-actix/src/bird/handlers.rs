@@ -54,7 +54,7 @@ impl Handlers {
     }
 
     pub(crate) fn with_id(&self, id: MessageId) -> Option<&'static Accepted> {
-        self.all().find(|it| it.id == id)
+        self.all().find(|accepted| accepted.id == id)
     }
 
     /// Counts a message that a bird takes, for the metrics.
@@ -68,11 +68,11 @@ impl Handlers {
     }
 
     pub(crate) fn for_progress_of(&self, job: TypeId) -> Option<&'static Accepted> {
-        self.all().find(|it| it.progress_of == Some(job))
+        self.all().find(|accepted| accepted.progress_of == Some(job))
     }
 
     pub(crate) fn name_of_type(&self, of: TypeId) -> Option<&'static str> {
-        Some(self.all().find(|it| it.message_type == of)?.name)
+        Some(self.all().find(|accepted| accepted.message_type == of)?.name)
     }
 
     pub(crate) fn has(&self, is_wanted: fn(&Accepted) -> bool) -> bool {
@@ -80,14 +80,14 @@ impl Handlers {
     }
 
     pub(crate) fn names(&self) -> Vec<&'static str> {
-        self.all().map(|it| it.name).collect()
+        self.all().map(|accepted| accepted.name).collect()
     }
 
     pub(crate) fn schedules(&self) -> Vec<&'static DeclaredSchedule> {
-        self.all().filter_map(|it| it.schedule).collect()
+        self.all().filter_map(|accepted| accepted.schedule).collect()
     }
 
     pub(crate) fn named(&self, name: &str) -> Option<&'static Accepted> {
-        self.all().find(|it| it.name == name)
+        self.all().find(|accepted| accepted.name == name)
     }
 }

@@ -244,11 +244,10 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     if B::HANDLER_MAY_FAIL && is_from_outbox {
         return call.into_reply().fail(CallError::NotHeard);
     }
-    let decoded = match is_from_outbox {
-        true if B::DURABLE => {
-            decode_stored::<B, M>(&call.reply.plane, &call.body, Some(&call.info))
-        }
-        _ => decode_message::<B, M>(&call.reply.plane, &call.body, Some(&call.info)),
+    let decoded = if B::DURABLE && is_from_outbox {
+        decode_stored::<B, M>(&call.reply.plane, &call.body, Some(&call.info))
+    } else {
+        decode_message::<B, M>(&call.reply.plane, &call.body, Some(&call.info))
     };
     let reply = call.into_reply();
     match decoded {
@@ -414,7 +413,7 @@ fn run_handler<B: Hears<M>, M: Wire>(
     let mut response = Some(call_handler(bird, ctx, message));
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
     excuse.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
-    if let Some(blame) = shared.lazy.get().and_then(|it| it.blame.take()) {
+    if let Some(blame) = shared.lazy.get().and_then(|in_flight| in_flight.blame.take()) {
         blame.watch::<B, M::Result>(&mut response);
     }
     responses::time::<B, M::Result>(handler_id::<B, M>(), &mut response);

@@ -13,7 +13,8 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(engine: Option<Box<Engine>>) -> Rc<Self> {
-        let lazy = engine.as_ref().map(|it| it.in_flight().clone().into()).unwrap_or_default();
+        let lazy =
+            engine.as_ref().map(|engine| engine.in_flight().clone().into()).unwrap_or_default();
         Rc::new(Self { lazy, engine })
     }
 
@@ -23,7 +24,7 @@ impl Shared {
 
     /// Whether the bird must stay awake.
     pub(crate) fn has_work(&self) -> bool {
-        self.lazy.get().is_some_and(|it| it.has_work())
-            || self.engine.as_ref().is_some_and(|it| it.has_work())
+        self.lazy.get().is_some_and(|in_flight| in_flight.has_work())
+            || self.engine.as_ref().is_some_and(|engine| engine.has_work())
     }
 }

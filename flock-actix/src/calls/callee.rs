@@ -77,8 +77,8 @@ impl Callee {
     pub(super) fn admit(&self, plane: &DataPlane, to: &Target) -> Result<Option<Pass>, CallError> {
         let Some(shedder) = &plane.shedder else { return Ok(None) };
         let pass = shedder.admit(&plane.view(), self.id, to.hash(), plane.now());
-        pass.inspect_err(|it| {
-            measurement::failed(to, &self.kind, CallId::default(), it.label(), None)
+        pass.inspect_err(|error| {
+            measurement::failed(to, &self.kind, CallId::default(), error.label(), None)
         })
     }
 }

@@ -161,7 +161,7 @@ where
                     start
                         .present
                         .joined()
-                        .map(|(name, it)| Ok((name.clone(), plane.decode(it)?)))
+                        .map(|(name, value)| Ok((name.clone(), plane.decode(value)?)))
                         .collect()
                 })?,
             },

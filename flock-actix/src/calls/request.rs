@@ -102,7 +102,7 @@ impl<B> BirdRef<B> {
         if let Some(plane) = self.to.home() {
             plane.spawn(async move {
                 while let Some(plane) =
-                    bird.to.home().filter(|it| is_held.strong_count() > 0 && !it.is_closed())
+                    bird.to.home().filter(|plane| is_held.strong_count() > 0 && !plane.is_closed())
                 {
                     bird.cast(plane, Chirp, NEVER_STARTS);
                     tokio::time::sleep(period.max(Duration::from_millis(1))).await;

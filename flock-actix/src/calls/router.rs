@@ -42,11 +42,13 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
             // The call is sent here and not when the future is polled, so that calls keep their
             // order.
             Some(message) => {
-                caught(|| DeferredCasts::within(deferred, || send(message))).unwrap_or_else(|panic| {
-                    tracing::error!("the code of a message for {} {panic}", to.name());
-                    // The outcome is unknown, because the call may have been sent before the panic.
-                    Reply::failed(CallError::OutcomeUnknown)
-                })
+                caught(|| DeferredCasts::within(deferred, || send(message))).unwrap_or_else(
+                    |panic| {
+                        tracing::error!("the code of a message for {} {panic}", to.name());
+                        // The outcome is unknown, because the call may have been sent before the panic.
+                        Reply::failed(CallError::OutcomeUnknown)
+                    },
+                )
             }
             None => {
                 super::measurement::rejected(&to.to, &CallKind::new(B::SPECIES, B::NAME));

@@ -112,11 +112,13 @@ impl Underway {
             }
         }
         let mut info = callee.info(plane, plane.hlc());
-        // Only an `Envelope` can carry the call's span.
-        let way = match TRACED {
-            _ if callee.is_durable && deferred_casts::applies() => Way::AfterCommit,
-            true => Way::Unknown,
-            false => to.way(plane, info.species),
+        let way = if callee.is_durable && deferred_casts::applies() {
+            Way::AfterCommit
+        } else if TRACED {
+            // Only an `Envelope` can carry the call's span.
+            Way::Unknown
+        } else {
+            to.way(plane, info.species)
         };
         if plane.pending_calls().insert(&mut info, within.into(), way.link(), caller).is_none() {
             measurement::rejected(&to, &callee.kind);
@@ -170,8 +172,8 @@ impl Underway {
         let measurement = (span.is_some() || info.weight > 0)
             .then(|| Measurement::begin(plane, info.weight, span.clone()));
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
-        let envelope =
-            envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
+        let envelope = envelope
+            .map(|envelope| span.map(Parent::Local).into_iter().fold(envelope, Envelope::traced));
         let no_room = envelope.and_then(|envelope| {
             if callee.is_durable && deferred_casts::applies() {
                 deferred_casts::keep(to, envelope);
@@ -179,7 +181,7 @@ impl Underway {
             }
             to.dispatch(plane, &Way::Unknown, envelope).err()
         });
-        let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
+        let room = no_room.and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
         let extras = (room.is_some() || measurement.is_some())
             .then(|| Box::new(Extras { room, _pass: None, measurement }));
         let route = measurement::route_of(plane, to);
@@ -193,7 +195,7 @@ impl Underway {
 
     #[inline]
     pub(super) fn waits_for_room(&self) -> bool {
-        self.extras.as_ref().is_some_and(|it| it.room.is_some())
+        self.extras.as_ref().is_some_and(|extras| extras.room.is_some())
     }
 
     #[inline]

@@ -111,7 +111,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             payload: payload.0.clone(),
             decode: |plane, bytes| {
                 let outcome = decode_answer::<B, M::Result>(plane, bytes)?.into_outcome();
-                Ok(outcome.map(|it| Box::new(it) as AnyAnswer))
+                Ok(outcome.map(|outcome| Box::new(outcome) as AnyAnswer))
             },
             within: deadline.unwrap_or(KEYED_DEADLINE),
         });
@@ -284,7 +284,7 @@ impl Waiting<'_> {
 async fn last_word(
     call: Option<impl Future<Output = Result<Option<AnyAnswer>, CallError>>>,
 ) -> Option<Result<Option<AnyAnswer>, CallError>> {
-    Some(call?.await).filter(|it| matches!(it, Ok(Some(_)) | Err(CallError::NoSuchBird)))
+    Some(call?.await).filter(|answer| matches!(answer, Ok(Some(_)) | Err(CallError::NoSuchBird)))
 }
 
 fn may_pass(error: &CallError) -> bool {

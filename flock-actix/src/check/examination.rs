@@ -57,7 +57,11 @@ impl<'a, 'b> Examination<'a, 'b> {
                 return Vec::new();
             }
         };
-        record.outbox.iter().flat_map(|it| it.messages()).for_each(|it| self.message(it));
+        record
+            .outbox
+            .iter()
+            .flat_map(|outbox| outbox.messages())
+            .for_each(|message| self.message(message));
         if row.status == Status::Deleted {
             return Vec::new();
         }
@@ -71,9 +75,9 @@ impl<'a, 'b> Examination<'a, 'b> {
         self.work(reader, &record);
         let maps = record.has_map.then(|| Bytes::new()..LOG_KEYS.into());
         let keys =
-            maps.into_iter().chain(record.stored_logs().map(|it| it.keys(it.head.positions())));
+            maps.into_iter().chain(record.stored_logs().map(|log| log.keys(log.head.positions())));
         let keys = keys.collect();
-        record.state.into_iter().for_each(|it| self.state(reader, it));
+        record.state.into_iter().for_each(|state| self.state(reader, state));
         keys
     }
 
@@ -118,7 +122,7 @@ impl<'a, 'b> Examination<'a, 'b> {
         };
         if let Some(new) = &upgraded {
             let what = format!("the state, from version {} to {}", state.version, new.version);
-            let show = |it: &State| reader.decoder.show(&it.value, SAMPLE_BYTES);
+            let show = |state: &State| reader.decoder.show(&state.value, SAMPLE_BYTES);
             self.note(Verdict::Upgraded, &what, || {
                 format!("{} becomes {}", show(&state), show(new))
             });
@@ -169,19 +173,21 @@ impl<'a, 'b> Examination<'a, 'b> {
 
     fn work(&mut self, reader: &'b Reader, record: &Record) {
         // A build removes the declared schedules that it lacks.
-        for reminder in record.reminders.all().iter().filter(|it| it.declared_by().is_none()) {
-            let mut schedules = reader.handlers.all().filter_map(|it| it.schedule);
-            let is_taken_over = schedules.any(|it| reminder.passes_to(it.method));
+        for reminder in
+            record.reminders.all().iter().filter(|reminder| reminder.declared_by().is_none())
+        {
+            let mut schedules = reader.handlers.all().filter_map(|handler| handler.schedule);
+            let is_taken_over = schedules.any(|schedule| reminder.passes_to(schedule.method));
             if is_taken_over && self.bird.as_str() == reader.stored_as[0] {
                 continue;
             }
-            let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);
+            let message = reminder.value.as_ref().map_or("Reminder", |value| &value.message);
             let stored = reminder.clone();
             self.unversioned(&format!("a reminder with {message}"), move || {
                 reader.read_reminder(&stored)
             });
         }
-        for job in record.jobs.iter().flat_map(|it| &it.list) {
+        for job in record.jobs.iter().flat_map(|jobs| &jobs.list) {
             let stored = StoredJob::clone(job);
             self.unversioned(&format!("a job {}", type_name(&job.message)), move || {
                 reader.read_job(&stored)
@@ -193,7 +199,8 @@ impl<'a, 'b> Examination<'a, 'b> {
     fn checkpoint(&mut self, reader: &Reader, job: &StoredJob) {
         let Some(bytes) = &job.checkpoint else { return };
         // A job of an unknown type is reported already.
-        let Some(job_type) = reader.handlers.named(&job.message).and_then(|it| it.job) else {
+        let Some(job_type) = reader.handlers.named(&job.message).and_then(|handler| handler.job)
+        else {
             return;
         };
         let what = format!("the checkpoint of a job {}", type_name(&job.message));

@@ -53,12 +53,13 @@ pub(crate) struct Reader {
 
 impl Build {
     pub(super) fn reader(&self, stored_as: &str) -> Option<&Reader> {
-        self.readers.iter().find(|it| it.is_for(stored_as))
+        self.readers.iter().find(|reader| reader.is_for(stored_as))
     }
 
     pub(super) fn skips(&self, stored_as: &str) -> bool {
         let is_skipped = |name: &str| self.skipped.contains(name);
-        is_skipped(stored_as) || self.reader(stored_as).is_some_and(|it| is_skipped(it.shown_as))
+        is_skipped(stored_as)
+            || self.reader(stored_as).is_some_and(|reader| is_skipped(reader.shown_as))
     }
 }
 

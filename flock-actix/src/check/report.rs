@@ -103,7 +103,7 @@ pub enum Verdict {
 impl Report {
     /// Returns how many birds have a value with this verdict.
     pub fn birds_with(&self, verdict: Verdict) -> u64 {
-        self.species.iter().map(|it| it.birds_with(verdict)).sum()
+        self.species.iter().map(|species| species.birds_with(verdict)).sum()
     }
 
     /// Returns 2 if a value is [unreadable](Verdict::Unreadable), [dropped](Verdict::Dropped),
@@ -116,7 +116,7 @@ impl Report {
 
     fn outcome(&self) -> (u8, &'static str) {
         let has = |verdict| self.birds_with(verdict) > 0;
-        let has_view = |verdict| self.views.iter().any(|it| it.verdict == verdict);
+        let has_view = |verdict| self.views.iter().any(|view| view.verdict == verdict);
         if has(Verdict::Unreadable) || has(Verdict::Dropped) {
             (2, "FAILED: this build can't read some stored values, or would drop them.")
         } else if has(Verdict::Varying) {
@@ -132,7 +132,11 @@ impl Report {
             (3, "INCOMPLETE: no fault was found, but not everything could be checked.")
         } else if has(Verdict::Stranded) {
             (0, "PASSED: this build reads all these values, but a rollback would strand birds.")
-        } else if self.views.iter().any(|it| it.verdict == ViewVerdict::Filled && it.birds > 0) {
+        } else if self
+            .views
+            .iter()
+            .any(|view| view.verdict == ViewVerdict::Filled && view.birds > 0)
+        {
             (
                 0,
                 "PASSED: this build reads all these values, but a view can't be queried until it is filled.",
@@ -174,11 +178,11 @@ impl SpeciesReport {
         bird: &BirdName,
         why: Box<dyn FnOnce() -> String + '_>,
     ) {
-        let start = self.findings.partition_point(|it| it.verdict < verdict);
-        let end = self.findings.partition_point(|it| it.verdict <= verdict);
+        let start = self.findings.partition_point(|finding| finding.verdict < verdict);
+        let end = self.findings.partition_point(|finding| finding.verdict <= verdict);
         let alike = &mut self.findings[start..end];
         let is_full = alike.len() >= MAX_FINDINGS;
-        match alike.iter_mut().find(|it| it.what == what || it.what == OTHERS) {
+        match alike.iter_mut().find(|finding| finding.what == what || finding.what == OTHERS) {
             Some(finding) => {
                 finding.count += 1;
                 if finding.birds.len() < MAX_NAMED && finding.birds.last() != Some(bird) {
@@ -198,9 +202,9 @@ impl SpeciesReport {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.species.iter().try_for_each(|it| it.fmt(f))?;
-        self.views.iter().try_for_each(|it| it.fmt(f))?;
-        self.gaps.iter().try_for_each(|it| writeln!(f, "unchecked: {}", Shown(it)))?;
+        self.species.iter().try_for_each(|species| species.fmt(f))?;
+        self.views.iter().try_for_each(|view| view.fmt(f))?;
+        self.gaps.iter().try_for_each(|gap| writeln!(f, "unchecked: {}", Shown(gap)))?;
         writeln!(f, "{NEVER_CHECKED}")?;
         f.write_str(self.outcome().1)
     }
@@ -256,7 +260,7 @@ mod tests {
             report.add(Verdict::Upgraded, &(n % 100).to_string(), &bird, Box::new(String::new));
         }
         report.add(Verdict::Unreadable, "the row", &bird, Box::new(String::new));
-        let counts: Vec<_> = report.findings.iter().map(|it| it.count).collect();
+        let counts: Vec<_> = report.findings.iter().map(|finding| finding.count).collect();
         assert_eq!(counts, [&[1][..], &[10; MAX_FINDINGS], &[680]].concat());
     }
 }

@@ -70,17 +70,17 @@ impl<'a> Scan<'a> {
             gaps.push("species that this build lacks, as the store has no `Store::species`".into());
         }
         let mut names: BTreeSet<String> = listed.into_iter().flatten().collect();
-        for reader in build.readers.iter().filter(|it| !it.is_built_in) {
+        for reader in build.readers.iter().filter(|reader| !reader.is_built_in) {
             names.extend(reader.stored_as.iter().map(ToString::to_string));
         }
-        names.retain(|it| !build.skips(it));
+        names.retain(|name| !build.skips(name));
         if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
             let listed = patiently(|| views.list(flock)).await;
             self.views = ViewCheck::all(build, views, flock, &listed).await;
         }
         let mut reports = SortedMap::new();
         for name in &names {
-            let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
+            let shown = build.reader(name).map_or(name.as_str(), |reader| reader.shown_as);
             let report = reports.entry(shown).or_insert_with(|| SpeciesReport::new(shown.into()));
             self.listed(name, report).await?;
             self.deleted(name, report).await?;
@@ -107,7 +107,7 @@ impl<'a> Scan<'a> {
         let (store, flock, mut after) = (self.store, self.flock, None);
         loop {
             let page = patiently(|| store.browse(flock, species, after.as_ref(), PAGE)).await?;
-            let mut names: Vec<_> = page.into_iter().map(|it| it.name).collect();
+            let mut names: Vec<_> = page.into_iter().map(|bird| bird.name).collect();
             if names.is_empty() {
                 return Ok(());
             }
@@ -126,7 +126,7 @@ impl<'a> Scan<'a> {
         let mut query = Rows::All.query(species, 0..SLOTS, PAGE);
         loop {
             let mut page = patiently(|| store.due(flock, &query)).await?;
-            let names: Vec<_> = page.iter().map(|it| it.name.clone()).collect();
+            let names: Vec<_> = page.iter().map(|due| due.name.clone()).collect();
             if !names.is_empty() {
                 self.page(&names, (species, true), report).await?;
             }
@@ -149,8 +149,8 @@ impl<'a> Scan<'a> {
         let mut previews = patiently(|| store.preview(flock, names, bounds)).await?;
         sort_by(&mut previews, |a, b| a.row.name.cmp(&b.row.name));
         // A running flock may change a row at any time.
-        let is_wanted = |it: &Preview| {
-            it.row.species == species && (it.row.status == Status::Deleted) == is_deleted
+        let is_wanted = |preview: &Preview| {
+            preview.row.species == species && (preview.row.status == Status::Deleted) == is_deleted
         };
         for mut preview in previews {
             if preview.omitted > 0 && is_wanted(&preview) {
@@ -173,7 +173,7 @@ impl<'a> Scan<'a> {
         let Preview { row, entries, .. } = bird;
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
-        self.views.iter_mut().for_each(|it| it.row(&row));
+        self.views.iter_mut().for_each(|view| view.row(&row));
         let ranges = examination.row(&row);
         examination.offer_samples(&mut self.samples);
         for keys in ranges {
@@ -190,7 +190,7 @@ impl<'a> Scan<'a> {
                 for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
                     examination.entry(&key, &value);
                     examination.offer_samples(&mut self.samples);
-                    self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
+                    self.views.iter_mut().for_each(|view| view.entry(&row, &key, &value));
                     self.entries += 1;
                     after = key;
                 }
@@ -204,7 +204,7 @@ impl<'a> Scan<'a> {
     }
 
     fn tell_progress(&mut self, stored_as: &str) {
-        let species = self.build.reader(stored_as).map_or(stored_as, |it| it.shown_as);
+        let species = self.build.reader(stored_as).map_or(stored_as, |reader| reader.shown_as);
         let (birds, entries) = (self.birds, self.entries);
         (self.on_progress)(&Progress { species, birds, entries });
         if self.logged_at.elapsed() >= LOG_EVERY {

@@ -86,24 +86,33 @@ impl<'a> Stored<'a> {
             return Ok(Self::Unfit(why));
         }
         let own = &view.kept.declaration;
-        let is_version =
-            |it: &&ListedView| it.is_active && it.name == own.name && it.species == own.species;
-        let is_continued = |it: &ListedView| view.continues == Continues::Version(it.id);
-        let rank = |it: &&ListedView| {
-            let is_extended = own.extends.first() == Some(&it.id);
+        let is_version = |version: &&ListedView| {
+            version.is_active && version.name == own.name && version.species == own.species
+        };
+        let is_continued = |version: &ListedView| view.continues == Continues::Version(version.id);
+        let rank = |version: &&ListedView| {
+            let is_extended = own.extends.first() == Some(&version.id);
             // After a rollback, only an earlier one of the extended versions is kept up.
-            let is_kept_up = own.extends.contains(&it.id) && it.is_in_use();
-            (is_continued(it), it.is_shown && it.id == own.id, is_kept_up, is_extended, it.is_shown)
+            let is_kept_up = own.extends.contains(&version.id) && version.is_in_use();
+            (
+                is_continued(version),
+                version.is_shown && version.id == own.id,
+                is_kept_up,
+                is_extended,
+                version.is_shown,
+            )
         };
         let has_other_columns = backfill::is_new(view, listed);
         let best = listed.iter().filter(is_version).max_by_key(rank);
         Ok(match best {
             None => Self::Nothing,
-            Some(it) if it.id == own.id && !is_continued(it) && !has_other_columns => {
+            Some(version)
+                if version.id == own.id && !is_continued(version) && !has_other_columns =>
+            {
                 Self::ThisVersion
             }
-            Some(it) => {
-                let rows = StoredRows { views, flock, version: it.id };
+            Some(version) => {
+                let rows = StoredRows { views, flock, version: version.id };
                 Self::Compared(Comparison::begin(view, rows).await?.into())
             }
         })
@@ -128,13 +137,14 @@ impl<'a> ViewCheck<'a> {
                 Ok(listed) => Stored::find(view, views, flock, listed).await,
                 Err(error) => Err(error.clone()),
             };
-            let is_own = |it: &ListedView| it.is_active && it.id == view.kept.declaration.id;
+            let is_own =
+                |version: &ListedView| version.is_active && version.id == view.kept.declaration.id;
             checks.push(Self {
                 view,
                 decoder: &reader.decoder,
                 birds: 0,
                 stored: stored.unwrap_or_else(Stored::Unreadable),
-                is_new: listed.as_ref().is_ok_and(|it| !it.iter().any(is_own)),
+                is_new: listed.as_ref().is_ok_and(|listed| !listed.iter().any(is_own)),
                 failure: None,
             });
         }
@@ -152,7 +162,7 @@ impl<'a> ViewCheck<'a> {
         // A damaged record is skipped here, because `Examination` reports it.
         if self.needs_rows()
             && self.view.map().is_none()
-            && let Some(state) = Record::decode(&row.record).ok().and_then(|it| it.state)
+            && let Some(state) = Record::decode(&row.record).ok().and_then(|record| record.state)
         {
             self.add(&row.name, self.view.rows_of_state(self.decoder.clone(), &row.name, state));
         }
@@ -222,9 +232,10 @@ impl<'a> ViewCheck<'a> {
         use ViewVerdict::{Filled, Kept, Refused, Unchecked};
         let StoredRows { views, flock, version } = comparison.with;
         let own = &self.view.kept.declaration;
-        let option = match self.view.continues == Continues::Version(version) {
-            true => Some("continues"),
-            false => own.extends.contains(&version).then_some("extends"),
+        let option = if self.view.continues == Continues::Version(version) {
+            Some("continues")
+        } else {
+            own.extends.contains(&version).then_some("extends")
         };
         let text = Some(comparison.text());
         if let Some(why) = comparison.misleading_default(store).await? {
@@ -237,7 +248,7 @@ impl<'a> ViewCheck<'a> {
         let outcome = comparison.finish(store).await?;
         // Before a rollback, the deployed build may be keeping this version up.
         let is_kept_up = matches!(outcome, Outcome::Narrower(_) | Outcome::Unknown(_))
-            && views.progress(flock, own.id).await?.is_some_and(|it| it.missing == 0);
+            && views.progress(flock, own.id).await?.is_some_and(|progress| progress.missing == 0);
         Ok(match (outcome, option) {
             (Outcome::Same { busy }, Some(_)) => self.report(Kept, same_rows(busy)),
             (Outcome::Wider { busy }, Some(_)) => self.report(Kept, wider_rows(busy)),

@@ -37,8 +37,8 @@ pub(crate) fn whole(encoded: &[u8]) -> Result<Value, String> {
 fn prune(value: &mut Value, depth: usize) {
     match value {
         Value::Array(_) | Value::Object(_) if depth == 0 => *value = "…".into(),
-        Value::Array(items) => items.iter_mut().for_each(|it| prune(it, depth - 1)),
-        Value::Object(fields) => fields.values_mut().for_each(|it| prune(it, depth - 1)),
+        Value::Array(items) => items.iter_mut().for_each(|item| prune(item, depth - 1)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| prune(field, depth - 1)),
         _ => {}
     }
 }
@@ -61,41 +61,41 @@ impl<'de> Visitor<'de> for AnyValue {
         f.write_str("any value")
     }
 
-    fn visit_bool<E>(self, it: bool) -> Result<Value, E> {
-        Ok(it.into())
+    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
+        Ok(value.into())
     }
 
-    fn visit_i64<E>(self, it: i64) -> Result<Value, E> {
-        Ok(integer(it.into()))
+    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
+        Ok(integer(value.into()))
     }
 
-    fn visit_u64<E>(self, it: u64) -> Result<Value, E> {
-        Ok(integer(it.into()))
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        Ok(integer(value.into()))
     }
 
-    fn visit_i128<E>(self, it: i128) -> Result<Value, E> {
-        Ok(integer(it))
+    fn visit_i128<E>(self, value: i128) -> Result<Value, E> {
+        Ok(integer(value))
     }
 
-    fn visit_u128<E>(self, it: u128) -> Result<Value, E> {
-        Ok(i128::try_from(it).map_or_else(|_| it.to_string().into(), integer))
+    fn visit_u128<E>(self, value: u128) -> Result<Value, E> {
+        Ok(i128::try_from(value).map_or_else(|_| value.to_string().into(), integer))
     }
 
-    fn visit_f32<E>(self, it: f32) -> Result<Value, E> {
+    fn visit_f32<E>(self, value: f32) -> Result<Value, E> {
         // By way of its text, so that 0.1 doesn't become 0.10000000149011612.
-        Ok(float(it.to_string().parse().unwrap_or(f64::NAN)))
+        Ok(float(value.to_string().parse().unwrap_or(f64::NAN)))
     }
 
-    fn visit_f64<E>(self, it: f64) -> Result<Value, E> {
-        Ok(float(it))
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(float(value))
     }
 
-    fn visit_str<E>(self, it: &str) -> Result<Value, E> {
-        Ok(it.into())
+    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        Ok(value.into())
     }
 
-    fn visit_bytes<E>(self, it: &[u8]) -> Result<Value, E> {
-        Ok(uuid(it).map_or_else(|| it.into(), Value::String))
+    fn visit_bytes<E>(self, value: &[u8]) -> Result<Value, E> {
+        Ok(uuid(value).map_or_else(|| value.into(), Value::String))
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {
@@ -145,18 +145,18 @@ fn uuid(bytes: &[u8]) -> Option<String> {
     let bytes: &[u8; 16] = bytes.try_into().ok()?;
     let is_uuid = matches!((bytes[6] >> 4, bytes[8] >> 6), (1..=8, 0b10)) || *bytes == [0; 16];
     let groups = [0..4, 4..6, 6..8, 8..10, 10..16];
-    is_uuid.then(|| groups.map(|it| data_encoding::HEXLOWER.encode(&bytes[it])).join("-"))
+    is_uuid.then(|| groups.map(|group| data_encoding::HEXLOWER.encode(&bytes[group])).join("-"))
 }
 
-fn integer(it: i128) -> Value {
-    match i64::try_from(it) {
-        Ok(small) if it.unsigned_abs() <= MAX_EXACT => small.into(),
-        _ => it.to_string().into(),
+fn integer(value: i128) -> Value {
+    match i64::try_from(value) {
+        Ok(small) if value.unsigned_abs() <= MAX_EXACT => small.into(),
+        _ => value.to_string().into(),
     }
 }
 
-fn float(it: f64) -> Value {
-    if it.is_finite() { it.into() } else { it.to_string().into() }
+fn float(value: f64) -> Value {
+    if value.is_finite() { value.into() } else { value.to_string().into() }
 }
 
 #[cfg(test)]

@@ -29,7 +29,10 @@ pub(super) fn digest_without_order(payload: &[u8]) -> u64 {
 /// The digest of each field of a struct, or `None` for a field that is `None`. Empty for other values.
 pub(crate) fn field_digests(payload: &[u8]) -> BTreeMap<String, Option<u64>> {
     let fields = decode::<BTreeMap<String, Digest>>(payload).unwrap_or_default();
-    fields.into_iter().map(|(name, it)| (name, (it != Digest::NIL).then_some(it.0))).collect()
+    fields
+        .into_iter()
+        .map(|(name, digest)| (name, (digest != Digest::NIL).then_some(digest.0)))
+        .collect()
 }
 
 type Digest = Hashed<true>;
@@ -51,7 +54,7 @@ impl<const ORDERED: bool> Hashed<ORDERED> {
 
     /// Each entry is the digest of a key, [`then`](Self::then) that of its value.
     fn of_map(entries: impl IntoIterator<Item = Self>) -> Self {
-        let sum = entries.into_iter().fold(0_u64, |sum, it| sum.wrapping_add(it.0));
+        let sum = entries.into_iter().fold(0_u64, |sum, entry| sum.wrapping_add(entry.0));
         Self::of(b'm', &sum.to_le_bytes())
     }
 }

@@ -15,6 +15,6 @@ struct NonFinite(Option<f64>);
 
 impl Visitor for NonFinite {
     fn on_float(&mut self, float: f64) {
-        self.0 = self.0.or(Some(float).filter(|it| !it.is_finite()));
+        self.0 = self.0.or(Some(float).filter(|float| !float.is_finite()));
     }
 }

@@ -89,13 +89,15 @@ impl Doubted<'_> {
             let mut encoded = Encoded::empty();
             write_value(&mut encoded.0, format, value).ok().map(|_| encoded)
         };
-        if !self.doubts.has_ignored() && encode(value).is_some_and(|it| it.0 == self.bytes) {
+        if !self.doubts.has_ignored()
+            && encode(value).is_some_and(|encoded| encoded.0 == self.bytes)
+        {
             return Loss::default();
         }
         self.search(&|bytes, mut swap| {
             with_slot_like(value, |slot| {
                 let mut trial = trial::run(bytes, swap.take(), slot)?;
-                trial.encoded = slot.value().and_then(encode).map(|it| it.0.clone());
+                trial.encoded = slot.value().and_then(encode).map(|encoded| encoded.0.clone());
                 Ok(trial)
             })
         })
@@ -134,7 +136,7 @@ impl Search<'_> {
 
     /// Notes that the field with this key is dropped. Unless it is declared, adds it to `siblings`.
     fn note_drop(&mut self, key: Raw<'_>, siblings: &mut BTreeSet<String>) {
-        if key.text().is_some_and(|it| self.declared.contains(&it)) {
+        if key.text().is_some_and(|name| self.declared.contains(&name)) {
             self.loss.has_declared = true;
         } else {
             add_name(&mut self.loss.fields, key.text());

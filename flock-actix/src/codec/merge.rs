@@ -19,7 +19,7 @@ pub(crate) fn with_fields_of(
     let is_lacking = |name| Raw::root(payload).entries().all(|(key, _)| key.text() != Some(name));
     let mut merged = payload.to_vec();
     for (key, value) in Raw::root(other).entries() {
-        if let Some(name) = key.text().filter(|it| names.contains(*it) && is_lacking(*it)) {
+        if let Some(name) = key.text().filter(|name| names.contains(*name) && is_lacking(*name)) {
             merged = Raw::root(&merged).with_entry(&merged, name, value.bytes());
         }
     }

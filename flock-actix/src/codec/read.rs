@@ -62,7 +62,7 @@ pub(super) fn decode_noting(
 /// `why` is the decoder's error, or the text of a panic.
 #[cold]
 fn not_decodable(slot: &dyn Slot, why: Result<Error, String>) -> CallError {
-    let why = why.map_or_else(|panic| panic, |it| it.to_string());
+    let why = why.map_or_else(|panic| panic, |error| error.to_string());
     CallError::NotDecodable(of_type(slot.type_name(), &why))
 }
 

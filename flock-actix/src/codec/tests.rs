@@ -218,7 +218,8 @@ fn a_struct_takes_a_list_of_bytes_only_if_that_has_its_length() {
     // A list of two values: the byte list, and the number 7.
     let payload =
         |bytes: &[u8]| [&[0xc1, 2, 0x92, 0xc1, 4, 0xc4, bytes.len() as u8], bytes, &[7]].concat();
-    let read = |bytes: &[u8]| read::<(Pair, u8)>(&payload(bytes)).map_err(|it| it.to_string());
+    let read =
+        |bytes: &[u8]| read::<(Pair, u8)>(&payload(bytes)).map_err(|error| error.to_string());
     assert_eq!(read(&[0, 255]), Ok((Pair { low: 0, high: 255 }, 7)));
     assert_eq!(read(&[1, 2, 3, 4]), Err("a list or map has 2 extra elements".into()));
     assert!(read(&[1]).is_err());
@@ -389,10 +390,7 @@ struct Id(u8);
 
 impl Serialize for Id {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match to.is_human_readable() {
-            true => to.collect_str(&self.0),
-            false => to.serialize_bytes(&[self.0]),
-        }
+        if to.is_human_readable() { to.collect_str(&self.0) } else { to.serialize_bytes(&[self.0]) }
     }
 }
 
@@ -411,9 +409,10 @@ impl<'de> Deserialize<'de> for Id {
                 bytes.first().copied().map(Id).ok_or_else(|| E::custom("empty"))
             }
         }
-        match from.is_human_readable() {
-            true => from.deserialize_str(Either),
-            false => from.deserialize_bytes(Either),
+        if from.is_human_readable() {
+            from.deserialize_str(Either)
+        } else {
+            from.deserialize_bytes(Either)
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct NamedVersion {
 }
 
 static NAMES: LazyLock<Vec<&str>> =
-    LazyLock::new(|| inventory::iter::<TypeVersion>().map(|it| (it.name)()).collect());
+    LazyLock::new(|| inventory::iter::<TypeVersion>().map(|entry| (entry.name)()).collect());
 
 impl TypeVersion {
     /// Erases the type.
@@ -47,7 +47,7 @@ pub(crate) fn own_version<T: 'static>() -> Option<u32> {
 }
 
 fn version_by_id(id: TypeId) -> Option<u32> {
-    inventory::iter::<TypeVersion>().find(|it| it.id == id).map(|it| it.version)
+    inventory::iter::<TypeVersion>().find(|entry| entry.id == id).map(|entry| entry.version)
 }
 
 /// Like [`encode_args`], with the version of `T` in front.
@@ -98,7 +98,7 @@ pub(crate) fn is_search<S: Serializer>() -> bool {
 }
 
 fn search(value: &dyn Walkable<Search>, allowed: Option<&'static str>) -> Result<(), String> {
-    if NAMES.iter().all(|it| Some(*it) == allowed) {
+    if NAMES.iter().all(|name| Some(*name) == allowed) {
         return Ok(());
     }
     let mut search = Walk(Search { allowed, found: None });
@@ -137,7 +137,7 @@ impl Visitor for Search {
 fn without_pointers(name: &str) -> &str {
     let name = name.trim_start_matches('&');
     let pointers = ["alloc::boxed::Box<", "alloc::sync::Arc<", "alloc::rc::Rc<"];
-    let target = pointers.iter().find_map(|it| name.strip_prefix(it)?.strip_suffix('>'));
+    let target = pointers.iter().find_map(|pointer| name.strip_prefix(pointer)?.strip_suffix('>'));
     target.map_or(name, without_pointers)
 }
 

@@ -481,7 +481,7 @@ impl<'w> Serializer for Writer<'w> {
 impl Output {
     #[inline]
     fn enter(&mut self, depth: Depth) -> Result<Depth, Error> {
-        depth.in_list().inspect(|it| self.notes.levels = self.notes.levels.max(it.levels()))
+        depth.in_list().inspect(|inner| self.notes.levels = self.notes.levels.max(inner.levels()))
     }
 
     /// Rewrites a serde_json number from a map to an ordinary number, if that is lossless.

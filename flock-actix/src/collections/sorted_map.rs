@@ -132,7 +132,7 @@ impl<K, V> SortedMap<K, V> {
     {
         let [_, later @ ..] = &*self.chunks else { return Err(Place::default()) };
         let chunk = later.partition_point(|entries| entries[0].0.borrow().cmp(key).is_le());
-        match self.chunks[chunk].binary_search_by(|(it, _)| it.borrow().cmp(key)) {
+        match self.chunks[chunk].binary_search_by(|(stored, _)| stored.borrow().cmp(key)) {
             Ok(index) => Ok(Place { chunk, index }),
             Err(index) => Err(Place { chunk, index }),
         }

@@ -60,10 +60,10 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
         for (&species, hosts) in &hosts {
             // A host that has said yes is asked again, and the others take turns.
             let (sure, rest): (Vec<_>, Vec<_>) =
-                hosts.iter().partition(|it| verdict.says_yes(**it));
+                hosts.iter().partition(|host| verdict.says_yes(**host));
             let turns =
                 rest.iter().cycle().skip(round * ASKED % rest.len().max(1)).take(rest.len());
-            for &peer in sure.iter().chain(turns).take(ASKED).filter(|it| asked.insert(**it)) {
+            for &peer in sure.iter().chain(turns).take(ASKED).filter(|host| asked.insert(**host)) {
                 let plane = plane.clone();
                 let storage = storage.clone();
                 probes.spawn(
@@ -76,14 +76,14 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
 
 /// For each durable species of this nest, the other members that could take its birds.
 fn other_hosts(view: &View, plane: &DataPlane) -> SortedMap<SpeciesId, Vec<NestId>> {
-    let durable = plane.hosted_species().filter(|it| it.rules.durable);
+    let durable = plane.hosted_species().filter(|species| species.rules.durable);
     let hosts_of = |species| {
-        let can_take = |it: &&Member| {
-            it.id != view.me()
-                && view.is_eligible(it.id, Needs::new(species, &[]))
-                && it.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
+        let can_take = |member: &&Member| {
+            member.id != view.me()
+                && view.is_eligible(member.id, Needs::new(species, &[]))
+                && member.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
         };
-        (species, view.members().iter().filter(can_take).map(|it| it.id).collect())
+        (species, view.members().iter().filter(can_take).map(|member| member.id).collect())
     };
-    durable.map(|it| hosts_of(SpeciesId::of(it.name))).collect()
+    durable.map(|species| hosts_of(SpeciesId::of(species.name))).collect()
 }

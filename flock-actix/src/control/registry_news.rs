@@ -12,14 +12,15 @@ pub(crate) struct RegistryNews(Watched<u64>);
 impl RegistryNews {
     /// Events aren't enough: the core has none for a bird that wakes and sleeps within one frame.
     pub(super) fn on_inputs(&self, inputs: &[Input]) {
-        let has_ops = |it: &Input| matches!(it, Input::Frame { frame, .. } if Frame::is_ops(frame));
+        let has_ops =
+            |input: &Input| matches!(input, Input::Frame { frame, .. } if Frame::is_ops(frame));
         if inputs.iter().any(has_ops) {
             self.0.change(|count| *count += 1);
         }
     }
 
     pub(super) fn on_events(&self, events: &[Event]) {
-        if events.iter().any(|it| matches!(it, Event::Ended(..))) {
+        if events.iter().any(|event| matches!(event, Event::Ended(..))) {
             self.0.change(|count| *count += 1);
         }
     }
@@ -30,6 +31,6 @@ impl RegistryNews {
 
     /// Waits until there is news beyond this count.
     pub(crate) async fn after(&self, count: u64) {
-        self.0.wait_for(|it| *it != count).await;
+        self.0.wait_for(|current| *current != count).await;
     }
 }

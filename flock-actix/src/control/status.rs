@@ -44,8 +44,8 @@ impl Status {
             if view.members().len() > 1 { Vec::new() } else { nest.other_seeds() };
         self.lacks_species = nest.lacks_species();
         self.lost = nest.lost_nests();
-        let unproven = view.members().iter().filter(|it| nest.is_unproven(it.id));
-        self.unproven = unproven.map(|it| it.name.clone()).collect();
+        let unproven = view.members().iter().filter(|member| nest.is_unproven(member.id));
+        self.unproven = unproven.map(|member| member.name.clone()).collect();
         self.note_withheld(nest.withheld());
         self.unplaced = if older::may_include_0_1_0(&view) { 0 } else { nest.unplaced() };
         let members = view.members().iter().map(|member| {

@@ -336,7 +336,10 @@ impl BirdEntry {
 
     /// Whether the bird has called `Awake::touch` since the last call of this function.
     pub(crate) fn take_touch(&self) -> bool {
-        lock(&self.state).rare.as_ref().is_some_and(|it| it.awake.swap(false, Ordering::Relaxed))
+        lock(&self.state)
+            .rare
+            .as_ref()
+            .is_some_and(|rare| rare.awake.swap(false, Ordering::Relaxed))
     }
 
     /// Whether the bird is running, its mailbox is empty, and neither its `Awake` handle nor a fired

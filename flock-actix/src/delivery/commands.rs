@@ -94,7 +94,8 @@ impl Commands {
         let endings =
             || state.rare.iter().flat_map(|rare| &rare.commands).filter_map(Command::ending);
         // Whatever else happens to a superseded instance, its state stays out of date.
-        let ending = endings().find(|it| *it == Ending::Superseded).or_else(|| endings().last());
+        let ending =
+            endings().find(|ending| *ending == Ending::Superseded).or_else(|| endings().last());
         if let Some(ending) = ending {
             return Poll::Ready(ending);
         }

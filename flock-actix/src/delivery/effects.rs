@@ -60,10 +60,15 @@ impl DataPlane {
         self.builds.on_view(&view, self.species.keys().copied());
         self.recipients.departures.on_view(&before, &view, self.now());
         if self.settings.stays_awake {
-            let hosts =
-                view.members().iter().filter(|it| it.state == NestState::Up && it.weight > 0);
+            let hosts = view
+                .members()
+                .iter()
+                .filter(|member| member.state == NestState::Up && member.weight > 0);
             self.memory.share_names_among(
-                hosts.flat_map(|it| &it.profile).filter(|it| !it.durable.is_empty()).count(),
+                hosts
+                    .flat_map(|host| &host.profile)
+                    .filter(|profile| !profile.durable.is_empty())
+                    .count(),
             );
         }
         if before.fingerprint() == view.fingerprint() {
@@ -111,7 +116,7 @@ impl DataPlane {
         self.pending.fail_all(&CallError::Leaving);
         self.aside(waiting, |plane, waiting| plane.losses.fail_all(waiting, &CallError::Leaving));
         if let Some((abandoned, thread)) =
-            self.store.get().map(|it| it.close()).zip(self.side.thread.get())
+            self.store.get().map(|store| store.close()).zip(self.side.thread.get())
         {
             thread.spawn(async { drop(abandoned) });
         }

@@ -46,7 +46,7 @@ pub(crate) enum Unfit {
 
 impl FieldRules {
     pub(crate) fn allowing(self, species: &[String]) -> Self {
-        let is_allowed = species.iter().any(|it| it == self.species);
+        let is_allowed = species.iter().any(|name| name == self.species);
         Self { refuses_renames: self.refuses_renames && !is_allowed, ..self }
     }
 
@@ -57,7 +57,7 @@ impl FieldRules {
             return Ok(loss);
         };
         let list = |names: &BTreeSet<String>| {
-            names.iter().take(4).map(|it| format!("`{it}`")).collect::<Vec<_>>().join(", ")
+            names.iter().take(4).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
         };
         let first = from.first().map_or("", String::as_str);
         Err(Unfit::Renamed(format!(
@@ -77,7 +77,7 @@ impl Decoder {
         if !self.rules.shows_state {
             return "(hidden)".into();
         }
-        let json = codec::decode::<serde_json::Value>(value).map(|it| it.to_string());
+        let json = codec::decode::<serde_json::Value>(value).map(|json| json.to_string());
         let text = json.unwrap_or_else(|_| format!("0x{}", data_encoding::HEXLOWER.encode(value)));
         match text.floor_char_boundary(max_bytes) {
             end if end < text.len() => format!("{}…", &text[..end]),
@@ -102,7 +102,8 @@ impl Decoder {
     /// Like [`Self::read`], without the type.
     pub(crate) fn read_into(&self, bytes: &[u8], slot: &mut dyn ValueSlot) -> Result<Loss, Unfit> {
         let doubted = self.decode(bytes, slot)?;
-        self.rules.judge(doubted.map(|it| it.loss(filled(slot.value()))).unwrap_or_default())
+        self.rules
+            .judge(doubted.map(|doubted| doubted.loss(filled(slot.value()))).unwrap_or_default())
     }
 
     /// Finds the unknown fields of a value that [`Self::read`] has decoded from `bytes`, and takes them out
@@ -148,7 +149,7 @@ impl Decoder {
     ) -> Result<(T, Loss), Unfit> {
         let mut slot = None;
         let doubted = self.decode(bytes, &mut slot)?;
-        let loss = doubted.map(|it| it.visible_loss(&mut None::<T>)).unwrap_or_default();
+        let loss = doubted.map(|doubted| doubted.visible_loss(&mut None::<T>)).unwrap_or_default();
         Ok((filled(slot), self.rules.judge(loss)?))
     }
 
@@ -194,9 +195,10 @@ impl DataPlane {
         bytes: &[u8],
     ) -> Result<T, CallError> {
         let mut slot = None;
-        let decoded = match rules.refuses_renames {
-            true => self.decode_unless_renamed(rules, refusal, bytes, &mut slot),
-            false => self.decode_into(bytes, &mut slot),
+        let decoded = if rules.refuses_renames {
+            self.decode_unless_renamed(rules, refusal, bytes, &mut slot)
+        } else {
+            self.decode_into(bytes, &mut slot)
         };
         match decoded {
             Ok(()) => Ok(filled(slot)),

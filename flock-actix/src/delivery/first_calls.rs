@@ -23,7 +23,7 @@ impl DataPlane {
         let &CallInfo { species, made, message, .. } = info;
         let args = self
             .species(species)
-            .and_then(|it| it.args_of_name)
+            .and_then(|species| species.args_of_name)
             .filter(|_| made > NEVER_STARTS && !matches!(message, WAKE | IF_EXISTS));
         let args = args
             .filter(|_| !older::may_include_0_1_0(&self.members.load()))
@@ -99,9 +99,10 @@ impl DataPlane {
     ) {
         for envelope in waiting {
             let info = envelope.info();
-            let starts = match self.may_wake(entry, info) {
-                true => Ok(info.made),
-                false => self.first_call(&entry.name, info).map(|call| call.made),
+            let starts = if self.may_wake(entry, info) {
+                Ok(info.made)
+            } else {
+                self.first_call(&entry.name, info).map(|call| call.made)
             };
             match starts {
                 Ok(made) if made <= stopped => self.losses.fail(envelope, after_stop(entry)),
@@ -119,8 +120,9 @@ impl DataPlane {
 /// the name has got its next bird, so it denies no bird that it has found in the store.
 fn after_stop(entry: &BirdEntry) -> CallError {
     let reason = "the bird was stopped, but another nest may have started a new bird of this name";
-    match entry.with(|state| state.has_found_live_row()) {
-        true => CallError::NotStored { reason: reason.into() },
-        false => CallError::NoSuchBird,
+    if entry.with(|state| state.has_found_live_row()) {
+        CallError::NotStored { reason: reason.into() }
+    } else {
+        CallError::NoSuchBird
     }
 }

@@ -31,12 +31,12 @@ impl Gauges {
 impl DataPlane {
     pub(crate) fn load(&self) -> Load {
         let Gauges { threads, placement } = &self.gauges;
-        let threads = threads.get().into_iter().flatten().map(|it| it.read(self.wall));
+        let threads = threads.get().into_iter().flatten().map(|gauge| gauge.read(self.wall));
         let time = Duration::from_micros(placement.load(Ordering::Relaxed));
         Load {
             threads: threads.max().unwrap_or_default(),
             placement: Wait { time, advances: false },
-            ..self.store.get().map(|it| it.load()).unwrap_or_default()
+            ..self.store.get().map(|store| store.load()).unwrap_or_default()
         }
     }
 }

@@ -42,8 +42,10 @@ impl Handled {
     /// The messages that were taken at least once, and how often.
     #[cfg(feature = "metrics")]
     pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let sum =
-            |at| self.counts.iter().skip(at).step_by(self.stride).map(|it| it.load(Relaxed)).sum();
-        self.names.iter().enumerate().map(move |(at, name)| (*name, sum(at))).filter(|it| it.1 > 0)
+        let sum = |at| {
+            self.counts.iter().skip(at).step_by(self.stride).map(|count| count.load(Relaxed)).sum()
+        };
+        let counts = self.names.iter().enumerate().map(move |(at, name)| (*name, sum(at)));
+        counts.filter(|(_, count)| *count > 0)
     }
 }

@@ -126,11 +126,11 @@ impl Inbox {
     }
 
     pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
-        let is_it = |envelope: &Envelope| {
+        let is_wanted = |envelope: &Envelope| {
             let info = envelope.info();
             info.is_call && (info.origin, info.id) == (origin, id)
         };
-        self.take_if(is_it).pop()
+        self.take_if(is_wanted).pop()
     }
 
     /// Removes all messages.

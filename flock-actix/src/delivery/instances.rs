@@ -163,7 +163,9 @@ impl Instances<'_> {
         number: u64,
         by: Result<NestName, CheckpointFailure>,
     ) {
-        if let Some(checkpoints) = self.instance(name, fence).and_then(|it| it.checkpoints) {
+        if let Some(checkpoints) =
+            self.instance(name, fence).and_then(|instance| instance.checkpoints)
+        {
             checkpoints.settle(number, &by.map_err(CheckpointError::from));
         }
     }

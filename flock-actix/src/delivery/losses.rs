@@ -64,7 +64,7 @@ impl Losses {
     }
 
     pub(crate) fn fail_all(&self, messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
-        messages.into_iter().for_each(|it| self.fail(it, error.clone()));
+        messages.into_iter().for_each(|envelope| self.fail(envelope, error.clone()));
     }
 
     #[cold]

@@ -66,9 +66,10 @@ impl Members {
     /// The latest payload format that every nest in the current membership view can read.
     #[inline]
     pub(crate) fn format(&self) -> Format {
-        match self.all_read_extended.load(Ordering::Relaxed) {
-            true => Format::Extended,
-            false => Format::Plain,
+        if self.all_read_extended.load(Ordering::Relaxed) {
+            Format::Extended
+        } else {
+            Format::Plain
         }
     }
 

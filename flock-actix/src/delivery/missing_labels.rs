@@ -40,7 +40,8 @@ pub(crate) struct MissingLabel {
 impl Need {
     /// The labels of a species, and those that a start request has added.
     pub(crate) fn new(species: &'static str, labels: &[&str], added: &[String]) -> Self {
-        let labels = labels.iter().map(|&it| it.to_owned()).chain(added.iter().cloned()).collect();
+        let labels =
+            labels.iter().map(|&label| label.to_owned()).chain(added.iter().cloned()).collect();
         Self { species: SpeciesId::of(species), species_name: Some(species), labels }
     }
 }
@@ -69,9 +70,10 @@ impl DataPlane {
     /// Reports the labels of this nest's species that seem to be misspelt. Other missing labels are
     /// reported only when a bird needs them, because their nests may simply start later.
     pub(crate) fn check_spelling_of_labels(&self) {
-        let needs = self.all_species().map(|it| Need::new(it.name, it.rules.labels, &[]));
+        let needs =
+            self.all_species().map(|species| Need::new(species.name, species.rules.labels, &[]));
         let is_misspelt =
-            |need: &Need| self.missing_from(need).iter().any(|it| it.similar.is_some());
+            |need: &Need| self.missing_from(need).iter().any(|missing| missing.similar.is_some());
         needs.filter(is_misspelt).for_each(|need| self.check_labels(need));
     }
 
@@ -89,18 +91,18 @@ impl DataPlane {
         if need.labels.is_empty() || older::may_include_0_1_0(&view) {
             return Vec::new();
         }
-        let hosts = view.members().iter().filter(|it| it.state == NestState::Up);
-        let hosts = hosts.filter(|it| it.weight > 0 || it.due > 0);
-        let hosts = hosts.filter_map(|it| Some((it.id, it.profile.as_deref()?)));
+        let hosts = view.members().iter().filter(|member| member.state == NestState::Up);
+        let hosts = hosts.filter(|host| host.weight > 0 || host.due > 0);
+        let hosts = hosts.filter_map(|host| Some((host.id, host.profile.as_deref()?)));
         // A profile lists a species only if the nest has its labels. So another nest may have added
         // a species although its profile lacks it.
         let is_mine = self.species(need.species).is_some();
         let distance = |(id, profile): &(_, &Profile)| {
             let is_added = profile.species.contains(&need.species) || (is_mine && *id == view.me());
-            (!is_added, need.labels.iter().filter(|it| !profile.labels.contains(*it)).count())
+            (!is_added, need.labels.iter().filter(|label| !profile.labels.contains(*label)).count())
         };
         let Some((_, closest)) = hosts.min_by_key(distance) else { return Vec::new() };
-        let lacking = need.labels.iter().filter(|it| !closest.labels.contains(*it));
+        let lacking = need.labels.iter().filter(|label| !closest.labels.contains(*label));
         let describe = |label: &String| MissingLabel {
             species: need.species_name.map(String::from),
             label: label.clone(),
@@ -129,7 +131,7 @@ impl UnmetNeeds {
 fn near_miss(view: &View, wanted: &str) -> Option<(NestName, String)> {
     view.members().iter().find_map(|member| {
         let mut labels = member.profile.as_ref()?.labels.iter();
-        Some((member.name.clone(), labels.find(|it| is_near_miss(it, wanted))?.clone()))
+        Some((member.name.clone(), labels.find(|label| is_near_miss(label, wanted))?.clone()))
     })
 }
 

@@ -305,7 +305,9 @@ impl<R> Completion<R> {
             }
         }
         let outcome = lock(&self.state).outcome.take();
-        Poll::Ready(outcome.map_or(Err(CallError::Interrupted), |it| it.map_err(|error| *error)))
+        Poll::Ready(
+            outcome.map_or(Err(CallError::Interrupted), |result| result.map_err(|error| *error)),
+        )
     }
 
     /// Marks the call as abandoned by its caller. The bird skips the message unless it has already

@@ -142,7 +142,7 @@ impl DataPlane {
         decode: DecodeAnswer<R>,
     ) -> Result<Arc<Completion<R>>, CallError> {
         let mut info = CallInfo::new(self.me(), SERVICE, message);
-        let link_id = link.as_ref().map(|it| it.id());
+        let link_id = link.as_ref().map(|link| link.id());
         let answer = self.pending.add(&mut info, decode, within, None, link_id);
         let answer = answer.ok_or(CallError::Overloaded)?;
         let head = self.head(&info, NAME, dest, self.members.load().fingerprint(), within);
@@ -178,8 +178,8 @@ impl DataPlane {
             return reply.send(receiver::on_batch(self, body));
         }
         if head.message == HAS_STORE {
-            let unwritten_for = self.store.get().and_then(|it| it.unwritten_for());
-            return answer(reply, &unwritten_for.is_some_and(|it| it < LATELY));
+            let unwritten_for = self.store.get().and_then(|store| store.unwritten_for());
+            return answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < LATELY));
         }
         if head.message == EPOCH
             && let Some(server) = self.epochs.server.get()
@@ -208,5 +208,5 @@ impl DataPlane {
 }
 
 pub(crate) fn answer<T: Serialize + DeserializeOwned>(reply: ReplyTo, value: &T) {
-    reply.send(codec::encode_for("", Format::Plain, value).map(|it| it.0.clone().into()));
+    reply.send(codec::encode_for("", Format::Plain, value).map(|encoded| encoded.0.clone().into()));
 }

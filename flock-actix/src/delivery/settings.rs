@@ -76,7 +76,7 @@ impl Settings {
 
     /// The last value of this type that was passed to `Builder::data`.
     pub(crate) fn data<T: 'static>(&self) -> anyhow::Result<&T> {
-        let value = self.data.iter().rev().find_map(|it| it.downcast_ref());
+        let value = self.data.iter().rev().find_map(|value| value.downcast_ref());
         let name = std::any::type_name::<T>();
         value.ok_or_else(|| {
             anyhow::anyhow!("this nest has no `{name}`; add one with `Builder::data`")

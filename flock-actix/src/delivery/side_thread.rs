@@ -38,7 +38,7 @@ impl SideThread {
         match self.thread.get() {
             Some(thread) => _ = thread.spawn(task),
             // There is no runtime while a simulated host is being dropped.
-            None => drop(Handle::try_current().map(|it| it.spawn(tasks::erased(task)))),
+            None => drop(Handle::try_current().map(|runtime| runtime.spawn(tasks::erased(task)))),
         }
     }
 

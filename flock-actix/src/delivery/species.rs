@@ -96,12 +96,15 @@ pub(crate) enum Restart {
 }
 
 pub(crate) fn shown(plane: &DataPlane, wire_name: &'static str) -> &'static str {
-    plane.species(SpeciesId::of(wire_name)).map_or(wire_name, |it| it.shown_as)
+    plane.species(SpeciesId::of(wire_name)).map_or(wire_name, |species| species.shown_as)
 }
 
 #[cfg(feature = "http")]
 pub(crate) fn wire_name<'a>(plane: &DataPlane, name: &'a str) -> &'a str {
-    plane.all_species().find(|it| it.shown_as == name).map_or(name, |it| it.name)
+    plane
+        .all_species()
+        .find(|species| species.shown_as == name)
+        .map_or(name, |species| species.name)
 }
 
 impl Species {

@@ -124,8 +124,9 @@ mod tests {
         for kind in kinds.cycle().take(2 * (KINDS + 5)) {
             table.of(&kind, CallId::default()).answered[0].fetch_add(1, Relaxed);
         }
-        let counts =
-            table.all().map(|it| (it.kind.species, it.shards[0].answered[0].load(Relaxed)));
+        let counts = table
+            .all()
+            .map(|stats| (stats.kind.species, stats.shards[0].answered[0].load(Relaxed)));
         let expected = [vec![("owl", 2); KINDS], vec![("(other)", 10)]].concat();
         assert_eq!(counts.collect::<Vec<_>>(), expected);
     }

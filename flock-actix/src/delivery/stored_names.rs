@@ -47,7 +47,7 @@ impl DataPlane {
     pub(super) fn store_for(&self, info: &CallInfo) -> Option<&dyn BirdStore> {
         self.store.get().map(Box::as_ref).filter(|_| {
             info.made > NEVER_STARTS
-                && self.species(info.species).is_some_and(|it| it.rules.durable)
+                && self.species(info.species).is_some_and(|species| species.rules.durable)
                 && !older::may_include_0_1_0(&self.members.load())
         })
     }
@@ -92,7 +92,7 @@ impl DataPlane {
             .table
             .enter(entry, BirdPhase::Gone, |state| matches!(state.phase, BirdPhase::Waiting(_)));
         let (refused, others): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|it| it.info().species == info.species);
+            waiting.into_iter().partition(|envelope| envelope.info().species == info.species);
         self.losses.fail_all(refused, error);
         self.release(entry, others, None);
     }

@@ -86,7 +86,7 @@ impl BirdEntry {
     }
 
     fn refuse_waiting_tries(&self) {
-        let is_try = |it: &Envelope| it.info().message == TRY;
+        let is_try = |envelope: &Envelope| envelope.info().message == TRY;
         let tries = self.with(|state| state.withdraw(|inbox| inbox.take_if(is_try)));
         self.home.losses.fail_all(tries, &REFUSED);
     }

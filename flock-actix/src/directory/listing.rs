@@ -32,21 +32,24 @@ pub(crate) struct Listing {
 
 impl Listing {
     pub(super) fn new(mut rows: Vec<ListedNest>, own: &NestRow, begun: Instant) -> Self {
-        rows.retain(|it| it.row.id != own.id);
-        sort_by_key(&mut rows, |it| it.age);
+        rows.retain(|listed| listed.row.id != own.id);
+        sort_by_key(&mut rows, |listed| listed.age);
         rows.truncate(MAX_ROWS);
-        let fresh = || rows.iter().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
+        let fresh =
+            || rows.iter().filter(|listed| listed.age < FRESH_FOR).map(|listed| &listed.row);
         let mut seen = SortedSet::new();
         // An address is dialled and logged, so it is checked like the one in a hello. A row with
         // this nest's address is from its previous run.
         let addresses = fresh()
             .filter_map(|row| row.address.as_ref())
-            .filter(|&it| NestName::new(it).is_ok() && Some(it) != own.address.as_ref())
-            .filter(|&it| seen.insert(it));
+            .filter(|&address| {
+                NestName::new(address).is_ok() && Some(address) != own.address.as_ref()
+            })
+            .filter(|&address| seen.insert(address));
         Self {
             names: fresh().filter_map(|row| NestName::new(&row.name).ok()).collect(),
             addresses: addresses.take(MAX_HINTS).cloned().collect(),
-            rows: rows.into_iter().map(|it| (it.row.id, it)).collect(),
+            rows: rows.into_iter().map(|listed| (listed.row.id, listed)).collect(),
             begun: Some(begun),
         }
     }
@@ -57,33 +60,35 @@ impl Listing {
 
     /// Whether the reading began no longer ago than this.
     pub(crate) fn is_within(&self, span: Duration) -> bool {
-        self.begun.is_some_and(|it| it.elapsed() <= span)
+        self.begun.is_some_and(|begun| begun.elapsed() <= span)
     }
 
     /// Whether a nest of this name had written its row within `span` before the reading.
     pub(crate) fn has_written(&self, nest: &NestName, span: Duration) -> bool {
-        self.rows.values().any(|it| it.row.name == nest.as_str() && it.age < span)
+        self.rows.values().any(|listed| listed.row.name == nest.as_str() && listed.age < span)
     }
 
     /// The rows that were certainly written after `time`. In a copy of a store, the rows of the
     /// original's nests only grow older.
     pub(crate) fn written_after(&self, time: Instant) -> impl Iterator<Item = &NestRow> {
-        let span = self.begun.map_or(Duration::ZERO, |it| it.saturating_duration_since(time));
-        self.rows.values().filter(move |it| it.age < span).map(|it| &it.row)
+        let span = self.begun.map_or(Duration::ZERO, |begun| begun.saturating_duration_since(time));
+        self.rows.values().filter(move |listed| listed.age < span).map(|listed| &listed.row)
     }
 
     /// The running nests that read only records of an older format than this one. After an outage no row
     /// is fresh, so the newest row of each of these `members` counts, too.
     pub(super) fn nests_before_format(&self, format: u8, members: &[NestName]) -> Vec<NestName> {
-        let older = self.rows.values().filter(|it| row_id::format_of(it.row.id) < format);
-        let runs = |it: &&ListedNest| {
+        let older = self.rows.values().filter(|listed| row_id::format_of(listed.row.id) < format);
+        let runs = |listed: &&ListedNest| {
             let is_newest = || {
-                self.rows.values().all(|other| other.row.name != it.row.name || other.age >= it.age)
+                self.rows
+                    .values()
+                    .all(|other| other.row.name != listed.row.name || other.age >= listed.age)
             };
-            it.age < FRESH_FOR
-                || (members.iter().any(|name| name.as_str() == it.row.name) && is_newest())
+            listed.age < FRESH_FOR
+                || (members.iter().any(|name| name.as_str() == listed.row.name) && is_newest())
         };
-        older.filter(runs).filter_map(|it| NestName::new(&it.row.name).ok()).collect()
+        older.filter(runs).filter_map(|listed| NestName::new(&listed.row.name).ok()).collect()
     }
 
     /// The ids of the rows that were written within `span`, and are stale or aren't those of these `members`. A nest
@@ -93,24 +98,27 @@ impl Listing {
         span: Duration,
         members: &[NestName],
     ) -> impl Iterator<Item = u64> {
-        let is_member = |it: &NestRow| {
-            members.iter().any(|name| name.as_str() == it.name && self.id_of(name) == Some(it.id))
+        let is_member = |row: &NestRow| {
+            members.iter().any(|name| name.as_str() == row.name && self.id_of(name) == Some(row.id))
         };
-        let recent = self.rows.values().filter(move |it| it.age < span);
-        recent.filter(move |it| it.age >= FRESH_FOR || !is_member(&it.row)).map(|it| it.row.id)
+        let recent = self.rows.values().filter(move |listed| listed.age < span);
+        recent
+            .filter(move |listed| listed.age >= FRESH_FOR || !is_member(&listed.row))
+            .map(|listed| listed.row.id)
     }
 
     /// The id of the youngest row with this name.
     pub(super) fn id_of(&self, nest: &NestName) -> Option<u64> {
-        let rows = self.rows.values().filter(|it| it.row.name == nest.as_str());
-        rows.min_by_key(|it| it.age).map(|it| it.row.id)
+        let rows = self.rows.values().filter(|listed| listed.row.name == nest.as_str());
+        rows.min_by_key(|listed| listed.age).map(|listed| listed.row.id)
     }
 
     /// The ids of those `members` that have inbox methods, and have written their rows lately.
     pub(super) fn with_inbox(&self, members: &[NestName]) -> impl Iterator<Item = u64> {
-        let is_member = |it: &NestRow| members.iter().any(|name| name.as_str() == it.name);
-        let fresh = self.rows.values().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
-        fresh.filter(move |it| row_id::has_inbox(it.id) && is_member(it)).map(|it| it.id)
+        let is_member = |row: &NestRow| members.iter().any(|name| name.as_str() == row.name);
+        let fresh =
+            self.rows.values().filter(|listed| listed.age < FRESH_FOR).map(|listed| &listed.row);
+        fresh.filter(move |row| row_id::has_inbox(row.id) && is_member(row)).map(|row| row.id)
     }
 
     /// The addresses in the fresh rows, the youngest first.

@@ -95,7 +95,8 @@ impl Standing {
     }
 
     fn settle(&mut self) {
-        let lets_in = |it: &Other| matches!(it.answer, Some(Answer::NoObjection | Answer::Silence));
+        let lets_in =
+            |other: &Other| matches!(other.answer, Some(Answer::NoObjection | Answer::Silence));
         if matches!(self, Self::Starting(others) if others.values().all(lets_in)) {
             *self = Self::Accepted;
         }

@@ -18,7 +18,10 @@ pub(crate) struct Upkeep {
 impl Upkeep {
     /// A sentence for each trouble that lasts.
     pub(crate) fn troubles(&self) -> Vec<Advice> {
-        [&self.renewal, &self.expiry, &self.warning].iter().filter_map(|it| it.0.clone()).collect()
+        [&self.renewal, &self.expiry, &self.warning]
+            .iter()
+            .filter_map(|trouble| trouble.0.clone())
+            .collect()
     }
 
     pub(super) fn on_renewal(&mut self, error: Option<&StoreError>) {

@@ -46,7 +46,7 @@ impl BirdStore for Arc<Storage> {
         // Between the attempts at a store that fails, the gauges show nothing.
         let commits =
             if self.has_problem() { Wait::ENDLESS } else { self.committer.gauge.read(now) };
-        let jobs_lag = self.jobs.types().iter().any(|it| it.lags(self.clocks.system_time()));
+        let jobs_lag = self.jobs.types().iter().any(|slots| slots.lags(self.clocks.system_time()));
         Load { reads: self.reads.wait(now), commits, jobs_lag, ..Load::default() }
     }
 

@@ -200,10 +200,11 @@ impl Engine {
         }
         if is_open {
             self.first_version.set(turns.version());
-            match self.was_taken.take() {
+            if self.was_taken.take() {
                 // The next transaction would take the bird at once, and so starve all other work.
-                true => task.waker().wake_by_ref(),
-                false => handle_messages(actor, task),
+                task.waker().wake_by_ref();
+            } else {
+                handle_messages(actor, task);
             }
             admission.borrow().end_poll(turns, entry);
             let is_trusted = || admission.borrow().admits_reminder(turns, entry.home.now());
@@ -229,8 +230,8 @@ impl Engine {
             has_held_messages_back: !is_open,
             // While many birds wait for slots in memory, the nest wakes no others. So one key's backlog must
             // sleep, or it would hide the sleeping birds of other keys.
-            stays_awake: self.uses().is_some_and(|it| it.stays_awake)
-                && !work.jobs.as_ref().is_some_and(|it| it.is_in_line()),
+            stays_awake: self.uses().is_some_and(|uses| uses.stays_awake)
+                && !work.jobs.as_ref().is_some_and(|jobs| jobs.is_in_line()),
             new_size: work.footprint.update(turns),
             ..driven
         }
@@ -254,7 +255,7 @@ impl Engine {
             return false;
         }
         driven.has_fired = true;
-        self.uses().inspect(|it| it.note(entry.home.now()));
+        self.uses().inspect(|uses| uses.note(entry.home.now()));
         reminders.fire(turns, actor, &entry.home, in_flight, task.waker()).is_ready()
     }
 
@@ -374,7 +375,7 @@ impl Engine {
     /// A script that shows the last state of a deleted bird to the callers of `until_some`, if there are any. It
     /// never ends, so the actor runs nothing else until it is stopped.
     pub(crate) fn last_review(&self) -> Option<Script> {
-        let parked = Some(self.answers.parked.clone()).filter(|it| !it.is_empty())?;
+        let parked = Some(self.answers.parked.clone()).filter(|parked| !parked.is_empty())?;
         let turns = self.turns.clone();
         Some(Script::act(move |actor| {
             parked.review(&turns, actor);
@@ -396,7 +397,7 @@ impl Engine {
     /// The id of the user's message, also if a key or an outbox has wrapped it.
     #[inline]
     pub(crate) fn message_in(envelope: &Envelope) -> MessageId {
-        Wrapped::of(envelope).map_or_else(|| envelope.info().message, |it| it.message)
+        Wrapped::of(envelope).map_or_else(|| envelope.info().message, |wrapped| wrapped.message)
     }
 
     /// What the user's code will read of this call. `None` for Flock's own messages.
@@ -419,7 +420,7 @@ impl Engine {
     /// Set on a nest whose birds stay awake.
     #[inline]
     pub(crate) fn uses(&self) -> Option<&Arc<Uses>> {
-        self.stay.as_ref().map(|it| &it.uses)
+        self.stay.as_ref().map(|stay| &stay.uses)
     }
 
     pub(crate) fn handle(&self) -> EngineHandle {
@@ -443,9 +444,9 @@ impl Engine {
     /// Whether the bird was woken for a slot that it hasn't got yet. If it fell asleep now, the slot would
     /// lie unused until the search repeats its wake-up.
     pub(crate) fn awaits_slot(&self) -> bool {
-        let woken_at = self.loaded.attempts.as_ref().and_then(|it| it.woken_at.get());
-        let waits = |work: &OwnWork| work.jobs.as_ref().is_some_and(|it| it.awaits_slot());
-        woken_at.is_some_and(|it| it.elapsed() < WOKEN_AGAIN_WITHIN)
+        let woken_at = self.loaded.attempts.as_ref().and_then(|attempts| attempts.woken_at.get());
+        let waits = |work: &OwnWork| work.jobs.as_ref().is_some_and(|jobs| jobs.awaits_slot());
+        woken_at.is_some_and(|at| at.elapsed() < WOKEN_AGAIN_WITHIN)
             && self.own_work.borrow().as_ref().is_some_and(waits)
     }
 

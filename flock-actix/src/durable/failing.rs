@@ -96,8 +96,8 @@ impl FailingWork {
         wake_ups: Option<&FailedWakeUps>,
     ) -> Vec<Self> {
         let is_live = row.status == Status::Live;
-        let missed = |due: i64| wake_ups.filter(|it| is_live && due <= it.last_at);
-        let jobs = record.jobs.iter().flat_map(|it| &it.list).filter_map(|job| {
+        let missed = |due: i64| wake_ups.filter(|wake_ups| is_live && due <= wake_ups.last_at);
+        let jobs = record.jobs.iter().flat_map(|jobs| &jobs.list).filter_map(|job| {
             let due = match job.stage {
                 Stage::Pausing { until } | Stage::Ended { until, .. } => until,
                 Stage::Ready { since } | Stage::Running { since, .. } => since,
@@ -111,11 +111,11 @@ impl FailingWork {
             }
         });
         let reminders = record.reminders.all().iter().filter(|_| is_live);
-        let reminders = reminders.filter_map(|it| match missed(it.fires_at()) {
-            Some(wake_ups) => Some(Self::of_reminder(row, it).held_up_by(wake_ups)),
+        let reminders = reminders.filter_map(|reminder| match missed(reminder.fires_at()) {
+            Some(wake_ups) => Some(Self::of_reminder(row, reminder).held_up_by(wake_ups)),
             // Each reminder that was due at a restart gets a first mark.
-            None if it.is_marked() && it.failures() == 1 => None,
-            None => it.retry.map(|_| Self::of_reminder(row, it)),
+            None if reminder.is_marked() && reminder.failures() == 1 => None,
+            None => reminder.retry.map(|_| Self::of_reminder(row, reminder)),
         });
         jobs.chain(reminders).collect()
     }
@@ -140,9 +140,10 @@ impl FailingWork {
                 Stage::Ended { failures, .. } => failures,
                 _ => job.attempts,
             }),
-            error: match is_stopped {
-                true => "its bird is stopped".into(),
-                false => job.error_text().unwrap_or_default().into(),
+            error: if is_stopped {
+                "its bird is stopped".into()
+            } else {
+                job.error_text().unwrap_or_default().into()
             },
             since_ms: job.started_at / 1000,
             next_attempt_ms: next.as_ref().ok().copied(),
@@ -152,13 +153,14 @@ impl FailingWork {
 
     fn of_reminder(row: &Row, reminder: &StoredReminder) -> Self {
         let returned = reminder.value.as_ref().filter(|_| reminder.is_return);
-        let returned = returned.and_then(|it| codec::decode::<EncodedUndelivered>(&it.bytes).ok());
+        let returned =
+            returned.and_then(|value| codec::decode::<EncodedUndelivered>(&value.bytes).ok());
         Self {
             bird: row.name.clone(),
             kind: if reminder.is_return { WorkKind::Return } else { WorkKind::Reminder },
-            name: returned.as_ref().map_or(&reminder.name, |it| &it.to).as_str().into(),
+            name: returned.as_ref().map_or(&reminder.name, |returned| &returned.to).as_str().into(),
             id: reminder.name.as_str().into(),
-            type_name: compact(reminder.value.as_ref().map_or("Reminder", |it| &it.message)),
+            type_name: compact(reminder.value.as_ref().map_or("Reminder", |value| &value.message)),
             limit_key: None,
             attempts: Some(reminder.failures()),
             error: reminder
@@ -199,10 +201,14 @@ impl Record {
     #[cfg(feature = "http")]
     pub(crate) fn failed_at(&self, kind: WorkKind, id: &str) -> i64 {
         let time = if kind == WorkKind::Job {
-            self.jobs.iter().flat_map(|it| &it.list).find(|it| it.key == id).map(|it| it.failed_at)
+            self.jobs
+                .iter()
+                .flat_map(|jobs| &jobs.list)
+                .find(|job| job.key == id)
+                .map(|job| job.failed_at)
         } else {
-            let named = self.reminders.all().iter().filter(|it| it.name.as_str() == id);
-            named.filter_map(|it| Some(it.retry?.failed_at())).max()
+            let named = self.reminders.all().iter().filter(|reminder| reminder.name.as_str() == id);
+            named.filter_map(|reminder| Some(reminder.retry?.failed_at())).max()
         };
         time.unwrap_or(0)
     }

@@ -107,7 +107,7 @@ impl Flags {
     pub(crate) fn raise(&self, flagged: Flagged, species: &str) {
         let state = lock(&self.state);
         let is_new = !state.known.contains_key(&flagged)
-            && state.known.keys().filter(|it| it.flag == flagged.flag).count() < MAX_KNOWN;
+            && state.known.keys().filter(|known| known.flag == flagged.flag).count() < MAX_KNOWN;
         drop(state);
         if is_new {
             self.change([(flagged, Some(species.into()))]);
@@ -116,23 +116,25 @@ impl Flags {
 
     /// Makes these the bird's only flags of this kind.
     pub(crate) fn set(&self, flag: Flag, bird: &BirdName, species: &str, subjects: &[Subject]) {
-        self.retain(flag, bird, |it| subjects.contains(it));
-        subjects.iter().for_each(|it| self.raise(Flagged::new(flag, bird, it.clone()), species));
+        self.retain(flag, bird, |subject| subjects.contains(subject));
+        subjects
+            .iter()
+            .for_each(|subject| self.raise(Flagged::new(flag, bird, subject.clone()), species));
     }
 
     /// Lowers the bird's flags of this kind, except those that still hold.
     pub(crate) fn retain(&self, flag: Flag, bird: &BirdName, holds: impl Fn(&Subject) -> bool) {
         let state = lock(&self.state);
         let first = Flagged::new(flag, bird, Subject::Bird);
-        let from_bird = state.known.range(first..).map(|(it, _)| it);
-        let own = from_bird.take_while(|it| it.flag == flag && it.bird == *bird);
-        let outdated: Vec<_> = own.filter(|it| !holds(&it.subject)).cloned().collect();
+        let from_bird = state.known.range(first..).map(|(flagged, _)| flagged);
+        let own = from_bird.take_while(|flagged| flagged.flag == flag && flagged.bird == *bird);
+        let outdated: Vec<_> = own.filter(|flagged| !holds(&flagged.subject)).cloned().collect();
         drop(state);
         self.lower(outdated);
     }
 
     pub(crate) fn lower(&self, flags: impl IntoIterator<Item = Flagged>) {
-        self.change(flags.into_iter().map(|it| (it, None)));
+        self.change(flags.into_iter().map(|flagged| (flagged, None)));
     }
 
     pub(crate) fn known(&self) -> Known {
@@ -155,7 +157,10 @@ impl Flags {
     /// Takes what the store has, except where this nest has yet to write a change.
     fn learn(&self, mut stored: Known) {
         let mut state = lock(&self.state);
-        state.unwritten.iter().for_each(|(it, species)| apply(&mut stored, it, species.as_ref()));
+        state
+            .unwritten
+            .iter()
+            .for_each(|(flagged, species)| apply(&mut stored, flagged, species.as_ref()));
         state.known = stored;
     }
 }

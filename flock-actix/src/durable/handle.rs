@@ -20,7 +20,7 @@ pub(crate) struct EventTurns(pub(super) Rc<Turns>);
 impl EngineHandle {
     /// `None` unless the instance's `hatch` is running on this thread.
     pub(super) fn turns(&self) -> Option<Rc<Turns>> {
-        Turns::current().filter(|it| Arc::ptr_eq(it.gate(), &self.0))
+        Turns::current().filter(|turns| Arc::ptr_eq(turns.gate(), &self.0))
     }
 
     /// `None` unless the instance's `hatch` is running on this thread.
@@ -49,7 +49,7 @@ impl EventTurns {
         &self,
     ) -> Option<(Arc<AtomicBool>, impl Future<Output = Result<bool, CallError>> + Send + use<>)>
     {
-        let turns = Some(&self.0).filter(|it| !it.machine().is_hatching())?;
+        let turns = Some(&self.0).filter(|turns| !turns.machine().is_hatching())?;
         let is_undone = turns.change(|parts, _| parts.events.add());
         let committed = turns.committed();
         Some((is_undone.clone(), async move {

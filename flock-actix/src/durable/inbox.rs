@@ -28,7 +28,7 @@ use crate::durable::tasks::Tasks;
 
 pub(super) fn start(tasks: Tasks<'_>) {
     let Tasks { plane, storage, .. } = tasks;
-    if plane.all_species().any(|it| it.has_inbox) && !storage.is_work_paused {
+    if plane.all_species().any(|species| species.has_inbox) && !storage.is_work_paused {
         tasks.spawn(reader::run(plane.clone(), storage.clone()));
     }
     tasks.spawn(survey::run(storage.clone()));

@@ -22,7 +22,7 @@ pub(crate) fn shortened(mut error: String) -> String {
 /// A wire name without the spaces around its punctuation. If another macro calls `bird!`, the compiler
 /// spells the name as `Undelivered < Deposit >`.
 pub(crate) fn compact(wire_name: &str) -> String {
-    let is_in_word = |it: char| it.is_alphanumeric() || it == '_';
+    let is_in_word = |character: char| character.is_alphanumeric() || character == '_';
     wire_name.split_whitespace().fold(String::new(), |name, part| {
         let needs_space = name.ends_with(is_in_word) && part.starts_with(is_in_word);
         name + if needs_space { " " } else { "" } + part

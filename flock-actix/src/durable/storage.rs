@@ -160,7 +160,9 @@ impl Storage {
     }
 
     pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
-        self.directory.as_ref().map_or_else(Vec::new, |it| it.nests_before_format(format))
+        self.directory
+            .as_ref()
+            .map_or_else(Vec::new, |directory| directory.nests_before_format(format))
     }
 
     pub(crate) fn random(&self) -> u64 {

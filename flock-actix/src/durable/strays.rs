@@ -32,9 +32,9 @@ impl KnownStrays {
     pub(crate) fn set(&self, found: Vec<Strays>) {
         let mut known = lock(&self.0);
         let is_new = |new: &&Strays| {
-            !known.iter().any(|it| (&it.species, it.cause) == (&new.species, new.cause))
+            !known.iter().any(|old| (&old.species, old.cause) == (&new.species, new.cause))
         };
-        found.iter().filter(is_new).for_each(|it| tracing::warn!("{it}"));
+        found.iter().filter(is_new).for_each(|birds| tracing::warn!("{birds}"));
         *known = found;
     }
 

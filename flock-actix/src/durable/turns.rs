@@ -108,7 +108,7 @@ impl Turns {
     /// The participants, for reading and for what needs no commit.
     #[inline]
     pub(crate) fn parts(&self) -> RefMut<'_, Participants> {
-        RefMut::map(self.machine.borrow_mut(), |it| &mut it.parts)
+        RefMut::map(self.machine.borrow_mut(), |machine| &mut machine.parts)
     }
 
     #[inline]

@@ -8,7 +8,7 @@ use crate::durable::storage::gate::Gate;
 use crate::durable::storage::warned::Pattern;
 
 pub(super) fn of_handler(gate: &Gate, reminder: &StoredReminder) {
-    let message = reminder.value.as_ref().map(|it| it.message.clone());
+    let message = reminder.value.as_ref().map(|value| value.message.clone());
     if is_new(gate, Pattern::HandlerAtRisk(message)) {
         let bird = gate.name().clone();
         let reminder = reminder.name.clone();

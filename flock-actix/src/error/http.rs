@@ -119,7 +119,7 @@ fn log(status: u16, error: &(dyn Error + 'static)) {
     let text = texts.join(": ");
     tracing::warn!(target: "flock_actix::web", status, "a request has failed: {}", Shown(&text));
     // Otherwise nobody would learn the cause.
-    if tracing::dispatcher::get_default(|it| it.is::<NoSubscriber>()) {
+    if tracing::dispatcher::get_default(|dispatch| dispatch.is::<NoSubscriber>()) {
         let _ = writeln!(std::io::stderr(), "a request has failed with {status}: {}", Shown(&text));
     }
 }

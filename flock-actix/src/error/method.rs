@@ -60,7 +60,7 @@ impl From<anyhow::Error> for MethodError {
 macro_rules! from_flock_errors {
     ($error:ident :: $variant:ident) => {
         $crate::from_flock_errors!(@each $error, Self::$variant, MethodError);
-        $crate::from_flock_errors!(@all $error, |it| Self::$variant($crate::MethodError::from(it)));
+        $crate::from_flock_errors!(@all $error, |cause| Self::$variant($crate::MethodError::from(cause)));
     };
     (@all $error:ty, $convert:expr) => {
         $crate::from_flock_errors!(@each $error, $convert,

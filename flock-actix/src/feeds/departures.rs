@@ -18,7 +18,7 @@ struct Seen {
 impl Departures {
     pub(super) fn note(&self, view: &View, now: Time) {
         let mut seen = lock(&self.0);
-        let members = || view.members().iter().map(|it| it.id);
+        let members = || view.members().iter().map(|member| member.id);
         if members().ne(seen.members.iter().copied()) {
             if seen.members.iter().any(|id| view.member(*id).is_none()) {
                 seen.last_departure = Some(now);

@@ -113,7 +113,8 @@ impl FollowCalls {
         inherited: Option<Inherited>,
     ) {
         let (mut bird, mut waiting) = (None, Vec::new());
-        for (follower, _) in followers.into_iter().filter(|(it, join_id)| it.lose_cursor(*join_id))
+        for (follower, _) in
+            followers.into_iter().filter(|(follower, join_id)| follower.lose_cursor(*join_id))
         {
             bird.get_or_insert_with(|| key(&follower.request));
             waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None, crashes: 0 });
@@ -192,10 +193,10 @@ impl FollowCalls {
             Some(_) if is_on_the_way(error) => queue.new.push_front(waiting),
             Some(_) => failed.push(waiting),
         }
-        let is_late = |it: &mut Waiting| it.until.is_some_and(|until| until <= now);
+        let is_late = |waiting: &mut Waiting| waiting.until.is_some_and(|until| until <= now);
         failed.extend(std::iter::from_fn(|| queue.new.pop_front_if(is_late)));
         drop(queues);
-        failed.into_iter().for_each(|it| it.end(error.clone().into()));
+        failed.into_iter().for_each(|waiting| waiting.end(error.clone().into()));
         pause
     }
 
@@ -216,7 +217,8 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
             None => calls.returns.acquire().await.ok(),
             Some(_) => None,
         };
-        let Some(follower) = waiting.follower.upgrade().filter(|it| !it.has_ended()) else {
+        let Some(follower) = waiting.follower.upgrade().filter(|follower| !follower.has_ended())
+        else {
             calls.give_back(&key, inherited);
             continue;
         };

@@ -221,7 +221,7 @@ impl Reader {
 
     /// Returns the `Err` that has ended the follower with [`FollowError::Refused`].
     pub(crate) fn take_refusal(&self) -> Option<Bytes> {
-        lock(&self.follower.state).refusal.take().map(|it| *it)
+        lock(&self.follower.state).refusal.take().map(|snapshot| *snapshot)
     }
 
     #[cfg(feature = "ws")]
@@ -247,11 +247,14 @@ impl Reader {
         waker: &Waker,
         decoded: impl Fn(&Record) -> Option<Arc<E>>,
     ) -> Poll<Read<E>> {
-        let take = |it: &Record| decoded(it).map_or_else(|| Read::Record(it.clone()), Read::Event);
+        let take = |record: &Record| {
+            decoded(record).map_or_else(|| Read::Record(record.clone()), Read::Event)
+        };
         if let Some(cursor) = self.cursor.as_mut().filter(|_| !self.is_over) {
             let over = loop {
                 match ready!(cursor.poll(waker, take)) {
-                    Ok(Read::Record(it)) if !self.follower.request.gets(&it, cursor.id()) => {}
+                    Ok(Read::Record(record))
+                        if !self.follower.request.gets(&record, cursor.id()) => {}
                     Ok(read) => return Poll::Ready(read),
                     Err(over) => break over,
                 }

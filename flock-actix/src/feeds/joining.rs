@@ -60,16 +60,19 @@ pub(crate) fn on_follow(
         return reply.fail(CallError::Overloaded);
     };
     let mut reply = Some(reply);
-    let refuse = || reply.take().into_iter().for_each(|it| answer(it, Ok(Err(Refusal::Panicked))));
+    let refuse =
+        || reply.take().into_iter().for_each(|reply| answer(reply, Ok(Err(Refusal::Panicked))));
     let blame = first_turn(&follow, in_flight, || handle(inner), refuse);
     let Some(reply) = reply else { return };
     let early = match snapshot.poll(&Context::from_waker(Waker::noop())) {
         Poll::Ready(Err(error)) => return reply.fail(error),
         early => early,
     };
-    let nest = Some(info.origin).filter(|it| !plane.members.is_me(*it));
-    let granted =
-        follow.extras.as_ref().map(|it| Granted { log: it.log.as_deref().and_then(bird.log) });
+    let nest = Some(info.origin).filter(|origin| !plane.members.is_me(*origin));
+    let granted = follow
+        .extras
+        .as_ref()
+        .map(|extras| Granted { log: extras.log.as_deref().and_then(bird.log) });
     let admission = Admission::begin(publisher, nest, follow, granted);
     tasks::spawn_local(async move {
         let snapshot = match early {
@@ -77,13 +80,13 @@ pub(crate) fn on_follow(
             Poll::Pending => poll_fn(|cx| snapshot.poll(cx)).await,
         };
         let outcome = admission.finish(snapshot.and_then(check_size)).await;
-        let outcome = match (outcome, blame.and_then(|it| it.has_panicked())) {
+        let outcome = match (outcome, blame.and_then(|blame| blame.has_panicked())) {
             (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
             (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
             (outcome, _) => outcome,
         };
         // Many large snapshots at once would fill the buffer that other answers need.
-        while let Some(link) = reply.link.as_ref().filter(|it| it.is_over_high_water()) {
+        while let Some(link) = reply.link.as_ref().filter(|link| link.is_over_high_water()) {
             link.drained().await;
         }
         answer(reply, outcome);

@@ -183,7 +183,9 @@ impl PresenceList {
 
     /// Everybody who is shown.
     pub(super) fn list(&self) -> Record {
-        Record::list(self.shown.iter().map(|(name, it)| (name.to_string(), it.clone())).collect())
+        Record::list(
+            self.shown.iter().map(|(name, value)| (name.to_string(), value.clone())).collect(),
+        )
     }
 
     fn newest(&self, name: &Arc<str>) -> Option<&Bytes> {
@@ -224,7 +226,7 @@ mod tests {
     /// The change that is due, as in `+ada=red -bob`.
     fn settled(presence: &mut PresenceList, millis: u64) -> String {
         let Change { joined, left } = presence.settle(at(millis)).unwrap_or_default();
-        let joined = joined.iter().map(|(name, it)| format!("+{name}={}", it.escape_ascii()));
+        let joined = joined.iter().map(|(name, value)| format!("+{name}={}", value.escape_ascii()));
         joined.chain(left.iter().map(|name| format!("-{name}"))).collect::<Vec<_>>().join(" ")
     }
 
@@ -248,7 +250,10 @@ mod tests {
         let list = Record::list(SortedMap::from_iter(
             names.map(|name| (name.to_owned(), Bytes::from("new"))),
         ));
-        assert_eq!(presence.inherit(&list, |_, _| true, at(0)).map(|it| it.joined.len()), Some(3));
+        assert_eq!(
+            presence.inherit(&list, |_, _| true, at(0)).map(|change| change.joined.len()),
+            Some(3)
+        );
         presence.join(connection("ada", 1), "old".into(), true, at(1500));
         assert_eq!(settled(&mut presence, 3000), "");
         presence.join(connection("ada", 2), "new".into(), true, at(3000));

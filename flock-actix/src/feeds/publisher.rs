@@ -236,8 +236,11 @@ impl Publisher {
     pub(super) fn pass_on(self: &Arc<Self>, nest: Option<NestId>, signal: Signal) {
         let state = &mut *lock(&self.state);
         let (subscription, join_id) = signal.from;
-        let own = state.subscriptions.iter().find(|it| (it.id, it.nest()) == (subscription, nest));
-        if own.is_some_and(|it| it.followers.contains_key(&join_id)) {
+        let own = state
+            .subscriptions
+            .iter()
+            .find(|candidate| (candidate.id, candidate.nest()) == (subscription, nest));
+        if own.is_some_and(|own| own.followers.contains_key(&join_id)) {
             self.broadcast(state, &Record::new(Content::Signal(signal)));
         }
     }
@@ -273,7 +276,9 @@ impl Publisher {
                 self.note_changes(state);
             }
             Step::Locate { subscription, to } => {
-                if let Some(own) = state.subscriptions.iter().find(|it| it.id == subscription) {
+                if let Some(own) =
+                    state.subscriptions.iter().find(|candidate| candidate.id == subscription)
+                {
                     let _ = to.send(own.records());
                 }
             }
@@ -292,8 +297,11 @@ impl Publisher {
     fn broadcast(self: &Arc<Self>, state: &mut State, record: &Record) {
         let plane = self.plane();
         let subscriptions = state.subscriptions.iter_mut();
-        let behind: Vec<_> =
-            subscriptions.filter_map(|it| (!it.offer(plane, record)).then_some(it.id)).collect();
+        let behind: Vec<_> = subscriptions
+            .filter_map(|subscription| {
+                (!subscription.offer(plane, record)).then_some(subscription.id)
+            })
+            .collect();
         if !behind.is_empty() {
             Feeds::of(plane).counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
             self.close_subscriptions(state, LeaveReason::Returns, |subscription| {
@@ -330,7 +338,7 @@ impl Publisher {
             _ if state.followers() >= self.limits.max_followers => {
                 Some(Refusal::TooManyFollowers(self.limits.max_followers))
             }
-            Some(it) if !state.presence.has_room(&it.name, &it.value) => {
+            Some(presence) if !state.presence.has_room(&presence.name, &presence.value) => {
                 Some(Refusal::TooManyPresent)
             }
             _ => None,
@@ -344,7 +352,7 @@ impl Publisher {
                 presence.map(|presence| Arrival { join_id, presence, is_return, has_slot });
             let connection = arrival
                 .take_if(|_| !is_on_trial)
-                .map(|it| it.connect(subscription.id, &mut state.presence, now));
+                .map(|arrival| arrival.connect(subscription.id, &mut state.presence, now));
             subscription.followers.insert(join_id, connection);
             subscription.send(plane, Item::Joined(join_id));
             Joined {
@@ -361,8 +369,11 @@ impl Publisher {
     pub(super) fn admit(self: &Arc<Self>, joined: &mut Joined) -> Result<(), Refusal> {
         let Some(arrival) = joined.arrival.take() else { return Ok(()) };
         let state = &mut *lock(&self.state);
-        let subscription = state.subscriptions.iter_mut().find(|it| it.id == joined.subscription);
-        let Some(slot) = subscription.and_then(|it| it.followers.get_mut(&arrival.join_id)) else {
+        let subscription =
+            state.subscriptions.iter_mut().find(|candidate| candidate.id == joined.subscription);
+        let Some(slot) =
+            subscription.and_then(|subscription| subscription.followers.get_mut(&arrival.join_id))
+        else {
             return Ok(());
         };
         let Presence { name, value, .. } = &arrival.presence;
@@ -412,8 +423,10 @@ impl Publisher {
     /// Removes a follower that has ended.
     pub(super) fn leave(self: &Arc<Self>, nest: Option<NestId>, subscription: u64, join_id: u64) {
         let state = &mut *lock(&self.state);
-        let Some(subscription) =
-            state.subscriptions.iter_mut().find(|it| (it.id, it.nest()) == (subscription, nest))
+        let Some(subscription) = state
+            .subscriptions
+            .iter_mut()
+            .find(|candidate| (candidate.id, candidate.nest()) == (subscription, nest))
         else {
             return;
         };

@@ -152,9 +152,10 @@ impl PullClients {
         });
         clients.insert(session, client.clone());
         drop(clients);
-        match plane.is_closed() {
-            true => client.end(plane),
-            false => plane.spawn(client.clone().run(plane.clone())),
+        if plane.is_closed() {
+            client.end(plane);
+        } else {
+            plane.spawn(client.clone().run(plane.clone()));
         }
         client
     }

@@ -199,8 +199,9 @@ impl PullServers {
     ) -> Arc<PullServer> {
         let queue = Queue { items: VecDeque::new(), backlog: Backlog::new(&plane.memory) };
         let mut servers = lock(&self.0);
-        let newest = servers.last_up_to(&(nest, u64::MAX)).filter(|((it, _), _)| *it == nest);
-        let open = newest.map(|(_, server)| server.clone()).filter(|it| !it.is_closed());
+        let newest =
+            servers.last_up_to(&(nest, u64::MAX)).filter(|((puller, _), _)| *puller == nest);
+        let open = newest.map(|(_, server)| server.clone()).filter(|server| !server.is_closed());
         let server = open.unwrap_or_else(|| {
             let (number, now) = (Feeds::of(plane).fresh_number(), plane.now());
             let state = Mutex::new(State {
@@ -259,7 +260,7 @@ impl PullServers {
     }
 
     fn find(&self, nest: NestId, session: Session) -> Option<Arc<PullServer>> {
-        lock(&self.0).get(&(nest, session.1)).filter(|it| it.session == session).cloned()
+        lock(&self.0).get(&(nest, session.1)).filter(|server| server.session == session).cloned()
     }
 
     pub(super) fn sweep(&self, plane: &DataPlane, view: &View, now: Time) {
@@ -277,6 +278,8 @@ impl PullServers {
     }
 
     pub(super) fn close(&self) {
-        std::mem::take(&mut *lock(&self.0)).values().for_each(|it| _ = lock(&it.state).close());
+        std::mem::take(&mut *lock(&self.0))
+            .values()
+            .for_each(|server| _ = lock(&server.state).close());
     }
 }

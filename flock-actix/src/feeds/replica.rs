@@ -148,7 +148,7 @@ impl Replica {
                     (state.is_closed, has_news) = (true, true);
                     let slots = state.slots.iter();
                     let followers: Vec<_> =
-                        slots.map(|(_, it)| (it.follower.clone(), it.join_id)).collect();
+                        slots.map(|(_, slot)| (slot.follower.clone(), slot.join_id)).collect();
                     let feed = state.feed.filter(|_| !state.present.is_empty());
                     lost = Some((followers, feed.map(|feed| (feed, state.list()))));
                 }
@@ -159,11 +159,13 @@ impl Replica {
         let is_stopped = state.is_stopped;
         drop(state);
         if let Some((followers, inherited)) = lost {
-            let followers =
-                followers.iter().filter_map(|(it, join_id)| Some((it.upgrade()?, *join_id)));
-            match is_stopped {
-                true => followers.for_each(|(follower, join_id)| follower.stop(join_id)),
-                false => Feeds::of(plane).calls.repeat(plane, followers, inherited),
+            let followers = followers
+                .iter()
+                .filter_map(|(follower, join_id)| Some((follower.upgrade()?, *join_id)));
+            if is_stopped {
+                followers.for_each(|(follower, join_id)| follower.stop(join_id));
+            } else {
+                Feeds::of(plane).calls.repeat(plane, followers, inherited);
             }
         }
         wakers.into_iter().for_each(Waker::wake);
@@ -200,7 +202,8 @@ impl State {
     fn take_wakers(&mut self) -> Vec<Waker> {
         let sleepers = std::mem::take(&mut self.sleepers);
         let mut wakers = Vec::with_capacity(sleepers);
-        wakers.extend(self.slots.iter_mut().filter_map(|(_, it)| it.waker.take()).take(sleepers));
+        wakers
+            .extend(self.slots.iter_mut().filter_map(|(_, slot)| slot.waker.take()).take(sleepers));
         wakers
     }
 }

@@ -47,8 +47,9 @@ impl Reader {
 
     /// Whether the follower has read all records before this place.
     pub(crate) fn has_reached(&self, place: Place) -> bool {
-        self.cursor()
-            .is_some_and(|it| it.join_id == place.join_id && it.position() >= place.position)
+        self.cursor().is_some_and(|cursor| {
+            cursor.join_id == place.join_id && cursor.position() >= place.position
+        })
     }
 
     /// Sends a signal to the other followers, in one attempt. It goes to the publisher and not to the bird, so it

@@ -247,7 +247,7 @@ mod tests {
             Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), granted: None };
         let left = Change { left: ["ada".into()].into(), ..Change::default() };
         let records = [Content::Event(one), Content::Presence(left)];
-        let [event, change] = records.map(|it| Item::Record(Record::new(it)));
+        let [event, change] = records.map(|content| Item::Record(Record::new(content)));
         let items = vec![Item::Opened(feed, list), Item::Joined(4), event, change, Item::Closed];
         let messages = [
             shown(&follow),

@@ -137,7 +137,8 @@ impl NestParts {
         if lost > 0 {
             tracing::warn!("at least {lost} casts were dropped while this nest left");
         }
-        let cut_off = self.storage.as_ref().map(|it| it.jobs.leave.cut_off()).unwrap_or_default();
+        let cut_off =
+            self.storage.as_ref().map(|storage| storage.jobs.leave.cut_off()).unwrap_or_default();
         tracing::info!(
             left_behind = left_behind.len(),
             cut_off = cut_off.len(),

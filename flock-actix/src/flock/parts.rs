@@ -71,7 +71,7 @@ impl NestParts {
         self.threads.executors.control.spawn(async move {
             // Ignore the error: it means that all worker threads have ended.
             let _ = ended.wait_for(|ended| *ended).await;
-            let Some(parts) = parts.upgrade().filter(|it| !it.core.is_closed()) else { return };
+            let Some(parts) = parts.upgrade().filter(|parts| !parts.core.is_closed()) else { return };
             tracing::error!(
                 nest = parts.plane.name.as_str(),
                 "this nest is shut down because one of its worker threads has ended: a bird, or an actor that a bird \
@@ -91,7 +91,7 @@ impl NestParts {
 
     /// Removes this nest's row from the store, if it has one. Peers refuse the nest from then on.
     pub(crate) async fn withdraw(&self) {
-        let directory = self.storage.as_ref().and_then(|it| it.directory.clone());
+        let directory = self.storage.as_ref().and_then(|storage| storage.directory.clone());
         let Some(directory) = directory else { return };
         let withdrawn = async move { directory.withdraw().await };
         // Ignore the error: it means that the data thread has ended.

@@ -73,7 +73,7 @@ fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option
         return Some(error(StatusCode::FORBIDDEN, why));
     }
     let Some(token) = &access.token else {
-        let is_loopback = context.site.address.is_some_and(|it| it.ip().is_loopback());
+        let is_loopback = context.site.address.is_some_and(|address| address.ip().is_loopback());
         let sign_of_proxy = ["Forwarded", "X-Forwarded-For", "X-Real-IP"]
             .into_iter()
             .find(|name| request.headers().contains_key(*name))

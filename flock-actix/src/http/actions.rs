@@ -265,20 +265,24 @@ async fn remove_view(inspector: &Inspector, view: &view_removal::Request) -> Out
 }
 
 async fn stop(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
-    let listing = inspector.reminders(&BirdName::new(name)?).await.filter(|it| it.is_complete);
+    let listing =
+        inspector.reminders(&BirdName::new(name)?).await.filter(|listing| listing.is_complete);
     inspector.flock.stop(name).await?;
-    let names = listing.map(|it| it.reminders.into_iter().map(|it| it.name).collect());
+    let names = listing
+        .map(|listing| listing.reminders.into_iter().map(|reminder| reminder.name).collect());
     Ok(Done { deleted_reminders: names, ..DONE })
 }
 
 async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
     let view = inspector.flock.plane().view();
-    let Some(nest) = view.members().iter().find(|it| it.name.as_str() == name) else {
+    let Some(nest) = view.members().iter().find(|member| member.name.as_str() == name) else {
         return Err((StatusCode::NOT_FOUND, "no nest of this name is alive".to_owned()));
     };
-    let mut others =
-        view.members().iter().filter(|it| it.id != nest.id && it.state == NestState::Up);
-    if matches!(query, Query::Drain) && others.all(|it| it.weight == 0 && it.due == 0) {
+    let mut others = view
+        .members()
+        .iter()
+        .filter(|member| member.id != nest.id && member.state == NestState::Up);
+    if matches!(query, Query::Drain) && others.all(|member| member.weight == 0 && member.due == 0) {
         return Err((StatusCode::CONFLICT, "no other nest could take the birds".to_owned()));
     }
     match inspector.ask::<Result<(), String>>(nest.id, query).await {
@@ -306,11 +310,12 @@ fn describe(outcome: &Outcome) -> String {
 }
 
 pub(super) fn log(inspector: &Inspector, request: &HttpRequest, action: &str, result: &str) {
-    let user = access::credentials(request).and_then(|(user, _)| user).filter(|it| !it.is_empty());
+    let user =
+        access::credentials(request).and_then(|(user, _)| user).filter(|user| !user.is_empty());
     let user = Shown(user.as_deref().unwrap_or("a client"));
     let mut from =
-        request.peer_addr().map_or("a local socket".to_owned(), |it| it.ip().to_string());
-    if let Some(Ok(client)) = request.headers().get("x-forwarded-for").map(|it| it.to_str()) {
+        request.peer_addr().map_or("a local socket".to_owned(), |address| address.ip().to_string());
+    if let Some(Ok(client)) = request.headers().get("x-forwarded-for").map(|value| value.to_str()) {
         from += &format!(" (forwarded for {})", Shown(client));
     }
     let text = format!("{user} at {from} asked to {}: {}", Shown(action), Shown(result));

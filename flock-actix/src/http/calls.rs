@@ -73,7 +73,11 @@ pub(super) async fn respond(
             &format!("call {bird} {method} with the key {key}"),
             result,
         );
-        answer(outcome.map(|it| json!({ "done": true, "answer": as_json::part(&it, MAX_ANSWER) })))
+        answer(
+            outcome.map(
+                |encoded| json!({ "done": true, "answer": as_json::part(&encoded, MAX_ANSWER) }),
+            ),
+        )
     })
     .await
 }

@@ -66,7 +66,9 @@ impl Hosts {
                 "the header `Sec-Fetch-Site` is {}; pages of other sites can't use this API",
                 Shown(site)
             )),
-            None if is_at(origin, host) || self.origins.iter().any(|it| it == origin) => Ok(()),
+            None if is_at(origin, host) || self.origins.iter().any(|allowed| allowed == origin) => {
+                Ok(())
+            }
             None => Err(format!(
                 "the header `Origin` is {}, but `Host` is {}; pages of other sites can't use this \
                  API. If that origin is your proxy, add it to `Builder::http_hosts` with its \
@@ -91,7 +93,7 @@ fn is_at(url: &str, host: &str) -> bool {
 }
 
 fn value(request: &HttpRequest, name: impl AsHeaderName) -> Option<&str> {
-    request.headers().get(name).map(|it| it.to_str().unwrap_or_default())
+    request.headers().get(name).map(|value| value.to_str().unwrap_or_default())
 }
 
 fn authority(request: &HttpRequest) -> Option<Authority> {

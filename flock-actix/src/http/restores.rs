@@ -88,7 +88,7 @@ pub(super) async fn unflag(
         Err((_, why)) => why.clone(),
     };
     actions::log(&inspector, &http, &asked, &result);
-    actions::answer(outcome.map(|it| serde_json::json!({ "done": true, "lowered": it })))
+    actions::answer(outcome.map(|lowered| serde_json::json!({ "done": true, "lowered": lowered })))
 }
 
 /// The route of an action whose request is a `T`.

@@ -89,7 +89,8 @@ async fn rewind(
 }
 
 pub(super) fn add(scope: Scope, context: Context) -> Scope {
-    let guard = |content| from_fn(move |state, it, next| access::guard(content, state, it, next));
+    let guard =
+        |content| from_fn(move |state, request, next| access::guard(content, state, request, next));
     let bad_query = web::QueryConfig::default().error_handler(|why, _| {
         let response = error(StatusCode::BAD_REQUEST, &why);
         InternalError::from_response(why, response).into()

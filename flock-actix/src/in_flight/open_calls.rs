@@ -37,7 +37,7 @@ impl OpenCalls {
     pub(crate) fn begin(&self, message: MessageId) -> GroupId {
         let round = self.round.get();
         let mut groups = self.groups.borrow_mut();
-        let at = groups.iter().position(|it| (it.message, it.round) == (message, round));
+        let at = groups.iter().position(|group| (group.message, group.round) == (message, round));
         let at = at.unwrap_or_else(|| {
             groups.push(Group { message, round, count: 0 });
             groups.len() - 1
@@ -51,7 +51,7 @@ impl OpenCalls {
     }
 
     pub(crate) fn count(&self) -> u32 {
-        self.groups.borrow().iter().map(|it| it.count).sum()
+        self.groups.borrow().iter().map(|group| group.count).sum()
     }
 
     pub(crate) fn next_round(&self) -> u8 {
@@ -60,19 +60,19 @@ impl OpenCalls {
     }
 
     pub(crate) fn any_from(&self, rounds: &Range<u8>) -> bool {
-        self.groups.borrow().iter().any(|it| it.count > 0 && rounds.contains(&it.round))
+        self.groups.borrow().iter().any(|group| group.count > 0 && rounds.contains(&group.round))
     }
 
     /// Whether a call with this message is still open from an earlier round.
     pub(crate) fn is_slow(&self, message: MessageId) -> bool {
-        let is_old = |it: &Group| it.count > 0 && it.round < self.round.get();
-        self.groups.borrow().iter().any(|it| it.message == message && is_old(it))
+        let is_old = |group: &Group| group.count > 0 && group.round < self.round.get();
+        self.groups.borrow().iter().any(|group| group.message == message && is_old(group))
     }
 
     /// Lists the open calls for the log, as in `2 × Poll, 1 × Export`.
     pub(crate) fn describe(&self, name: impl Fn(MessageId) -> Option<&'static str>) -> String {
         let mut counts = SortedMap::<_, u32>::new();
-        for group in self.groups.borrow().iter().filter(|it| it.count > 0) {
+        for group in self.groups.borrow().iter().filter(|group| group.count > 0) {
             let own = if group.message == HOLD { "transaction" } else { "reminder or idle save" };
             let name = name(group.message).unwrap_or(own);
             *counts.entry(name).or_default() += group.count;

@@ -62,7 +62,7 @@ pub(super) struct Found {
 impl Search {
     /// Says what is wrong with the parameters.
     pub(crate) fn check(&self) -> Result<(), String> {
-        if !STATES.iter().any(|it| self.takes(it)) {
+        if !STATES.iter().any(|state| self.takes(state)) {
             return Err(format!("`state` is one of: {}", STATES.join(", ")));
         }
         if self.includes_store() && !self.after.is_empty() {
@@ -202,13 +202,13 @@ pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> O
     let entry = plane.table.find(name.as_str(), name.hash64());
     let followers = Feeds::of(plane).publishers.find(&name).map(|feed| feed.followers());
     let local = entry.and_then(|entry| {
-        entry.with(|it| {
-            let (restarts, last_restart) = it.restarts();
-            let (nest, state) = (plane.name.clone(), census::label(&it.phase).to_owned());
-            let (fence, queued) = (it.instance.as_ref()?.fence().0.to_string(), it.inbox.len());
+        entry.with(|bird| {
+            let (restarts, last_restart) = bird.restarts();
+            let (nest, state) = (plane.name.clone(), census::label(&bird.phase).to_owned());
+            let (fence, queued) = (bird.instance.as_ref()?.fence().0.to_string(), bird.inbox.len());
             Some((
                 Instance { nest, state, fence, queued, restarts, last_restart, followers },
-                it.phase.clone(),
+                bird.phase.clone(),
             ))
         })
     });
@@ -217,7 +217,7 @@ pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> O
         let species = nest.find(&name).and_then(|bird| plane.species(bird.species));
         let waits_for = waits_for(nest, &name, phase, species.is_some());
         Details {
-            species: species.map(|it| it.name.to_owned()),
+            species: species.map(|species| species.name.to_owned()),
             asleep: nest.is_asleep(&name),
             instance,
             waits_for,
@@ -325,8 +325,9 @@ impl Inspector {
             self.reminders(&name),
         );
         let Some(listing) = listing else { return Ok(None) };
-        let is_its =
-            |kept: &Kept| listing.species.is_none_or(|it| it == SpeciesId::of(&kept.species));
+        let is_its = |kept: &Kept| {
+            listing.species.is_none_or(|species| species == SpeciesId::of(&kept.species))
+        };
         let stored = match stored {
             // The row may be that of an earlier bird of another species.
             Ok(kept) => Ok(kept.filter(is_its)),
@@ -341,8 +342,9 @@ impl Inspector {
             (None, Ok(None)) => return Ok(None),
             (None, Err(why)) => return Err(why.clone()),
         };
-        let (nest, mut species, labels, grounded) =
-            known.map(|it| (it.nest, it.species, it.labels, it.grounded)).unwrap_or_default();
+        let (nest, mut species, labels, grounded) = known
+            .map(|bird| (bird.nest, bird.species, bird.labels, bird.grounded))
+            .unwrap_or_default();
         let (mut instances, mut waits_for, mut events) = (Vec::new(), Vec::new(), Vec::new());
         for (member, answer) in answers {
             match answer {
@@ -365,7 +367,7 @@ impl Inspector {
         let state = if grounded.is_some() { "grounded" } else { state }.into();
         let store_error = stored.as_ref().err().cloned();
         let stored = stored.ok().flatten();
-        let species = species.or_else(|| stored.as_ref().map(|it| it.species.clone()));
+        let species = species.or_else(|| stored.as_ref().map(|kept| kept.species.clone()));
         Ok(Some(json!(Bird {
             row: Row { name: name.to_string(), species, nest, state },
             grounded,

@@ -20,12 +20,12 @@ pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
     let all = merged(symptoms);
     let cause_of = |effect: &Shared<'_>| {
         let mut topics = effect.symptom.explained_by.iter();
-        topics.find_map(|topic| all.iter().position(|it| it.symptom.topic == *topic))
+        topics.find_map(|topic| all.iter().position(|other| other.symptom.topic == *topic))
     };
-    let causes = all.iter().enumerate().filter(|(_, it)| cause_of(it).is_none());
+    let causes = all.iter().enumerate().filter(|(_, problem)| cause_of(problem).is_none());
     let causes = causes.map(|(at, Shared { nests, symptom, .. })| {
-        let effects = all.iter().filter(|it| cause_of(it) == Some(at));
-        let effects: Vec<_> = effects.map(|it| it.symptom.wording.advice().text).collect();
+        let effects = all.iter().filter(|problem| cause_of(problem) == Some(at));
+        let effects: Vec<_> = effects.map(|effect| effect.symptom.wording.advice().text).collect();
         let Advice { text, error } = symptom.wording.advice();
         let nests = nests.iter().map(ToString::to_string).collect();
         Cause { kind: symptom.topic.kind, nests, text, error, effects }
@@ -37,11 +37,14 @@ fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<Shared<'a>> {
     let mut all = Vec::<Shared<'a>>::new();
     for (nest, symptom) in symptoms {
         let text = symptom.wording.advice().text;
-        match all.iter_mut().find(|it| it.symptom.topic == symptom.topic || it.first_text == text) {
+        match all
+            .iter_mut()
+            .find(|known| known.symptom.topic == symptom.topic || known.first_text == text)
+        {
             Some(shared) => {
                 shared.nests.insert(nest);
                 shared.symptom.wording.merge(&symptom.wording);
-                shared.symptom.explained_by.retain(|it| symptom.explained_by.contains(it));
+                shared.symptom.explained_by.retain(|topic| symptom.explained_by.contains(topic));
             }
             None => all.push(Shared {
                 nests: SortedSet::from_iter([*nest]),
@@ -62,7 +65,7 @@ mod tests {
 
     /// Each symptom is that of another nest.
     fn causes(symptoms: [Symptom; 3]) -> Vec<Value> {
-        let nests = ["a", "b", "c"].map(|it| NestName::new(it).expect("a name"));
+        let nests = ["a", "b", "c"].map(|name| NestName::new(name).expect("a name"));
         let all: Vec<_> = nests.iter().zip(symptoms).collect();
         serde_json::from_value(json!(document(&all))).expect("a list")
     }

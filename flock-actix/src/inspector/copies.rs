@@ -71,7 +71,7 @@ async fn of_bird(copies: Copies<'_>, withheld: Option<&str>) -> Result<Value, Re
         let mut listed = KeptCopy { head, more_entries: None, state: None, entries: None };
         if withheld.is_none() && shown.len() < WITH_VALUES {
             let mut parts = copies.parts(copy.id, ENTRIES + 1).await?;
-            let entries = parts.iter().filter(|it| matches!(it, Part::Entry(..))).count();
+            let entries = parts.iter().filter(|part| matches!(part, Part::Entry(..))).count();
             listed.more_entries = Some(parts.pop_if(|_| entries > ENTRIES).is_some());
             let Values { state, entries } = values(parts, [stored::MAX_STATE, stored::MAX_VALUE]);
             listed.state = state;
@@ -96,7 +96,7 @@ async fn page_of_copy(
     let after = after.map_err(|_| Refusal::Invalid("`after` isn't a page's `next`".into()))?;
     let copy = copies.find(id).await?.ok_or(Refusal::NoSuchCopy)?;
     let (parts, next) = copies.page(copy.id, &after).await?;
-    let next = next.map(|it| BASE64URL_NOPAD.encode(&it));
+    let next = next.map(|key| BASE64URL_NOPAD.encode(&key));
     Ok(json!(PageOfCopy { next, values: values(parts, [usize::MAX; 2]) }))
 }
 
@@ -110,13 +110,13 @@ async fn page_of_species(
     let after = after.map_err(RequestError::from)?;
     let summary = |name: BirdName| async move {
         let all = Copies { storage, name: &name }.list().await?;
-        let newest = all.first().map(|it| describe(it, storage.clocks.system_time()));
+        let newest = all.first().map(|copy| describe(copy, storage.clocks.system_time()));
         Ok(newest.map(|newest| Bird { name, copies: all.len(), newest }))
     };
     let page = walk::page(storage, wire_name(plane, species), after.as_ref(), summary).await?;
     let (read, next) = (page.len(), page.last().map(|(name, _)| name.clone()));
     let birds: Result<Vec<_>, Refusal> =
-        page.into_iter().filter_map(|(_, it)| it.transpose()).collect();
+        page.into_iter().filter_map(|(_, summary)| summary.transpose()).collect();
     Ok(json!(OfSpecies { birds: birds?, read: read as u64, next }))
 }
 

@@ -29,11 +29,13 @@ pub(crate) struct Share {
 impl Share {
     pub(super) fn of(flock: &Flock) -> Self {
         let Some(storage) = flock.storage() else { return Self::default() };
-        let durable = flock.plane().all_species().filter(|it| it.rules.durable);
-        let mut share =
-            Self { birds: durable.map(|it| (it.name.into(), 0)).collect(), ..Self::default() };
+        let durable = flock.plane().all_species().filter(|species| species.rules.durable);
+        let mut share = Self {
+            birds: durable.map(|species| (species.name.into(), 0)).collect(),
+            ..Self::default()
+        };
         for (species, found) in storage.failing.each(|species, found| (species, found.clone())) {
-            let mut listed: Vec<&BirdName> = found.work.iter().map(|it| &it.bird).collect();
+            let mut listed: Vec<&BirdName> = found.work.iter().map(|work| &work.bird).collect();
             sort_by(&mut listed, Ord::cmp);
             listed.dedup();
             share.has_more |= listed.len() < found.birds;
@@ -86,9 +88,11 @@ impl Inspector {
         let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
         // Both actions change a row of the inbox, whatever it waits for.
-        let rows = rows.into_iter().map(|it| with_remedies(it, None));
-        let work =
-            work.iter().take(MAX_LISTED).map(|it| with_remedies(json!(it), it.waits_for.as_ref()));
+        let rows = rows.into_iter().map(|row| with_remedies(row, None));
+        let work = work
+            .iter()
+            .take(MAX_LISTED)
+            .map(|work| with_remedies(json!(work), work.waits_for.as_ref()));
         let work = work.chain(rows).collect();
         let species = birds.into_iter().map(|(name, birds)| FailingBirds { name, birds }).collect();
         json!(Failing { species, work, more, silent })

@@ -32,14 +32,14 @@ impl Inspector {
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(inbox) = storage.store.inbox() else { return Ok(Vec::new()) };
         let mut rows = within(STORE_DEADLINE, inbox.failing(&storage.flock, LISTED)).await?;
-        sort_by_key(&mut rows, |it| it.id);
+        sort_by_key(&mut rows, |row| row.id);
         let shown = |row: &InboxRow| {
             let failure = row.failure()?;
             Some(json!({
                 "bird": row.bird, "kind": WorkKind::Inbox, "name": row.method, "type": row.method,
                 "id": row.id.number.to_string(), "limit_key": null,
                 "attempts": failure.failures, "error": failure.error,
-                "since_ms": row.inserted_at / 1000, "next_attempt_ms": failure.retry_at.map(|it| it / 1000),
+                "since_ms": row.inserted_at / 1000, "next_attempt_ms": failure.retry_at.map(|micros| micros / 1000),
                 "waits_for": failure.retry_at.is_none().then_some(Awaited::Operator),
             }))
         };

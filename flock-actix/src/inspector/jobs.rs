@@ -35,8 +35,8 @@ impl Figures {
 
     fn busiest_keys(&self) -> Vec<Key> {
         let both = [&self.running.keys, &self.pending.waiting.keys];
-        let counts = |key: &str| both.map(|it| it.get(key).copied().unwrap_or(0));
-        let keys: SortedSet<_> = both.iter().flat_map(|it| it.keys()).collect();
+        let counts = |key: &str| both.map(|jobs| jobs.get(key).copied().unwrap_or(0));
+        let keys: SortedSet<_> = both.iter().flat_map(|jobs| jobs.keys()).collect();
         let mut keys: Vec<_> = keys.into_iter().map(|key| (key, counts(key))).collect();
         sort_by_key(&mut keys, |(_, [running, waiting])| Reverse(running.saturating_add(*waiting)));
         let keys = keys.into_iter().take(KEYS_LISTED);
@@ -49,7 +49,7 @@ pub(super) fn of_nest(flock: &Flock) -> Types {
     let Some(storage) = flock.storage() else { return Types::new() };
     let mut types = jobs::figures(storage);
     for Backlog { keys, .. } in
-        types.values_mut().flat_map(|it| [&mut it.running, &mut it.pending.waiting])
+        types.values_mut().flat_map(|figures| [&mut figures.running, &mut figures.pending.waiting])
     {
         let mut all: Vec<_> = std::mem::take(keys).into_iter().collect();
         sort_by_key(&mut all, |(_, jobs)| Reverse(*jobs));

@@ -65,13 +65,13 @@ impl Reports {
     }
 
     fn problems<'a>(&'a self, me: &NestName, lost: &'a [LostNest]) -> Vec<(&'a NestName, Symptom)> {
-        let my_view = self.fresh().find(|(name, _)| *name == me).map(|(_, it)| it.view);
+        let my_view = self.fresh().find(|(name, _)| *name == me).map(|(_, report)| report.view);
         // The other lost nests may still run, and each nest reports that it is cut off from them.
-        let dead = lost.iter().filter(|it| it.has_ended);
-        let mut problems: Vec<_> = dead.map(|it| (&it.name, Symptom::plain(DOWN))).collect();
+        let dead = lost.iter().filter(|nest| nest.has_ended);
+        let mut problems: Vec<_> = dead.map(|nest| (&nest.name, Symptom::plain(DOWN))).collect();
         sort_by_key(&mut problems, |(nest, _)| *nest);
         for (nest, report) in self.fresh() {
-            problems.extend(report.symptoms().into_iter().map(|it| (nest, it)));
+            problems.extend(report.symptoms().into_iter().map(|symptom| (nest, symptom)));
             if my_view.is_some_and(|view| view != report.view) {
                 let text = format!(
                     "this nest disagrees with {me} about the members. If that lasts, check the \
@@ -80,7 +80,9 @@ impl Reports {
                 problems.push((nest, Symptom::plain(&text)));
             }
         }
-        for (nest, Known { grounded, .. }) in self.nests.iter().filter(|(_, it)| it.grounded > 0) {
+        for (nest, Known { grounded, .. }) in
+            self.nests.iter().filter(|(_, known)| known.grounded > 0)
+        {
             let wording = Wording::counted(
                 "crashes have grounded ",
                 Count(*grounded, "bird"),
@@ -89,7 +91,8 @@ impl Reports {
             );
             problems.push((nest, Symptom::new(Kind::BirdsGrounded.about(""), wording)));
         }
-        for (nest, _) in self.nests.iter().filter(|(_, it)| it.absent == Some(Absent::Silent)) {
+        for (nest, _) in self.nests.iter().filter(|(_, known)| known.absent == Some(Absent::Silent))
+        {
             problems.push((nest, Symptom::plain(SILENT)));
         }
         problems
@@ -145,19 +148,21 @@ impl Inspector {
 
     pub(crate) async fn cluster(&self) -> Option<Value> {
         let (reports, plane) = (self.reports().await?, self.flock.plane());
-        let species: SortedSet<_> = reports.fresh().flat_map(|(_, it)| &it.species).collect();
-        let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
+        let species: SortedSet<_> =
+            reports.fresh().flat_map(|(_, report)| &report.species).collect();
+        let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, report)| &report.busiest).collect();
         sort_by(&mut busiest, |a, b| {
-            let [a, b] = [a, b].map(|it| it.handled_per_second + it.events_per_second);
+            let [a, b] = [a, b].map(|bird| bird.handled_per_second + bird.events_per_second);
             b.total_cmp(&a)
         });
         busiest.truncate(LISTED);
-        let waited_for = most_waited_for(reports.fresh().flat_map(|(_, it)| &it.waited_for));
+        let waited_for =
+            most_waited_for(reports.fresh().flat_map(|(_, report)| &report.waited_for));
         let lost = lock(&self.flock.core().status).lost.clone();
         let problems = reports.problems(&plane.name, &lost);
-        let texts = problems.iter().map(|(nest, it)| Problem {
+        let texts = problems.iter().map(|(nest, symptom)| Problem {
             nest: nest.to_string(),
-            text: it.wording.advice().to_string(),
+            text: symptom.wording.advice().to_string(),
         });
         Some(json!(Cluster {
             nest: plane.name.clone(),
@@ -176,21 +181,21 @@ impl Inspector {
         let (view, status) = (plane.view(), lock(&self.flock.core().status).clone());
         let (unknown, birds) = (Known::default(), reports.birds().max(1));
         let nests = status.states.iter().map(|(name, (state, since))| {
-            let member = view.members().iter().find(|it| it.name == *name);
-            let profile = member.and_then(|it| it.profile.as_ref());
-            let lost = status.lost.iter().find(|it| it.name == *name);
+            let member = view.members().iter().find(|member| member.name == *name);
+            let profile = member.and_then(|member| member.profile.as_ref());
+            let lost = status.lost.iter().find(|lost| lost.name == *name);
             let known = reports.nests.get(name).unwrap_or(&unknown);
-            let address = member.map(|it| &*it.address).or(lost.map(|it| &*it.address));
+            let address = member.map(|member| &*member.address).or(lost.map(|lost| &*lost.address));
             json!(Nest {
                 name: name.to_string(),
                 address: address.map(String::from),
                 state: state.to_string(),
                 state_seconds: plane.now().since(*since).as_secs(),
-                weight: member.map_or(0, |it| it.weight),
-                labels: profile.map(|it| it.labels.iter().cloned().collect()),
-                zone: profile.and_then(|it| it.zone.clone()),
-                pending_weight: member.map_or(0, |it| it.due),
-                ring_share: member.map_or(0.0, |it| view.ring().share(it.id)),
+                weight: member.map_or(0, |member| member.weight),
+                labels: profile.map(|profile| profile.labels.iter().cloned().collect()),
+                zone: profile.and_then(|profile| profile.zone.clone()),
+                pending_weight: member.map_or(0, |member| member.due),
+                ring_share: member.map_or(0.0, |member| view.ring().share(member.id)),
                 birds: known.owned,
                 bird_share: known.owned as f64 / birds as f64,
                 stale: !known.is_fresh,
@@ -211,22 +216,23 @@ impl Inspector {
     /// The names of the durable species of all nests, as each has last reported them.
     pub(super) async fn durable_species(&self) -> Vec<String> {
         let Some(reports) = self.reports().await else { return Vec::new() };
-        let last = reports.nests.values().filter_map(|it| it.last.as_ref());
-        let names: SortedSet<_> = last.flat_map(|(it, _)| it.by_species.durable()).collect();
+        let last = reports.nests.values().filter_map(|known| known.last.as_ref());
+        let names: SortedSet<_> =
+            last.flat_map(|(report, _)| report.by_species.durable()).collect();
         names.into_iter().cloned().collect()
     }
 
     pub(crate) async fn moves(&self) -> Option<Value> {
         let reports = self.reports().await?;
         let sum = |of: fn(&Figures) -> u64| {
-            reports.fresh().map(|(_, it)| of(&it.figures)).fold(0, u64::saturating_add)
+            reports.fresh().map(|(_, report)| of(&report.figures)).fold(0, u64::saturating_add)
         };
         Some(json!({
-            "moving": sum(|it| it.moving as u64),
-            "waiting": sum(|it| it.waiting_to_move as u64),
-            "moved": sum(|it| it.moved),
-            "merged": sum(|it| it.merged),
-            "moves": reports.fresh().flat_map(|(_, it)| &it.moves).collect::<Vec<_>>(),
+            "moving": sum(|figures| figures.moving as u64),
+            "waiting": sum(|figures| figures.waiting_to_move as u64),
+            "moved": sum(|figures| figures.moved),
+            "merged": sum(|figures| figures.merged),
+            "moves": reports.fresh().flat_map(|(_, report)| &report.moves).collect::<Vec<_>>(),
         }))
     }
 
@@ -235,9 +241,10 @@ impl Inspector {
         let nests = view
             .members()
             .iter()
-            .map(|it| json!({ "name": it.name, "share": view.ring().share(it.id) }));
+            .map(|member| json!({ "name": member.name, "share": view.ring().share(member.id) }));
         let owners = (0..RING_SLOTS).filter_map(|slot| view.owner(u64::MAX / RING_SLOTS * slot));
-        let slots = owners.filter_map(|id| view.members().iter().position(|it| it.id == id));
+        let slots =
+            owners.filter_map(|id| view.members().iter().position(|member| member.id == id));
         json!({ "nests": nests.collect::<Value>(), "slots": slots.collect::<Value>() })
     }
 }

@@ -23,11 +23,11 @@ pub fn plain_json(item: &Item) -> Result<Vec<Value>, String> {
         Item::Bird(row) if row.record.is_empty() && row.status == Status::Deleted => Ok(Vec::new()),
         Item::Bird(row) => of_bird(row).map_err(|why| format!("{}: {why}", row.name)),
         Item::Entry(piece) => {
-            of_entry(piece).map(|it| vec![it]).map_err(|why| format!("{}: {why}", piece.name))
+            of_entry(piece).map(|entry| vec![entry]).map_err(|why| format!("{}: {why}", piece.name))
         }
         Item::InboxRow(row) => Ok(vec![json!({
             "type": "inbox_row", "bird": row.bird, "method": row.method, "args": row.args,
-            "inserted_at": rfc3339(row.inserted_at), "error": row.failure().map(|it| &it.error),
+            "inserted_at": rfc3339(row.inserted_at), "error": row.failure().map(|failure| &failure.error),
         })]),
         Item::Receipt(..) | Item::View(_) | Item::ViewRow(_) | Item::ViewGap(_) => Ok(Vec::new()),
     }
@@ -41,7 +41,7 @@ fn of_bird(Row { name, species, status, record, .. }: &Row) -> Result<Vec<Value>
         all.push(json!({
             "type": "bird", "bird": name, "species": species, "stopped": *status == Status::Stopped,
             "args": (!record.args.is_empty()).then(|| whole(&record.args)).transpose()?,
-            "state": state.map(|it| whole(&it.value)).transpose()?, "version": state.map(|it| it.version),
+            "state": state.map(|state| whole(&state.value)).transpose()?, "version": state.map(|state| state.version),
         }));
     }
     reminders::export(name, &record, &mut all)?;
@@ -54,13 +54,14 @@ fn of_entry(Piece { name, key, value }: &Piece) -> Result<Value, String> {
     let (space, key) = KeySpace::split(key);
     let version = codec::split_version(value).0;
     let value = whole(value)?;
-    Ok(match space.is_log() {
-        true => json!({
+    Ok(if space.is_log() {
+        json!({
             "type": "item", "bird": name, "log": space.name(), "position": position_of(&key), "value": value,
             "version": version,
-        }),
-        false => json!({
+        })
+    } else {
+        json!({
             "type": "entry", "bird": name, "map": space.name(), "key": whole(&key)?, "value": value, "version": version,
-        }),
+        })
     })
 }

@@ -39,8 +39,8 @@ impl Inspector {
         let read = move |nest: &Nest| (nest.find(&bird), nest.reminders_of(&bird));
         let (bird, in_memory) = self.flock.inspect(read).await?;
         let mut reminders: Vec<ListedReminder> =
-            in_memory.iter().map(|it| Reminder::of(it).into()).collect();
-        let species = bird.map(|it| it.species);
+            in_memory.iter().map(|reminder| Reminder::of(reminder).into()).collect();
+        let species = bird.map(|bird| bird.species);
         let keeper = self.keeper(species);
         let stored = match keeper {
             None => Some(Vec::new()),

@@ -51,7 +51,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn symptoms(&self) -> Vec<Symptom> {
-        let from_texts = || self.problems.iter().map(|it| Symptom::of_older_nest(it)).collect();
+        let from_texts = || self.problems.iter().map(|text| Symptom::of_older_nest(text)).collect();
         self.symptoms.clone().unwrap_or_else(from_texts)
     }
 }
@@ -61,11 +61,12 @@ impl StoreFigures {
         let (counters, times) =
             (&storage.client.counters, *lock(&storage.client.counters.commit_times));
         let rates = commits.add(now, Tally { count: times.count(), failures: 0, times });
-        let errors = [Operation::Read, Operation::Commit].map(|it| &counters.errors[it as usize]);
+        let errors = [Operation::Read, Operation::Commit]
+            .map(|operation| &counters.errors[operation as usize]);
         Self {
             problem: storage.client.problem(),
-            commits_per_second: rates.as_ref().map(|it| it.per_second),
-            commit_p99_seconds: rates.and_then(|it| it.p99_seconds),
+            commits_per_second: rates.as_ref().map(|rates| rates.per_second),
+            commit_p99_seconds: rates.and_then(|rates| rates.p99_seconds),
             errors: errors.iter().map(|count| count.load(Relaxed)).sum(),
             backlog: storage.committer.backlog(),
             outbox_messages: outbox::waiting(storage).0,
@@ -91,13 +92,15 @@ struct Activity {
 }
 
 fn busiest(mut birds: Vec<Activity>, nest: &NestName, seconds: f64) -> Vec<Busy> {
-    sort_by_key(&mut birds, |it| u64::from(it.handled) + u64::from(it.events) + it.queued as u64);
-    let busiest = birds.into_iter().rev().take(LISTED).map(|it| Busy {
-        name: it.name,
+    sort_by_key(&mut birds, |bird| {
+        u64::from(bird.handled) + u64::from(bird.events) + bird.queued as u64
+    });
+    let busiest = birds.into_iter().rev().take(LISTED).map(|bird| Busy {
+        name: bird.name,
         nest: nest.clone(),
-        handled_per_second: f64::from(it.handled) / seconds,
-        events_per_second: f64::from(it.events) / seconds,
-        queued: it.queued,
+        handled_per_second: f64::from(bird.handled) / seconds,
+        events_per_second: f64::from(bird.events) / seconds,
+        queued: bird.queued,
     });
     busiest.collect()
 }
@@ -155,23 +158,29 @@ impl Reporter {
         let (now, kinds) = (Instant::now(), Calls::by_kind(plane));
         let by_species = self.kinds.add(now, flock, &census, &kinds);
         let mut report = Report { owned: census.owned, by_species, ..Report::default() };
-        report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
+        report.species = plane.all_species().map(|species| species.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
         figures.followers = Some(feeds.counts.followers.load(Relaxed));
         figures.sockets = Some(feeds.streams.open_sockets.count());
         let published = Tally { count: feeds.counts.published.load(Relaxed), ..Tally::default() };
-        figures.events_per_second = self.events.add(now, published).map(|it| it.per_second);
-        figures.restarts =
-            plane.all_species().flat_map(|it| &it.restarts).map(|it| it.load(Relaxed)).sum();
+        figures.events_per_second = self.events.add(now, published).map(|rates| rates.per_second);
+        figures.restarts = plane
+            .all_species()
+            .flat_map(|species| &species.restarts)
+            .map(|count| count.load(Relaxed))
+            .sum();
         figures.birds.extend((census.unplaced > 0).then(|| ("unplaced".into(), census.unplaced)));
         for ((_, state), count) in census.birds {
             *figures.birds.entry(state.to_owned()).or_default() += count;
         }
         figures.app_version = plane.settings.app_version.clone();
         figures.memory_bytes = process::memory();
-        figures.store = flock.storage().map(|it| StoreFigures::of(it, now, &mut self.commits));
-        let waits = flock.storage().map(|it| transactions::stats(it).waited_for(it.clocks.now()));
+        figures.store =
+            flock.storage().map(|storage| StoreFigures::of(storage, now, &mut self.commits));
+        let waits = flock
+            .storage()
+            .map(|storage| transactions::stats(storage).waited_for(storage.clocks.now()));
         report.waited_for = most_waited_for(waits.iter().flatten());
         let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
         if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {
@@ -181,7 +190,7 @@ impl Reporter {
             figures.calls_per_second = Some(rates.per_second);
             figures.failures_per_second = Some(rates.failures_per_second);
             figures.p99_seconds = rates.p99_seconds;
-            let handled = busy.iter().map(|it| u64::from(it.handled)).sum::<u64>();
+            let handled = busy.iter().map(|bird| u64::from(bird.handled)).sum::<u64>();
             figures.handled_per_second = Some(handled as f64 / seconds);
             report.busiest = busiest(busy, &plane.name, seconds);
         }
@@ -211,12 +220,12 @@ fn with_moves(mut report: Report, nest: &Nest, me: &NestName) -> Report {
     (figures.moving, figures.waiting_to_move) = nest.move_counts();
     figures.idle_ends = counters.idle_ends;
     (figures.moved, figures.merged) = (counters.moves, counters.merges);
-    let moves = nest.moves().take(LISTED).map(|it| Move {
-        bird: it.bird,
+    let moves = nest.moves().take(LISTED).map(|moving| Move {
+        bird: moving.bird,
         from: me.clone(),
-        to: it.to.and_then(|id| view.member(id)).map(|member| member.name.clone()),
-        reason: it.reason.as_str().to_owned(),
-        seconds: it.elapsed.as_secs_f64(),
+        to: moving.to.and_then(|id| view.member(id)).map(|member| member.name.clone()),
+        reason: moving.reason.as_str().to_owned(),
+        seconds: moving.elapsed.as_secs_f64(),
     });
     Report { moves: moves.collect(), ..report }
 }

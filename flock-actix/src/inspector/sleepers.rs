@@ -42,18 +42,19 @@ impl Inspector {
             return Ok(Sleepers::default());
         }
         let mut species = self.durable_species().await;
-        species.retain(|it| search.species.is_empty() || *it == search.species);
+        species.retain(|name| search.species.is_empty() || *name == search.species);
         let mut found: Sleepers =
             self.ask_store(Query::Sleepers(search.clone(), species.clone())).await?;
         if found.is_total_partial
             && search.name.is_empty()
             && let Ok(Some(counts)) = self.stored_counts().await
         {
-            let counts = species.iter().filter_map(|it| counts.species.get(it));
-            let counts = counts.flat_map(|it| [("asleep", it.asleep), ("stopped", it.stopped)]);
+            let counts = species.iter().filter_map(|name| counts.species.get(name));
+            let counts =
+                counts.flat_map(|count| [("asleep", count.asleep), ("stopped", count.stopped)]);
             let total = counts
                 .filter(|(state, _)| search.takes(state))
-                .fold(0, |sum, (_, it)| it.saturating_add(sum));
+                .fold(0, |sum, (_, birds)| birds.saturating_add(sum));
             (found.total, found.is_total_partial) = (total.max(found.total), false);
         }
         Ok(found)
@@ -72,17 +73,17 @@ impl Inspector {
         let counts_all = !part.is_empty() && search.after.is_empty();
         // The species that is furthest behind goes next, so all names up to its cursor have been seen.
         let mut cursors: SortedSet<_> =
-            species.iter().map(|it| (search.after.clone(), it)).collect();
+            species.iter().map(|name| (search.after.clone(), name)).collect();
         while let Some((after, species)) = cursors.pop_first() {
-            let is_full = found.birds.get(search.limit()).is_some_and(|it| it.name <= after);
+            let is_full = found.birds.get(search.limit()).is_some_and(|row| row.name <= after);
             if after > search.after && (begun.elapsed() > patience || (is_full && !counts_all)) {
                 found.searched_to = Some(after);
                 break;
             }
             let (mut birds, next) = page(&self.flock, species, &after).await?;
-            cursors.extend(next.map(|it| (it, species)));
-            birds.retain(|it| {
-                search.takes(state(it)) && it.name.as_str().to_lowercase().contains(&part)
+            cursors.extend(next.map(|after| (after, species)));
+            birds.retain(|bird| {
+                search.takes(state(bird)) && bird.name.as_str().to_lowercase().contains(&part)
             });
             let (registered, asleep) = split_by_registry(&self.flock, birds).await?;
             found.total += asleep.len();
@@ -123,7 +124,7 @@ pub(super) async fn page(
     let read = storage.store.browse(&storage.flock, species, after.as_ref(), NAMES_AT_ONCE);
     let birds = within(QUERY_LIMIT, read).await?;
     let next =
-        birds.last().filter(|_| birds.len() >= NAMES_AT_ONCE).map(|it| it.name.as_str().into());
+        birds.last().filter(|_| birds.len() >= NAMES_AT_ONCE).map(|bird| bird.name.as_str().into());
     Ok((birds, next))
 }
 

@@ -51,7 +51,9 @@ impl Windows {
         kinds: &SortedMap<Kind, Calls>,
     ) -> AllSpecies {
         let mut all = SortedMap::<String, Species>::new();
-        let failing = flock.storage().map(|it| it.failing.each(|name, it| (name, it.lasting)));
+        let failing = flock
+            .storage()
+            .map(|storage| storage.failing.each(|name, found| (name, found.lasting)));
         let failing: SortedMap<_, _> = failing.into_iter().flatten().collect();
         let handled = |(name, handled): (&str, _)| {
             (name.into(), CallFigures { handled, ..Default::default() })
@@ -62,9 +64,9 @@ impl Windows {
             let figures = Species {
                 renamed_to: (species.shown_as != species.name).then(|| species.shown_as.into()),
                 durable: species.rules.durable,
-                birds: btree_map(birds.map(|((_, state), it)| ((*state).into(), *it as u64))),
+                birds: btree_map(birds.map(|((_, state), count)| ((*state).into(), *count as u64))),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
-                failing: failing.get(species.name).map_or(0, |it| *it as u64),
+                failing: failing.get(species.name).map_or(0, |count| *count as u64),
                 wakes: species.wakes.load(Relaxed),
                 could_stay_awake: species.sleep == Sleep::AfterDefaultTime,
                 messages: species.handled.all().map(handled).collect(),
@@ -85,9 +87,9 @@ impl Windows {
             let figures = CallFigures {
                 calls,
                 failures: btree_map(failures.map(|(how, count)| (how.into(), count))),
-                calls_per_second: rates.as_ref().map(|it| it.per_second),
-                failures_per_second: rates.as_ref().map(|it| it.failures_per_second),
-                p99_seconds: rates.and_then(|it| it.p99_seconds),
+                calls_per_second: rates.as_ref().map(|rates| rates.per_second),
+                failures_per_second: rates.as_ref().map(|rates| rates.failures_per_second),
+                p99_seconds: rates.and_then(|rates| rates.p99_seconds),
                 ..CallFigures::default()
             };
             all.entry(species.into())
@@ -120,7 +122,7 @@ impl AllSpecies {
     }
 
     pub(super) fn durable(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().filter(|(_, it)| it.durable).map(|(name, _)| name)
+        self.0.iter().filter(|(_, species)| species.durable).map(|(name, _)| name)
     }
 
     /// The answer to `/api/species`.

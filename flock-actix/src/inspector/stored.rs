@@ -40,7 +40,7 @@ impl Inspector {
     pub(super) fn keeper(&self, species: Option<SpeciesId>) -> Option<NestId> {
         let view = self.flock.plane().view();
         let keepers = view.members().iter().filter(|member| {
-            let mut durable = member.profile.iter().flat_map(|it| &it.durable);
+            let mut durable = member.profile.iter().flat_map(|profile| &profile.durable);
             durable.any(|&its| species.is_none_or(|species| its == species))
         });
         keepers.map(|member| member.id).min_by_key(|&id| id != view.me())
@@ -133,19 +133,25 @@ impl Kept {
                 storage.client.read(|store, flock| store.entries(flock, name, &after, LISTED + 1));
             let mut page = read.await?;
             page.retain(|(key, _)| !is_item(key));
-            for it in &page {
-                maps.entry(KeySpace::split(&it.0).0).or_default().push(entry_within(it, MAX_VALUE));
+            for entry in &page {
+                maps.entry(KeySpace::split(&entry.0).0)
+                    .or_default()
+                    .push(entry_within(entry, MAX_VALUE));
             }
             let Some((last, _)) = page.get(LISTED) else { break };
             let space = KeySpace::split(last).0;
-            let rest = space.ranges().into_iter().find(|it| it.contains(last));
-            let is_full = maps.get(&space).is_some_and(|it| it.len() > LISTED);
-            after = rest.filter(|_| is_full).map_or(last.clone(), |it| it.end);
+            let rest = space.ranges().into_iter().find(|range| range.contains(last));
+            let is_full = maps.get(&space).is_some_and(|entries| entries.len() > LISTED);
+            after = rest.filter(|_| is_full).map_or(last.clone(), |range| range.end);
         }
         let each = room_for_each(maps.len());
-        self.more_entries = maps.len() > LISTED_MAPS || maps.values().any(|it| it.len() > each);
+        self.more_entries =
+            maps.len() > LISTED_MAPS || maps.values().any(|entries| entries.len() > each);
         self.entries = Some(
-            maps.into_values().take(LISTED_MAPS).flat_map(|it| it.into_iter().take(each)).collect(),
+            maps.into_values()
+                .take(LISTED_MAPS)
+                .flat_map(|entries| entries.into_iter().take(each))
+                .collect(),
         );
         Ok(())
     }

@@ -53,7 +53,7 @@ impl Inspector {
 }
 
 async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
-    let time_ms = flock.storage().map(|it| it.clocks.system_time() / 1000);
+    let time_ms = flock.storage().map(|storage| storage.clocks.system_time() / 1000);
     let mut counts = Counts { time_ms, ..Counts::default() };
     for species in species {
         let (mut count, mut cursor) = (Count::default(), Some(String::new()));
@@ -61,7 +61,7 @@ async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
             let (birds, next) = page(&flock, &species, &after).await?;
             count.stored += birds.len();
             let (_, birds) = split_by_registry(&flock, birds).await?;
-            let stopped = birds.iter().filter(|it| it.status == Status::Stopped).count();
+            let stopped = birds.iter().filter(|bird| bird.status == Status::Stopped).count();
             count.stopped += stopped;
             count.asleep += birds.len() - stopped;
             cursor = next;

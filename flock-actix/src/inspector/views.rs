@@ -25,7 +25,7 @@ impl Inspector {
             for view in &mut all {
                 // The two figures are from different moments.
                 let count = counts.species.get(&view.species);
-                view.birds = count.map(|it| view.missing.unwrap_or(0).max(it.stored as u64));
+                view.birds = count.map(|count| view.missing.unwrap_or(0).max(count.stored as u64));
             }
         }
         Ok(json!(all))
@@ -42,7 +42,7 @@ impl Inspector {
         Ok(all
             .into_iter()
             .take(MAX_LISTED)
-            .map(|it| Version::new(progress.remove(&it.id), it))
+            .map(|view| Version::new(progress.remove(&view.id), view))
             .collect())
     }
 }
@@ -51,15 +51,15 @@ impl Version {
     fn new(progress: Option<Progress>, view: ListedView) -> Self {
         // Before its first step, a scan has only a lower bound. And no scan has 0: that count is of the
         // time before a removal.
-        let progress = progress.filter(|it| {
+        let progress = progress.filter(|progress| {
             view.is_active
-                && view.scanned_to.as_ref().is_none_or(|to| !to.is_empty() && it.missing > 0)
+                && view.scanned_to.as_ref().is_none_or(|to| !to.is_empty() && progress.missing > 0)
         });
         let state = match &progress {
             _ if !view.is_active => "removing",
             None if view.scanned_to.is_none() => "unknown",
-            Some(it) if it.missing == 0 => "complete",
-            Some(it) if it.failing > 0 => "failing",
+            Some(progress) if progress.missing == 0 => "complete",
+            Some(progress) if progress.failing > 0 => "failing",
             _ if view.is_in_use() => "filling",
             _ => "incomplete",
         };
@@ -70,10 +70,10 @@ impl Version {
         Self {
             version: format!("{:016x}", view.id.0),
             state: state.into(),
-            missing: progress.as_ref().map(|it| it.missing),
+            missing: progress.as_ref().map(|progress| progress.missing),
             birds: None,
-            failing: progress.as_ref().map(|it| it.failing),
-            first_failure: progress.and_then(|it| it.first_failure).map(failure),
+            failing: progress.as_ref().map(|progress| progress.failing),
+            first_failure: progress.and_then(|progress| progress.first_failure).map(failure),
             in_use: view.is_in_use(),
             in_sql: view.is_shown,
             name: view.name,

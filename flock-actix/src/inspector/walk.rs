@@ -29,8 +29,8 @@ pub(crate) async fn page<F: Future>(
     visit: impl Fn(BirdName) -> F,
 ) -> Result<Vec<(BirdName, F::Output)>, Refusal> {
     BirdName::new(species).map_err(RequestError::from)?;
-    let birds = storage.client.read(|it, flock| it.browse(flock, species, after, PAGE));
-    let names: Vec<BirdName> = birds.await?.into_iter().map(|it| it.name).collect();
+    let birds = storage.client.read(|store, flock| store.browse(flock, species, after, PAGE));
+    let names: Vec<BirdName> = birds.await?.into_iter().map(|bird| bird.name).collect();
     let (until, mut results) = (storage.clocks.now() + PAGE_TIME, Vec::new());
     for names in names.chunks(AT_ONCE) {
         results.extend(join_all(names.iter().cloned().map(&visit)).await);

@@ -94,7 +94,7 @@ impl Candidates {
         }
         let candidate = slots.get(*hand)?;
         let is_regular =
-            candidate.uses.as_ref().zip(spares_at).is_some_and(|(it, now)| it.is_regular(now));
+            candidate.uses.as_ref().zip(spares_at).is_some_and(|(uses, now)| uses.is_regular(now));
         let is_asked = !candidate.change(USED, UNUSED)
             && (!is_regular || shares.surplus > 0)
             && candidate.change(UNUSED, ASKED);

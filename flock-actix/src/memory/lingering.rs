@@ -58,7 +58,7 @@ impl Budget {
             }
             let now = clock.now();
             let next = slots.by_ref().take(SEARCHED_AT_ONCE);
-            let birds = next.filter_map(|it| self.candidates.dismiss(it, unused_for, now));
+            let birds = next.filter_map(|slot| self.candidates.dismiss(slot, unused_for, now));
             for bird in birds.take(excess.min(DISMISSED_AT_ONCE).saturating_sub(requests.count())) {
                 requests.add(bird);
                 asked += 1;
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn the_number_of_awake_birds_has_a_limit_however_large_the_budget_is() {
         assert_eq!(
-            [0, 1, 3, 100].map(|it| most_birds(usize::MAX, it)),
+            [0, 1, 3, 100].map(|nests| most_birds(usize::MAX, nests)),
             [250_000, 250_000, 250_000, 10_000]
         );
         assert_eq!(most_birds(256 << 20, 3), 174_762);

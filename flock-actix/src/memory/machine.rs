@@ -38,7 +38,7 @@ fn limit_of_group(root: &Path, line: &str) -> Option<u64> {
     // Beyond `memory.high`, the kernel slows the process down until it hardly runs.
     let (mount, files): (_, &[_]) = match controllers {
         "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
-        _ if controllers.split(',').any(|it| it == "memory") => {
+        _ if controllers.split(',').any(|controller| controller == "memory") => {
             ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
         }
         _ => return None,

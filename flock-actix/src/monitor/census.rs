@@ -40,7 +40,8 @@ impl Census {
         mut visit: impl FnMut(&BirdEntry, &mut State),
     ) -> Option<Self> {
         let (mut census, view) = (Self::default(), flock.plane().view());
-        let ids: Vec<_> = flock.plane().hosted_species().map(|it| SpeciesId::of(it.name)).collect();
+        let ids: Vec<_> =
+            flock.plane().hosted_species().map(|species| SpeciesId::of(species.name)).collect();
         for entry in flock.plane().table.entries() {
             entry.with(|state| {
                 census.queued += state.inbox.len();
@@ -143,7 +144,8 @@ impl Calls {
         let mut all = Self::default();
         // Each count begins at 0, because Prometheus sees no increase in the first sample.
         for outcome in CallError::labels().chain(["ok", "cancelled"]) {
-            all.outcomes.extend([CallRoute::Local, CallRoute::Remote].map(|it| ((it, outcome), 0)));
+            all.outcomes
+                .extend([CallRoute::Local, CallRoute::Remote].map(|route| ((route, outcome), 0)));
         }
         parts.into_iter().for_each(|part| all.add(&part.outcomes, &part.times));
         all

@@ -411,12 +411,16 @@ impl Flock {
         let (leaves, is_alone) =
             (self.parts().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
-            status.lost.into_iter().filter(|it| !it.has_ended).map(|it| it.name).collect();
-        let directory = storage.and_then(|it| it.directory.as_ref());
-        let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
+            status.lost.into_iter().filter(|nest| !nest.has_ended).map(|nest| nest.name).collect();
+        let directory = storage.and_then(|storage| storage.directory.as_ref());
+        let refusals =
+            directory.map(|directory| lock(&directory.standing).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
         let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
-        let species: Vec<_> = withheld.filter(|it| !it.is_built_in).map(|it| it.shown_as).collect();
+        let species: Vec<_> = withheld
+            .filter(|species| !species.is_built_in)
+            .map(|species| species.shown_as)
+            .collect();
         let has_lost_store = !species.is_empty();
         let problems = [
             (!alive).then_some(Problem::Stuck),
@@ -430,7 +434,9 @@ impl Flock {
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
-            storage.and_then(|it| it.client.problem()).map(|why| Problem::StoreFails { why }),
+            storage
+                .and_then(|storage| storage.client.problem())
+                .map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
         for MissingLabel { species, label, similar } in plane.missing_labels() {
@@ -444,21 +450,23 @@ impl Flock {
                 reason,
             });
         }
-        for (species, birds) in plane.hosted_species().map(|it| (it.shown_as, it.outage.birds())) {
+        for (species, birds) in
+            plane.hosted_species().map(|species| (species.shown_as, species.outage.birds()))
+        {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
         problems.extend(plane.builds.unread.recent(plane.now()).into_iter().map(unread));
-        problems.extend(storage.into_iter().flat_map(|it| of_storage(plane, it)));
+        problems.extend(storage.into_iter().flat_map(|storage| of_storage(plane, storage)));
         let excess = plane.memory.lasting_excess();
         problems
             .extend(excess.map(|used| Problem::OverBudget { used, budget: plane.memory.limit() }));
         if let Some(Shortage { resident, allowed, budget }) = *lock(&plane.memory.shortage) {
             problems.push(Problem::ShortOfMemory { resident, allowed, budget });
         }
-        let bottleneck = plane.shedder.as_ref().and_then(|it| it.bottleneck(plane.now()));
+        let bottleneck = plane.shedder.as_ref().and_then(|shedder| shedder.bottleneck(plane.now()));
         problems.extend(bottleneck.map(|bottleneck| Problem::Shedding { bottleneck }));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
@@ -488,14 +496,18 @@ fn unread(Finding { species, what }: Finding) -> Problem {
 
 fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
     let mut all = Vec::from_iter(storage.is_work_paused.then_some(Problem::WorkPaused));
-    if let Some(it) = storage.committer.held_up() {
-        all.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
+    if let Some(held_up) = storage.committer.held_up() {
+        all.push(Problem::CommitsHeldUp {
+            birds: held_up.birds,
+            first: held_up.first,
+            why: held_up.why,
+        });
     }
-    if let Some(it) = transactions::most_crowded(storage) {
+    if let Some(queue) = transactions::most_crowded(storage) {
         all.push(Problem::TransactionsQueue {
-            bird: it.bird,
-            waiting: it.waiting,
-            is_shedding: it.is_shedding,
+            bird: queue.bird,
+            waiting: queue.waiting,
+            is_shedding: queue.is_shedding,
         });
     }
     let is_recent = |at| plane.now().since(at) < ROLLBACK_SHOWN_FOR;
@@ -508,31 +520,41 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
         [fails(species, found), waits(species, found).filter(|_| !storage.is_work_paused)]
     });
     all.extend(found.into_iter().flatten().flatten());
-    if let Some((rows, it)) = inbox::problem(storage) {
-        let why = it.to_string();
-        all.push(Problem::InboxFails { rows, why, advice: it.text, error: it.error });
+    if let Some((rows, advice)) = inbox::problem(storage) {
+        let why = advice.to_string();
+        all.push(Problem::InboxFails { rows, why, advice: advice.text, error: advice.error });
     }
     all.extend(strays(plane, storage));
     for Group { flag, species, subject, birds, examples } in flags::groups(plane, storage) {
         all.push(Problem::BirdsFlagged { flag, species, subject, birds, examples });
     }
-    for (job_type, it) in jobs::outages(storage) {
-        all.push(Problem::JobsFail { job_type, attempts: it.attempts, error: it.last_error });
+    for (job_type, outage) in jobs::outages(storage) {
+        all.push(Problem::JobsFail {
+            job_type,
+            attempts: outage.attempts,
+            error: outage.last_error,
+        });
     }
     for (job_type, ignored_by) in jobs::paused(storage) {
         all.push(Problem::JobsPaused { job_type, ignored_by });
     }
     for (job_type, nest) in jobs::ignored_limits(storage) {
-        let nest = plane.view().member(nest).map(|it| it.name.clone());
+        let nest = plane.view().member(nest).map(|member| member.name.clone());
         all.extend(nest.map(|nest| Problem::JobLimitsIgnored { job_type, nest }));
     }
-    for (view, it) in views::troubles(storage) {
-        let why = it.to_string();
-        all.push(Problem::ViewNeedsAttention { view, why, advice: it.text, error: it.error });
+    for (view, advice) in views::troubles(storage) {
+        let why = advice.to_string();
+        all.push(Problem::ViewNeedsAttention {
+            view,
+            why,
+            advice: advice.text,
+            error: advice.error,
+        });
     }
-    for it in storage.directory.iter().flat_map(|it| lock(&it.upkeep).troubles()) {
-        let why = it.to_string();
-        all.push(Problem::StoreNeedsAttention { why, advice: it.text, error: it.error });
+    for advice in storage.directory.iter().flat_map(|directory| lock(&directory.upkeep).troubles())
+    {
+        let why = advice.to_string();
+        all.push(Problem::StoreNeedsAttention { why, advice: advice.text, error: advice.error });
     }
     all
 }
@@ -549,7 +571,7 @@ fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem>
 
 fn stalled(stalls: &[outbox::Stall]) -> Option<Problem> {
     let outbox::Stall { from, to, number, why, .. } = stalls.first()?.clone();
-    let messages = stalls.iter().map(|it| it.messages).sum();
+    let messages = stalls.iter().map(|stall| stall.messages).sum();
     let parked = outbox::parked(stalls);
     Some(Problem::OutboxStalled { messages, parked, from, to, number, why: why.to_string() })
 }
@@ -562,7 +584,8 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
         _ => format!("the {} {name} of {bird}", kind.as_str()),
     };
     let example = format!("{work}: {error}");
-    let types = found.work.iter().map(|it| (it.kind == WorkKind::Job).then_some(&it.type_name));
+    let types =
+        found.work.iter().map(|work| (work.kind == WorkKind::Job).then_some(&work.type_name));
     let job_type = sole(types).flatten().cloned();
     Some(Problem::WorkFails {
         species,
@@ -576,7 +599,7 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
 
 fn waits(species: &'static str, found: &Found) -> Option<Problem> {
     let waits = found.long_waits.as_ref()?;
-    let types = found.backlogs.iter().filter(|(_, it)| it.waiting.oldest.is_some());
+    let types = found.backlogs.iter().filter(|(_, backlog)| backlog.waiting.oldest.is_some());
     let job_type = sole(types.map(|(name, _)| name)).cloned();
     Some(Problem::JobsWait {
         species,
@@ -588,5 +611,5 @@ fn waits(species: &'static str, found: &Found) -> Option<Problem> {
 
 /// The first item, if all are equal.
 fn sole<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<T> {
-    items.next().filter(|first| items.all(|it| it == *first))
+    items.next().filter(|first| items.all(|item| item == *first))
 }

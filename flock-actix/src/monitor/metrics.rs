@@ -119,11 +119,12 @@ fn health(out: &mut Writer<'_>, flock: &Flock) -> fmt::Result {
     out.gauges("build_info", "The version of Flock.", ["version", "wire", "nest"], [(build, 1)])?;
     out.gauge("alive", "1 if the nest runs.", u32::from(health.alive))?;
     out.gauge("ready", "1 if the nest is ready.", u32::from(health.ready))?;
-    let is_alone = health.problems.iter().any(|it| matches!(it, Problem::Alone { .. }));
+    let is_alone = health.problems.iter().any(|problem| matches!(problem, Problem::Alone { .. }));
     out.gauge("alone", "1 if the nest is alone although it has seeds.", u32::from(is_alone))?;
     let has_quorum = !health.problems.contains(&Problem::NoQuorum);
     out.gauge("quorum", "1 if enough nests are up for the policy.", u32::from(has_quorum))?;
-    let missing = health.problems.iter().filter(|it| matches!(it, Problem::MissingLabel { .. }));
+    let missing =
+        health.problems.iter().filter(|problem| matches!(problem, Problem::MissingLabel { .. }));
     out.gauge("missing_labels", "Labels that birds need and no nest has.", missing.count())?;
     let (blocked, lag) = (lock(&stats.blocked).len(), lock(&stats.thread_lag).clone());
     out.gauge("blocked_threads", "Worker threads that are blocked.", blocked)?;
@@ -143,8 +144,9 @@ fn process(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
 fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     const ROUTES: [&str; 2] = ["local", "remote"];
     let kinds = Calls::by_kind(plane).into_iter();
-    let kinds: SortedMap<_, _> =
-        kinds.map(|([species, message], it)| ([shown(plane, species), message], it)).collect();
+    let kinds: SortedMap<_, _> = kinds
+        .map(|([species, message], calls)| ([shown(plane, species), message], calls))
+        .collect();
     let Calls { outcomes, times } = Calls::sum(kinds.values());
     let rows = outcomes.into_iter().map(|((route, how), n)| ([ROUTES[route as usize], how], n));
     out.counters("calls", "Calls made on this nest.", ["route", "outcome"], rows)?;
@@ -227,14 +229,15 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     let rows = rows.map(|(how, count)| (how, count.load(Relaxed)));
     out.counters("store_rows", "Rows of birds.", ["operation"], rows)?;
     let rows = [(["read"], Operation::Read), (["commit"], Operation::Commit)];
-    let rows = rows.map(|(name, it)| (name, counters.errors[it as usize].load(Relaxed)));
+    let rows =
+        rows.map(|(name, operation)| (name, counters.errors[operation as usize].load(Relaxed)));
     out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
     out.gauge(
         "store_backlog",
         "Birds that wait for their commit to begin.",
         storage.committer.backlog(),
     )?;
-    let held_up = storage.committer.held_up().map_or(0, |it| it.birds);
+    let held_up = storage.committer.held_up().map_or(0, |held_up| held_up.birds);
     out.gauge("store_held_up_birds", "Birds whose commits fail or wait alone.", held_up)?;
     let rollbacks = storage.history.rollbacks();
     out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
@@ -279,14 +282,17 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.gauge("owned_names", "Birds that belong on this nest.", census.owned)?;
     out.gauge("unplaced_birds", "Birds for which no nest is eligible.", census.unplaced)?;
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
-    let rows = plane.shown_species().map(|it| ([it.shown_as], plane.failed_hatches_of(it.name)));
+    let rows = plane
+        .shown_species()
+        .map(|species| ([species.shown_as], plane.failed_hatches_of(species.name)));
     out.counters("failed_hatches", "Failed hatches that aren't retried.", ["species"], rows)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
 }
 
 fn demand(out: &mut Writer<'_>, flock: &Flock, figures: &CoreFigures) -> fmt::Result {
-    let stored = flock.storage().map_or(0, |it| it.client.counters.reminders.load(Relaxed));
+    let stored =
+        flock.storage().map_or(0, |storage| storage.client.counters.reminders.load(Relaxed));
     out.counter(
         "idle_ends",
         "Birds that ended because they were idle.",
@@ -302,7 +308,8 @@ fn demand(out: &mut Writer<'_>, flock: &Flock, figures: &CoreFigures) -> fmt::Re
 
 fn moves(out: &mut Writer<'_>, figures: &CoreFigures) -> fmt::Result {
     let CoreFigures { counters, moves: (moving, queued), checkpoint_bytes, .. } = figures;
-    let times = MoveReason::ALL.into_iter().map(|it| [it.as_str()]).zip(counters.move_times);
+    let times =
+        MoveReason::ALL.into_iter().map(|reason| [reason.as_str()]).zip(counters.move_times);
     let counts = times.clone().map(|(reason, times)| (reason, times.count()));
     out.counters("moves", "Birds handed over to other nests.", ["reason"], counts)?;
     out.histograms("move_seconds", "Durations of moves.", ["reason"], times)?;
@@ -343,8 +350,8 @@ fn membership(out: &mut Writer<'_>, flock: &Flock, figures: &CoreFigures) -> fmt
 fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters) -> fmt::Result {
     let loads = [("control", LinkKind::Control), ("data", LinkKind::Data)];
     let loads = loads.map(|(label, kind)| ([label], links.load(kind)));
-    out.gauges("links", "Open connections.", ["kind"], loads.map(|(kind, it)| (kind, it.0)))?;
-    let rows = loads.map(|(kind, it)| (kind, it.1));
+    out.gauges("links", "Open connections.", ["kind"], loads.map(|(kind, load)| (kind, load.0)))?;
+    let rows = loads.map(|(kind, load)| (kind, load.1));
     out.gauges("link_queue_bytes", "Bytes that wait to be sent.", ["kind"], rows)?;
     let [skipped, bad, _, crowded] = links.counts.read();
     let refusals = lock(&links.counts.refusals).clone();
@@ -359,7 +366,8 @@ fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters
         "not_durable",
         "handshake",
     ];
-    let rows = reasons.into_iter().map(|it| ([it], refusals.get(it).copied().unwrap_or(0)));
+    let rows =
+        reasons.into_iter().map(|reason| ([reason], refusals.get(reason).copied().unwrap_or(0)));
     let rows = rows.chain([(["too_many_handshakes"], crowded)]);
     out.counters("refused_peers", "Refused connections.", ["reason"], rows)?;
     let rows = [

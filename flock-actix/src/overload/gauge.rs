@@ -62,7 +62,7 @@ impl Timing {
 impl Drop for Timing {
     fn drop(&mut self) {
         let open = &mut lock(&self.gauge.0).open;
-        if let Some(at) = open.iter().position(|it| *it == self.since) {
+        if let Some(at) = open.iter().position(|since| *since == self.since) {
             open.swap_remove(at);
         }
     }

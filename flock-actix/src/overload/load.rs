@@ -64,7 +64,7 @@ impl Load {
     pub(super) fn wait(&self) -> Wait {
         let all = [self.reads, self.commits, self.threads, self.placement];
         Wait {
-            time: all.iter().map(|it| it.time).fold(Duration::ZERO, Duration::saturating_add),
+            time: all.iter().map(|wait| wait.time).fold(Duration::ZERO, Duration::saturating_add),
             advances: match self.bottleneck() {
                 Bottleneck::Store => self.reads.max(self.commits).advances,
                 Bottleneck::Threads => self.threads.advances,

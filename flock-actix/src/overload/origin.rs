@@ -17,7 +17,11 @@ impl Origin {
     pub(crate) fn current() -> Self {
         // A simulated nest has no thread of its own.
         let is_bird = threads::is_worker() || activity::runs_bird();
-        ORIGIN.try_with(|it| *it).unwrap_or(if is_bird { Self::Inside } else { Self::Outside })
+        ORIGIN.try_with(|origin| *origin).unwrap_or(if is_bird {
+            Self::Inside
+        } else {
+            Self::Outside
+        })
     }
 
     pub(crate) fn of_task<F: Future>(self, task: F) -> impl Future<Output = F::Output> {

@@ -75,7 +75,11 @@ impl Shedder {
             |nest, window: &Window| window.needs_reports(aim) && view.member(nest).is_some();
         let windows = &mut lock(&self.state).windows;
         windows.retain(|nest, window| !window.is_empty() || is_asked(*nest, window));
-        windows.iter().filter(|(nest, it)| is_asked(**nest, it)).map(|(nest, _)| *nest).collect()
+        windows
+            .iter()
+            .filter(|(nest, window)| is_asked(**nest, window))
+            .map(|(nest, _)| *nest)
+            .collect()
     }
 
     pub(super) fn on_report(&self, view: &View, nest: NestId, load: &Load, now: Time) {

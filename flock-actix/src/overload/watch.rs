@@ -27,7 +27,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>) {
     let mut sheds = false;
     loop {
         let view = plane.view();
-        older.retain(|it| view.member(*it).is_some());
+        older.retain(|nest| view.member(*nest).is_some());
         while let Some(Ok((nest, knows_question))) = questions.try_join_next() {
             asked.remove(&nest);
             older.extend((!knows_question).then_some(nest));

@@ -102,10 +102,8 @@ impl Window {
         let Some(limit) = &mut self.limit else { return };
         let has_refused = std::mem::take(&mut limit.has_refused);
         let share = wait.time.div_duration_f64(aim.wait);
-        limit.slow_reports = match is_late {
-            true => limit.slow_reports.saturating_add(wait.advances.into()),
-            false => 0,
-        };
+        limit.slow_reports =
+            if is_late { limit.slow_reports.saturating_add(wait.advances.into()) } else { 0 };
         if is_late {
             limit.bottleneck = load.bottleneck();
             if wait.advances && limit.slow_reports >= SLOW_REPORTS {
@@ -123,7 +121,7 @@ impl Window {
         if is_late || has_refused {
             limit.needed_at = now;
         }
-        self.limit.take_if(|it| now.since(it.needed_at) >= CALM_AFTER);
+        self.limit.take_if(|limit| now.since(limit.needed_at) >= CALM_AFTER);
     }
 }
 
@@ -149,8 +147,8 @@ mod tests {
 
     /// How many further birds can be called.
     fn room(window: &mut Window) -> usize {
-        let birds: Vec<_> = (1..=10_000).take_while(|it| window.enter(*it).is_ok()).collect();
-        birds.iter().for_each(|it| window.leave(*it));
+        let birds: Vec<_> = (1..=10_000).take_while(|bird| window.enter(*bird).is_ok()).collect();
+        birds.iter().for_each(|bird| window.leave(*bird));
         birds.len()
     }
 

@@ -67,7 +67,7 @@ impl FromHatching for Reminders {
 impl Hatching {
     /// Returns a handle to the bird's reminders. It already works during the hatch.
     pub fn reminders(&self) -> Reminders {
-        let species = self.entry.species().map(|it| SpeciesId::of(it.name));
+        let species = self.entry.species().map(|species| SpeciesId::of(species.name));
         Reminders {
             flock: self.flock(),
             bird: self.name().clone(),
@@ -160,11 +160,13 @@ impl Reminders {
         if change.is_some() {
             scope::refuse_request(&self.bird)?;
         }
-        let changed = change.as_ref().map(|it| it.0.clone());
+        let changed = change.as_ref().map(|change| change.0.clone());
         let stored = engine.change_reminder(change).await?;
         // The reminders from before the species became durable are still in memory.
         let mut all = self.ask_core(ReminderAction::List).await.unwrap_or_default();
-        if let Some(key) = changed.filter(|key| all.iter().any(|it| it.name == key.as_str())) {
+        if let Some(key) =
+            changed.filter(|key| all.iter().any(|reminder| reminder.name == key.as_str()))
+        {
             self.ask_core(ReminderAction::Cancel { key }).await?;
         }
         all.extend(stored);

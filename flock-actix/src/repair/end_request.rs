@@ -140,6 +140,6 @@ impl EndRequest {
 /// False also if no nest has the species, because only the store can tell then.
 pub(crate) fn runs_without_store(flock: &Flock, species: SpeciesId) -> bool {
     let view = flock.plane().view();
-    let mut profiles = view.members().iter().flat_map(|it| &it.profile);
-    !view.is_durable(species) && profiles.any(|it| it.species.contains(&species))
+    let mut profiles = view.members().iter().flat_map(|member| &member.profile);
+    !view.is_durable(species) && profiles.any(|profile| profile.species.contains(&species))
 }

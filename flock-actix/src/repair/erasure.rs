@@ -47,7 +47,7 @@ pub(crate) async fn erase(
     };
     let had_traces = erase_answers(&request).await?;
     let had_copies = erase_copies(&request).await?;
-    let lowered = flags::lower(&request.storage, |it, _| it.bird == request.name).await;
+    let lowered = flags::lower(&request.storage, |flagged, _| flagged.bird == request.name).await;
     lowered.map_err(RequestError::Store)?;
     let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
@@ -141,7 +141,7 @@ async fn commit(
         Some(row) => Gate::replacing(storage.clone(), row),
         None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), Base::of(None)),
     };
-    let species = SpeciesId::of(row.map_or(NO_SPECIES, |it| &it.species));
+    let species = SpeciesId::of(row.map_or(NO_SPECIES, |row| &row.species));
     rewrite.commit(gate, species, Version::unchanged(row).after(changes)).await
 }
 
@@ -154,8 +154,8 @@ async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     let mut has_begun = false;
     loop {
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
-        let marker = row.filter(|it| it.status == Status::Deleted);
-        let record = marker.and_then(|it| Record::decode(&it.record).ok());
+        let marker = row.filter(|row| row.status == Status::Deleted);
+        let record = marker.and_then(|marker| Record::decode(&marker.record).ok());
         match record.as_ref().map_or(0, outbox::count) {
             0 => return Ok(()),
             left if storage.clocks.now() + MARGIN >= *deadline => {

@@ -36,7 +36,7 @@ impl Inspector {
     /// Restarts the attempts at the bird's jobs with this name or key, or else the bird itself.
     pub(crate) async fn restart(&self, name: BirdName, job: Option<String>) -> Result<(), Refusal> {
         self.beside(|plane, storage| async move {
-            let row = storage.reads.load_patiently(&name).await?.filter(|it| it.status == Status::Live);
+            let row = storage.reads.load_patiently(&name).await?.filter(|row| row.status == Status::Live);
             let row = row.ok_or(RequestError::NoSuchBird)?;
             let why = match send_order(&plane, &row, RESTART, &job).await {
                 Ok(0) if job.is_some() => {

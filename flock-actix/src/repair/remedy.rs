@@ -73,14 +73,18 @@ impl Inspector {
     ) -> Result<(usize, bool), RequestError> {
         let plane = self.flock.plane().clone();
         let storage = self.flock.require_storage()?;
-        selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
+        selection.species = selection.species.map(|name| wire_name(&plane, &name).into());
         let Share { birds, work, .. } = match selection.bird {
             Some(_) => Share::default(),
             None => self.shares().await.0,
         };
-        let species = selection.species.clone().map_or(birds.into_keys().collect(), |it| vec![it]);
-        let unwoken =
-            work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
+        let species =
+            selection.species.clone().map_or(birds.into_keys().collect(), |name| vec![name]);
+        let unwoken = work
+            .into_iter()
+            .filter(FailingWork::waits_for_its_bird)
+            .map(|work| work.bird)
+            .collect();
         let changed = watch::Sender::new(0);
         let (done, outcome) = oneshot::channel();
         let count = changed.subscribe();
@@ -91,7 +95,7 @@ impl Inspector {
             let treatment = Arc::new(treatment);
             let Err(outcome) = done.send(treatment.run(species, unwoken).await) else { return };
             let count = *treatment.changed.borrow();
-            let outcome = outcome.map_err(|it| it.to_string());
+            let outcome = outcome.map_err(|error| error.to_string());
             let why = outcome.err().unwrap_or("it is complete".into());
             tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));
         });
@@ -117,9 +121,9 @@ impl Selection {
     }
 
     fn has(&self, row: &Row, kind: WorkKind, names: [&str; 3]) -> bool {
-        self.species.as_ref().is_none_or(|it| *it == row.species)
-            && self.kind.is_none_or(|it| it == kind)
-            && self.work.as_deref().is_none_or(|it| names.contains(&it))
+        self.species.as_ref().is_none_or(|species| *species == row.species)
+            && self.kind.is_none_or(|wanted| wanted == kind)
+            && self.work.as_deref().is_none_or(|name| names.contains(&name))
     }
 }
 
@@ -147,8 +151,9 @@ impl Treatment {
         for species in species {
             let mut scan = sleepers::scan(&self.storage, &species);
             while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
-                let is_suspect =
-                    |it: &WakeUp| sleepers::may_fail(it, self.began) || unwoken.contains(&it.name);
+                let is_suspect = |row: &WakeUp| {
+                    sleepers::may_fail(row, self.began) || unwoken.contains(&row.name)
+                };
                 for row in page.into_iter().filter(is_suspect) {
                     if birds.len() >= AT_ONCE {
                         outcome = outcome
@@ -165,10 +170,10 @@ impl Treatment {
     /// A row of the inbox has no species.
     async fn treat_inbox(&self) -> Result<(), StoreError> {
         let Selection { bird, species, kind, work, .. } = &self.selection;
-        if species.is_some() || kind.is_some_and(|it| it != WorkKind::Inbox) {
+        if species.is_some() || kind.is_some_and(|kind| kind != WorkKind::Inbox) {
             return Ok(());
         }
-        let bird = bird.as_ref().map(|it| it.as_str().into());
+        let bird = bird.as_ref().map(|name| name.as_str().into());
         let rows = Failing { bird, work: work.clone(), until: self.began };
         let order = match self.remedy {
             Remedy::Retry => InboxOrder::Retry(rows),
@@ -190,8 +195,8 @@ impl Treatment {
         let work = self.selected(&row, &record, wake_ups.as_ref());
         if !work.is_empty() {
             let ids = |is_job| {
-                let of_kind = work.iter().filter(|it| (it.kind == WorkKind::Job) == is_job);
-                of_kind.map(|it| it.id.clone()).collect()
+                let of_kind = work.iter().filter(|work| (work.kind == WorkKind::Job) == is_job);
+                of_kind.map(|work| work.id.clone()).collect()
             };
             let order = Order { remedy: self.remedy, jobs: ids(true), reminders: ids(false) };
             let changed = if wake_ups.is_none() {
@@ -202,8 +207,8 @@ impl Treatment {
                 if self.remedy == Remedy::Retry { work.len() } else { changed }
             };
             self.changed.send_modify(|count| *count += changed);
-            for it in work.iter().filter(|_| self.remedy == Remedy::Drop) {
-                log_drop(bird, it.kind, &it.name, &it.id);
+            for dropped in work.iter().filter(|_| self.remedy == Remedy::Drop) {
+                log_drop(bird, dropped.kind, &dropped.name, &dropped.id);
             }
         }
         self.treat_messages(&row, &record).await
@@ -213,7 +218,7 @@ impl Treatment {
     async fn try_to_wake(&self, row: &Row, record: &Record) -> Option<FailedWakeUps> {
         let failed = |why: String| FailedWakeUps { count: 1, last_at: self.began, why: why.into() };
         let due = self.selected(row, record, Some(&failed(String::new())));
-        due.iter().find(|it| it.waits_for_its_bird())?;
+        due.iter().find(|work| work.waits_for_its_bird())?;
         let plane = &self.plane;
         let species = SpeciesId::of(&row.species);
         match wake::wake(plane, &row.name, species, plane.hlc(), plane.settings.call_deadline).await
@@ -242,13 +247,15 @@ impl Treatment {
             && self.selection.work.is_some()
         {
             let others: Vec<_> = jobs::as_work(row, record)
-                .filter(|job| work.iter().all(|it| it.id != job.id))
+                .filter(|job| work.iter().all(|failing| failing.id != job.id))
                 .collect();
             work.extend(others);
         }
-        work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
+        work.retain(|work| {
+            self.selection.has(row, work.kind, [&work.name, &work.type_name, &work.id])
+        });
         if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
-            work.retain(|it| record.failed_at(it.kind, &it.id) <= self.began);
+            work.retain(|work| record.failed_at(work.kind, &work.id) <= self.began);
         }
         work
     }

@@ -71,7 +71,7 @@ impl Inspector {
         self.beside(|plane, storage| async move {
             let Request { name, copy, export, apply, force, expect } = request;
             let source = Source::new(&storage, &name, copy, export).await?;
-            let expects = expect.map(|it| u64::from_str_radix(&it, 16)).transpose();
+            let expects = expect.map(|digest| u64::from_str_radix(&digest, 16)).transpose();
             let expects =
                 expects.map_err(|_| Refusal::Invalid("`expect` isn't a digest".into()))?;
             let restore = Restore {
@@ -83,9 +83,10 @@ impl Inspector {
                 is_forced: force,
                 old_build: None,
             };
-            match apply {
-                true => restore.apply().await.map(|(plan, undo)| restore.report(&plan, true, undo)),
-                false => restore.plan().await.map(|plan| restore.report(&plan, false, None)),
+            if apply {
+                restore.apply().await.map(|(plan, undo)| restore.report(&plan, true, undo))
+            } else {
+                restore.plan().await.map(|plan| restore.report(&plan, false, None))
             }
         })
         .await
@@ -235,7 +236,7 @@ impl Restore {
                 .collect(),
             effects: target.effects,
             digest: format!("{:x}", now.content.digest()),
-            undo: undo.map(|it| it.to_string()),
+            undo: undo.map(|copy| copy.to_string()),
         }
     }
 }

@@ -62,7 +62,7 @@ impl Inspector {
         let storage = self.flock.storage().ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
-        versions.retain(|it| it.name == name || it.name == backfill_name(&name));
+        versions.retain(|version| version.name == name || version.name == backfill_name(&name));
         if versions.is_empty() {
             return Err(RemovalError::NoSuchView);
         }
@@ -73,7 +73,7 @@ impl Inspector {
         let (done, outcome) = oneshot::channel();
         plane.spawn(async move {
             let Err(outcome) = done.send(removal.run(&versions).await) else { return };
-            let end = outcome.map_or_else(|it| it.to_string(), |()| "it is removed".into());
+            let end = outcome.map_or_else(|error| error.to_string(), |()| "it is removed".into());
             tracing::info!(target: "flock_actix::audit", "the view {}: {}", Shown(&name), Shown(&end));
         });
         match timeout(ANSWER_WITHIN, outcome).await {

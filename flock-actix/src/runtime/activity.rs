@@ -152,7 +152,7 @@ fn end_message() {
 /// How often a bird's code or a handler has begun to run on this thread.
 #[cfg(feature = "turmoil")]
 pub(crate) fn steps() -> u64 {
-    ACTIVITY.with(|activity| activity.get().map_or(0, |it| it.steps.load(Relaxed)))
+    ACTIVITY.with(|activity| activity.get().map_or(0, |activity| activity.steps.load(Relaxed)))
 }
 
 /// The message whose handler runs, or has panicked in this call of [`RunningBird::run`].
@@ -162,5 +162,6 @@ pub(crate) fn message() -> Option<MessageId> {
 }
 
 pub(crate) fn runs_bird() -> bool {
-    ACTIVITY.with(|activity| activity.get().is_some_and(|it| it.bird.load(Relaxed) != 0))
+    ACTIVITY
+        .with(|activity| activity.get().is_some_and(|activity| activity.bird.load(Relaxed) != 0))
 }

@@ -35,9 +35,9 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
         F: Future<Output = Result<T, String>> + Send + 'static,
     {
         let (slot, begun) = (self.0.clone(), Instant::now());
-        let is_due = slot.send_if_modified(|it| {
-            it.last.as_ref().is_none_or(|(_, due)| *due <= begun)
-                && !std::mem::replace(&mut it.is_reading, true)
+        let is_due = slot.send_if_modified(|slot| {
+            slot.last.as_ref().is_none_or(|(_, due)| *due <= begun)
+                && !std::mem::replace(&mut slot.is_reading, true)
         });
         is_due.then_some(async move {
             // In a task of its own, because a store of the user's may panic.
@@ -58,7 +58,7 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
     /// Waits this long for a read in progress, and then makes do with a recent result.
     pub(crate) async fn within(&self, wait: Duration) -> Result<Option<T>, String> {
         let mut slot = self.0.subscribe();
-        drop(tokio::time::timeout(wait, slot.wait_for(|it| !it.is_reading)).await);
+        drop(tokio::time::timeout(wait, slot.wait_for(|slot| !slot.is_reading)).await);
         let last = self.0.borrow().last.clone();
         last.filter(|(_, due)| due.elapsed() < USELESS_AFTER).map(|(result, _)| result).transpose()
     }

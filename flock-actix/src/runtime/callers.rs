@@ -59,15 +59,15 @@ pub(super) fn leave_out() {
 
 /// The runtime that has this number now, if it can read sockets.
 pub(super) fn runtime(number: u8) -> Option<Handle> {
-    lock(&RUNTIMES).iter().find(|it| it.number == Some(number))?.handle.clone()
+    lock(&RUNTIMES).iter().find(|runtime| runtime.number == Some(number))?.handle.clone()
 }
 
 #[cold]
 fn look_up(runtime: &Handle) -> Option<u8> {
     let (id, mut all) = (runtime.id(), lock(&RUNTIMES));
-    let known = all.iter().find(|it| it.id == id).map(|it| it.number);
+    let known = all.iter().find(|entry| entry.id == id).map(|entry| entry.number);
     let number = known.unwrap_or_else(|| {
-        let number = (0..NUMBERS).find(|free| all.iter().all(|it| it.number != Some(*free)));
+        let number = (0..NUMBERS).find(|free| all.iter().all(|entry| entry.number != Some(*free)));
         all.push(Runtime { id, number, handle: None });
         number
     });
@@ -87,7 +87,7 @@ impl Listed {
     /// A task that the runtime drops when it ends.
     async fn until_the_end(self) {
         if has_io_driver()
-            && let Some(runtime) = lock(&RUNTIMES).iter_mut().find(|it| it.id == self.0)
+            && let Some(runtime) = lock(&RUNTIMES).iter_mut().find(|entry| entry.id == self.0)
         {
             runtime.handle = Some(Handle::current());
         }
@@ -97,7 +97,7 @@ impl Listed {
 
 impl Drop for Listed {
     fn drop(&mut self) {
-        lock(&RUNTIMES).retain(|it| it.id != self.0);
+        lock(&RUNTIMES).retain(|entry| entry.id != self.0);
     }
 }
 

@@ -86,7 +86,7 @@ impl SystemClock {
     /// Keeps a test from moving the calendar while a bird handles a reminder.
     #[cfg(feature = "testing")]
     pub(crate) fn begin_reminder(&self, bird: &flock_proto::BirdName) -> Option<Work> {
-        self.test.as_ref().map(|it| it.begin("the reminder handler", bird))
+        self.test.as_ref().map(|test| test.begin("the reminder handler", bird))
     }
 
     pub(crate) fn read(&self) -> Time {

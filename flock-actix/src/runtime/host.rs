@@ -54,7 +54,11 @@ impl Host {
         match self {
             Self::Machine(_) => {
                 let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-                interfaces.iter().filter(|it| it.is_oper_up()).map(|it| it.ip()).collect()
+                interfaces
+                    .iter()
+                    .filter(|interface| interface.is_oper_up())
+                    .map(|interface| interface.ip())
+                    .collect()
             }
             #[cfg(feature = "turmoil")]
             Self::Turmoil(_) => Vec::new(),

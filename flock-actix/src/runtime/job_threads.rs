@@ -32,7 +32,8 @@ pub(crate) fn spawn<T: Send + 'static>(
     let task = tasks::erased(task);
     let mut tasks = JoinSet::new();
     if host.has_threads() {
-        let runtime = RUNTIME.as_ref().map_err(|it| format!("no thread for jobs starts: {it}"))?;
+        let runtime =
+            RUNTIME.as_ref().map_err(|error| format!("no thread for jobs starts: {error}"))?;
         tasks.spawn_on(task, runtime.handle());
     } else {
         tasks.spawn(task);

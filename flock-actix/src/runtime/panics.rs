@@ -27,7 +27,7 @@ pub(crate) fn note_places() {
             }
             let text = describe(info.payload());
             let last = info.location().map(|place| (text, place.to_string()));
-            let _ = LAST.try_with(|it| it.set(last));
+            let _ = LAST.try_with(|cell| cell.set(last));
             previous(info);
         }));
     });

@@ -66,21 +66,22 @@ impl TestTime {
 
     /// Makes the time stand at this value, on its way to `end`.
     pub(crate) fn stand_at(&self, time: Time, end: Time, hanging: Option<TypeId>) {
-        self.calendar.change(|it| {
-            it.stands_at = Some(time);
-            it.advances_to = Some(end);
-            it.hanging = hanging;
-            it.step += 1;
+        self.calendar.change(|calendar| {
+            calendar.stands_at = Some(time);
+            calendar.advances_to = Some(end);
+            calendar.hanging = hanging;
+            calendar.step += 1;
         });
     }
 
     /// Lets the time run on from where it stands. `now` is the machine's time.
     pub(crate) fn resume(&self, now: Time) {
-        self.calendar.change(|it| {
-            it.ahead = it.stands_at.take().map_or(it.ahead, |at| at.ahead_of(now));
-            it.advances_to = None;
-            it.hanging = None;
-            it.step += 1;
+        self.calendar.change(|calendar| {
+            calendar.ahead =
+                calendar.stands_at.take().map_or(calendar.ahead, |at| at.ahead_of(now));
+            calendar.advances_to = None;
+            calendar.hanging = None;
+            calendar.step += 1;
         });
         lock(&self.refusals).clear();
     }
@@ -139,7 +140,8 @@ impl TestTime {
 
     /// Sleeps, but not while the time stands still.
     pub(crate) async fn sleep(&self, span: Duration) {
-        let _ = timeout(span, self.calendar.wait_for(|it| it.stands_at.is_some())).await;
+        let _ =
+            timeout(span, self.calendar.wait_for(|calendar| calendar.stands_at.is_some())).await;
     }
 }
 
@@ -187,15 +189,15 @@ impl NestTime {
     pub(crate) fn work(&self) -> Option<String> {
         let calendar = self.shared.calendar();
         let work = lock(&self.work);
-        let (_, item) = work.iter().find(|(_, it)| it.hanging(calendar).is_none())?;
+        let (_, item) = work.iter().find(|(_, item)| item.hanging(calendar).is_none())?;
         Some(format!("{} of {}", item.what, item.bird))
     }
 
     /// The attempts that are expected to hang, and have time left.
     pub(crate) fn hanging(&self) -> Vec<(BirdName, PendingAttempt)> {
         let calendar = self.shared.calendar();
-        let with_bird = |it: &Item| Some((it.bird.clone(), it.hanging(calendar)?.clone()));
-        lock(&self.work).iter().filter_map(|(_, it)| with_bird(it)).collect()
+        let with_bird = |item: &Item| Some((item.bird.clone(), item.hanging(calendar)?.clone()));
+        lock(&self.work).iter().filter_map(|(_, item)| with_bird(item)).collect()
     }
 
     pub(crate) fn note_jump(&self, now: Time) {

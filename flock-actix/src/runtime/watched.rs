@@ -20,7 +20,7 @@ impl<T> Watched<T> {
     }
 
     pub(crate) fn set(&self, value: T) {
-        self.change(|it| *it = value);
+        self.change(|current| *current = value);
     }
 
     pub(crate) fn change(&self, change: impl FnOnce(&mut T)) {
@@ -60,7 +60,7 @@ mod tests {
             let level = level.clone();
             let woken = woken.clone();
             waiters.push(tokio::spawn(async move {
-                level.wait_for(|it| *it == 2).await;
+                level.wait_for(|level| *level == 2).await;
                 lock(&woken).push(number);
             }));
         }

@@ -259,12 +259,14 @@ fn different(bytes: impl Iterator<Item = u8>) -> usize {
 /// Decodes hex or base64.
 fn decode(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let is_padded = text.ends_with(b"=");
-    let encoding = match text.iter().any(|byte| b"-_".contains(byte)) {
-        _ if text.iter().all(u8::is_ascii_hexdigit) => HEXLOWER_PERMISSIVE,
-        true if is_padded => BASE64URL,
-        true => BASE64URL_NOPAD,
-        false if is_padded => BASE64,
-        false => BASE64_NOPAD,
+    let encoding = if text.iter().all(u8::is_ascii_hexdigit) {
+        HEXLOWER_PERMISSIVE
+    } else if text.iter().any(|byte| b"-_".contains(byte)) {
+        if is_padded { BASE64URL } else { BASE64URL_NOPAD }
+    } else if is_padded {
+        BASE64
+    } else {
+        BASE64_NOPAD
     };
     let mut bytes = Zeroizing::new(vec![0; encoding.decode_len(text.len()).ok()?]);
     let length = encoding.decode_mut(text, &mut bytes).ok()?;

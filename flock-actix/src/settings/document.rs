@@ -25,7 +25,9 @@ impl Serialize for Settings {
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("Settings");
-        for (name, value) in FIELDS.iter().filter_map(|it| Some((it.name, (it.show)(self)?))) {
+        for (name, value) in
+            FIELDS.iter().filter_map(|field| Some((field.name, (field.show)(self)?)))
+        {
             fields.field(name, &value);
         }
         fields.finish_non_exhaustive()
@@ -35,10 +37,10 @@ impl fmt::Debug for Settings {
 impl fmt::Debug for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Text(it) => it.fmt(f),
-            Self::Number(it) => it.fmt(f),
-            Self::Switch(it) => it.fmt(f),
-            Self::List(it) => it.fmt(f),
+            Self::Text(text) => text.fmt(f),
+            Self::Number(number) => number.fmt(f),
+            Self::Switch(is_on) => is_on.fmt(f),
+            Self::List(items) => items.fmt(f),
         }
     }
 }
@@ -65,7 +67,8 @@ impl<'de> Visitor<'de> for Reader {
             let unknown = || {
                 Err(format!("there is no such setting; the nearest is `{}`", nearest(&name).name))
             };
-            let outcome = input.map_or(Ok(()), |it| self.set(&name, it).unwrap_or_else(unknown));
+            let outcome =
+                input.map_or(Ok(()), |input| self.set(&name, input).unwrap_or_else(unknown));
             outcome.map_err(|why| de::Error::custom(format!("`{}`: {why}", Shown(&name))))?;
         }
         Ok(self.settings)

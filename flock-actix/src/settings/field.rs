@@ -96,7 +96,7 @@ macro_rules! settings {
             field::Field {
                 name: stringify!($name),
                 is_secret: <$kind as field::Kind<$type>>::IS_SECRET,
-                set: |all, input| field::parse::<$type, $kind>(input).map(|it| all.$name = Some(it)),
+                set: |all, input| field::parse::<$type, $kind>(input).map(|value| all.$name = Some(value)),
                 show: |all| all.$name.as_ref().map(<$kind as field::Kind<$type>>::show),
             },
         )*];

@@ -223,7 +223,7 @@ impl Kind<Rebalancing> for Choice {
 impl Kind<Policy> for Choice {
     fn parse(text: &str) -> Result<Policy, String> {
         let word = text.to_ascii_lowercase();
-        let nests = word.strip_prefix("quorum").map(|it| it.trim_matches([':', ' ', '(', ')']));
+        let nests = word.strip_prefix("quorum").map(|rest| rest.trim_matches([':', ' ', '(', ')']));
         match (word.as_str(), nests.map(str::parse)) {
             ("available", _) => Ok(Policy::Available),
             ("majority", _) => Ok(Policy::Majority),

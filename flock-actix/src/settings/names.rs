@@ -25,8 +25,9 @@ const SYNONYMS: [(&str, &str); 11] = [
 
 /// Every name that sets something in this build.
 pub(super) fn all() -> impl Iterator<Item = String> {
-    let files = FIELDS.iter().filter(|it| it.is_secret).map(|it| format!("{}{FILE}", it.name));
-    FIELDS.iter().map(|it| it.name.to_owned()).chain(files)
+    let files =
+        FIELDS.iter().filter(|field| field.is_secret).map(|field| format!("{}{FILE}", field.name));
+    FIELDS.iter().map(|field| field.name.to_owned()).chain(files)
 }
 
 /// The known name that is nearest to an unknown one.
@@ -62,8 +63,8 @@ impl Reader {
     /// Sets the field of this name. Returns `None` if the name is unknown.
     pub(super) fn set(&mut self, name: &str, input: Input) -> Option<Result<(), String>> {
         let (stem, is_file) = name.strip_suffix(FILE).map_or((name, false), |stem| (stem, true));
-        let Some(field) = FIELDS.iter().find(|it| it.name == stem) else {
-            let (_, feature) = FEATURES.iter().find(|(it, _)| *it == stem)?;
+        let Some(field) = FIELDS.iter().find(|field| field.name == stem) else {
+            let (_, feature) = FEATURES.iter().find(|(name, _)| *name == stem)?;
             return Some(Err(format!(
                 "it needs the feature `{feature}` of flock-actix: add that in Cargo.toml"
             )));

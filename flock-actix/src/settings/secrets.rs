@@ -40,7 +40,7 @@ pub(super) fn read_file(path: &Path) -> Result<String, String> {
     let plain = str::from_utf8(&plain).map_err(|_| "the file isn't text: save it as UTF-8")?;
     let values = plain.lines().filter(|line| !line.starts_with('#')).map(|line| {
         let assigned = line.strip_prefix("export ").unwrap_or(line).strip_prefix("FLOCK_");
-        assigned.and_then(|it| it.split_once('=')).map_or(line, |(_, value)| value)
+        assigned.and_then(|rest| rest.split_once('=')).map_or(line, |(_, value)| value)
     });
     Ok(values.collect::<Vec<_>>().join("\n"))
 }
@@ -75,7 +75,7 @@ impl Token {
     const MIN_LENGTH: usize = 16;
 
     pub(crate) fn is_valid(token: &str) -> bool {
-        token.len() >= Self::MIN_LENGTH && token.bytes().all(|it| it.is_ascii_graphic())
+        token.len() >= Self::MIN_LENGTH && token.bytes().all(|byte| byte.is_ascii_graphic())
     }
 }
 
@@ -123,14 +123,17 @@ pub(super) struct Certificates;
 #[cfg(feature = "tls")]
 impl Kind<Tls> for Certificates {
     fn parse(text: &str) -> Result<Tls, String> {
-        Self::parse_list(&text.split(',').map(|it| text::bare(it).to_owned()).collect::<Vec<_>>())
+        Self::parse_list(
+            &text.split(',').map(|path| text::bare(path).to_owned()).collect::<Vec<_>>(),
+        )
     }
 
     fn parse_list(paths: &[String]) -> Result<Tls, String> {
         let tls = match paths {
             [authority, certificate, key] => Tls::from_pem_files(authority, certificate, key),
             [authority, certificate, key, revoked] => {
-                Tls::from_pem_files(authority, certificate, key).and_then(|it| it.revoked(revoked))
+                Tls::from_pem_files(authority, certificate, key)
+                    .and_then(|tls| tls.revoked(revoked))
             }
             _ => {
                 return Err("write three paths with commas between them: the authority, the \

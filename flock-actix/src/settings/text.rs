@@ -19,7 +19,8 @@ pub(super) fn bare(text: &str) -> &str {
     let text = trimmed(text);
     let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
     // In `"a", "b"`, the outer quotes aren't a pair.
-    let pair = QUOTES.into_iter().find_map(|quote| inside(quote).filter(|it| !it.contains(quote)));
+    let pair =
+        QUOTES.into_iter().find_map(|quote| inside(quote).filter(|inner| !inner.contains(quote)));
     pair.map_or(text, trimmed)
 }
 
@@ -49,8 +50,11 @@ pub(super) fn items(text: &str) -> Result<Vec<String>, &'static str> {
         return Err("it has a semicolon: separate the entries with commas or spaces");
     }
     // An address such as `[::1]:7101` begins with a bracket, but doesn't end with one.
-    let inside = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    let text = inside.filter(|it| it.parse::<std::net::Ipv6Addr>().is_err()).unwrap_or(text);
+    let inside = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let text = inside.filter(|inner| inner.parse::<std::net::Ipv6Addr>().is_err()).unwrap_or(text);
     let items = text.split(|c: char| c == ',' || c.is_whitespace()).map(bare);
-    items.filter(|it| !it.is_empty()).map(|it| check(it).map(|()| it.to_owned())).collect()
+    items
+        .filter(|item| !item.is_empty())
+        .map(|item| check(item).map(|()| item.to_owned()))
+        .collect()
 }

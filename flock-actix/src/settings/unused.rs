@@ -27,7 +27,8 @@ impl Settings {
 
     fn differs_from(&self, setting: &str, value: &str) -> bool {
         let stem = setting.strip_suffix(FILE).unwrap_or(setting);
-        let Some(Field { show, is_secret, .. }) = FIELDS.iter().find(|it| it.name == stem) else {
+        let Some(Field { show, is_secret, .. }) = FIELDS.iter().find(|field| field.name == stem)
+        else {
             return false;
         };
         if show(self).is_none() {

@@ -60,7 +60,9 @@ impl Capabilities {
 
     /// The error names the first capability that is missing.
     pub(crate) fn require(self, needs: Self) -> Result<(), String> {
-        let missing = Self::NAMES.iter().find(|(it, _)| needs.contains(*it) && !self.contains(*it));
+        let missing = Self::NAMES
+            .iter()
+            .find(|(capability, _)| needs.contains(*capability) && !self.contains(*capability));
         missing.map_or(Ok(()), |(_, name)| {
             Err(format!(
                 "the store lacks `Capabilities::{name}`; on PostgreSQL, apply what `flockctl store schema` \

@@ -108,7 +108,7 @@ impl Changes {
         for rows in self.views.rows.values_mut() {
             rows.sources.extract_if(range.clone(), |_, _| true).for_each(drop);
         }
-        match self.trashed_ranges.iter_mut().find(|it| it.end == range.start) {
+        match self.trashed_ranges.iter_mut().find(|trashed| trashed.end == range.start) {
             Some(before) => before.end = range.end,
             None => self.trashed_ranges.push(range),
         }
@@ -116,9 +116,11 @@ impl Changes {
 
     /// An estimate of the work for the store, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        let entries =
-            self.entries.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
-        let receipts = self.receipts.iter().map(|(key, it)| key.len() + it.value.len());
+        let entries = self
+            .entries
+            .iter()
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let receipts = self.receipts.iter().map(|(key, receipt)| key.len() + receipt.value.len());
         // The first entries of a map come with a clearing, too, which usually finds nothing.
         let erases =
             (self.clears_entries && self.entries.is_empty()) || !self.cleared_ranges.is_empty();

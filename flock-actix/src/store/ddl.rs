@@ -72,11 +72,10 @@ impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { place, titles, sql } = self;
         writeln!(f, "-- Flock {} has looked at {place}.", env!("CARGO_PKG_VERSION"))?;
-        match titles.is_empty() {
-            true => writeln!(f, "-- Nothing is pending.")?,
-            false => {
-                writeln!(f, "-- Apply this as the tables' owner, with `psql -v ON_ERROR_STOP=1`.")?
-            }
+        if titles.is_empty() {
+            writeln!(f, "-- Nothing is pending.")?;
+        } else {
+            writeln!(f, "-- Apply this as the tables' owner, with `psql -v ON_ERROR_STOP=1`.")?;
         }
         f.write_str(sql)
     }

@@ -131,6 +131,6 @@ pub struct Failing {
 
 impl InboxRow {
     pub(crate) fn failure(&self) -> Option<&Setback> {
-        self.setback.as_ref().filter(|it| !it.error.is_empty())
+        self.setback.as_ref().filter(|setback| !setback.error.is_empty())
     }
 }

@@ -179,11 +179,11 @@ impl Item {
     pub(super) fn key(&self) -> (&str, &[u8]) {
         match self {
             Self::Bird(row) => (row.name.as_str(), &[]),
-            Self::Entry(it) | Self::Receipt(it, _) => (it.name.as_str(), &it.key),
-            Self::View(it) => (&it.name, &[]),
-            Self::ViewRow(it) => (it.piece.name.as_str(), &it.piece.key),
-            Self::ViewGap(it) => (it.name.as_str(), &[]),
-            Self::InboxRow(it) => (&it.bird, &[]),
+            Self::Entry(piece) | Self::Receipt(piece, _) => (piece.name.as_str(), &piece.key),
+            Self::View(view) => (&view.name, &[]),
+            Self::ViewRow(row) => (row.piece.name.as_str(), &row.piece.key),
+            Self::ViewGap(gap) => (gap.name.as_str(), &[]),
+            Self::InboxRow(row) => (&row.bird, &[]),
         }
     }
 
@@ -195,8 +195,10 @@ impl Item {
     /// The view, name, source and number after which a page of rows or gaps begins.
     pub(super) fn view_key(after: Option<&Self>) -> (i64, &str, &[u8], i32) {
         match after {
-            Some(Self::ViewRow(it)) => (it.view, it.piece.name.as_str(), &it.piece.key, it.number),
-            Some(Self::ViewGap(it)) => (it.view, it.name.as_str(), &[], 0),
+            Some(Self::ViewRow(row)) => {
+                (row.view, row.piece.name.as_str(), &row.piece.key, row.number)
+            }
+            Some(Self::ViewGap(gap)) => (gap.view, gap.name.as_str(), &[], 0),
             _ => (i64::MIN, "", &[], 0),
         }
     }

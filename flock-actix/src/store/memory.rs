@@ -131,9 +131,11 @@ impl Tables {
     }
 
     fn commit(&mut self, writes: &[Write]) -> Vec<bool> {
-        let refused_groups: Vec<_> =
-            writes.iter().filter_map(|it| it.group.filter(|_| !self.accepts(it))).collect();
-        writes.iter().map(|it| !it.is_in_any(&refused_groups) && self.write(it)).collect()
+        let refused_groups: Vec<_> = writes
+            .iter()
+            .filter_map(|write| write.group.filter(|_| !self.accepts(write)))
+            .collect();
+        writes.iter().map(|write| !write.is_in_any(&refused_groups) && self.write(write)).collect()
     }
 
     fn accepts(&self, write: &Write) -> bool {
@@ -216,7 +218,7 @@ impl Store for MemoryStore {
             let receipts = &memory.flocks.entry(flock.into()).or_default().receipts;
             let keys_of = |name: &BirdName| {
                 let later = receipts.range((name.clone(), Bytes::new())..).map(|(id, _)| id);
-                let own = later.take_while(|(its, _)| its == name).map(|(_, key)| key.clone());
+                let own = later.take_while(|(owner, _)| owner == name).map(|(_, key)| key.clone());
                 let keys: Vec<_> = own.take(most_keys.saturating_add(1)).collect();
                 (keys.len() <= most_keys).then_some(keys)
             };
@@ -245,7 +247,7 @@ impl Store for MemoryStore {
         self.with_tables(flock, move |tables| {
             let later = (Bound::Excluded(after), Bound::Unbounded);
             let entries = tables.entries.get(name).into_iter();
-            let page = entries.flat_map(|it| it.range::<[u8], _>(later)).take(limit);
+            let page = entries.flat_map(|entries| entries.range::<[u8], _>(later)).take(limit);
             page.map(|(key, value)| (key.clone(), value.clone())).collect()
         })
     }
@@ -256,7 +258,9 @@ impl Store for MemoryStore {
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         self.with_tables(flock, move |tables| {
-            let find = |id| tables.receipts.get(id).filter(|(it, at)| tables.now() - *at < it.life);
+            let find = |id| {
+                tables.receipts.get(id).filter(|(receipt, at)| tables.now() - *at < receipt.life)
+            };
             wanted.iter().map(|id| find(id).map(|(receipt, _)| receipt.value.clone())).collect()
         })
     }
@@ -271,9 +275,9 @@ impl Store for MemoryStore {
         self.with_tables(flock, move |tables| {
             let first = Bound::Excluded((name.clone(), Bytes::copy_from_slice(after)));
             let later = tables.receipts.range((first, Bound::Unbounded));
-            let own = later.take_while(|((its, key), _)| its == name && key[..] < *before);
+            let own = later.take_while(|((owner, key), _)| owner == name && key[..] < *before);
             let alive = own.filter_map(|((_, key), (Receipt { value, life }, at))| {
-                let life = life.checked_sub(tables.now() - *at).filter(|it| !it.is_zero())?;
+                let life = life.checked_sub(tables.now() - *at).filter(|left| !left.is_zero())?;
                 Some((key.clone(), Receipt { value: value.clone(), life }))
             });
             alive.take(bounds.entries).collect()
@@ -286,7 +290,7 @@ impl Store for MemoryStore {
                 .rows()
                 .filter(|row| row.species == query.species && query.slots.contains(&row.slot()))
                 .filter_map(|row| Some(WakeUp { at: row.wake_at?, name: row.name.clone() }))
-                .filter(|it| it.at <= query.until && Some(it) > query.after.as_ref())
+                .filter(|wake_up| wake_up.at <= query.until && Some(wake_up) > query.after.as_ref())
                 .collect();
             due.sort();
             due.truncate(query.limit);
@@ -312,8 +316,14 @@ impl Store for MemoryStore {
     fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
         self.with_tables(flock, |tables| {
             let rows =
-                tables.rows().filter(|it| it.status != Status::Deleted || it.wake_at.is_some());
-            Some(rows.map(|it| &it.species).collect::<BTreeSet<_>>().into_iter().cloned().collect())
+                tables.rows().filter(|row| row.status != Status::Deleted || row.wake_at.is_some());
+            Some(
+                rows.map(|row| &row.species)
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .cloned()
+                    .collect(),
+            )
         })
     }
 

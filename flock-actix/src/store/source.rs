@@ -101,7 +101,7 @@ impl StoreSource {
     /// Whether the store [backfills](super::views::ViewStore::backfills), as Flock's own do.
     pub(crate) fn backfills(&self) -> bool {
         let Source::Store(store) = &self.0 else { return true };
-        store.views().is_some_and(|it| it.backfills())
+        store.views().is_some_and(|views| views.backfills())
     }
 
     /// Returns the store, without connecting to it.

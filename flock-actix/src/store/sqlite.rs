@@ -127,7 +127,7 @@ impl Store for SqliteStore {
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         let whole = self.preview(flock, names, Bounds::new(0, usize::MAX));
-        Box::pin(async { Ok(whole.await?.into_iter().map(|it| it.row).collect()) })
+        Box::pin(async { Ok(whole.await?.into_iter().map(|preview| preview.row).collect()) })
     }
 
     fn preview<'a>(

@@ -48,8 +48,8 @@ impl Session {
     /// Creates the inbox of a flock within the transaction, unless it exists.
     pub async fn create_inbox(&self, flock: &str) -> Result<(), StoreError> {
         match &self.0 {
-            Connection::Sqlite(it) => it.create_inbox(flock),
-            Connection::Postgres(it) => it.create_inbox(flock).await,
+            Connection::Sqlite(transaction) => transaction.create_inbox(flock),
+            Connection::Postgres(transaction) => transaction.create_inbox(flock).await,
         }
     }
 
@@ -66,7 +66,7 @@ impl Session {
     pub fn warnings(&self) -> &[String] {
         match &self.0 {
             Connection::Sqlite(_) => &[],
-            Connection::Postgres(it) => it.warnings(),
+            Connection::Postgres(transaction) => transaction.warnings(),
         }
     }
 
@@ -75,22 +75,24 @@ impl Session {
         let mut flocks = BTreeMap::<_, Counts>::new();
         for table in Table::ALL {
             let counts = match &self.0 {
-                Connection::Sqlite(it) => it.count(table)?,
-                Connection::Postgres(it) => it.count(table).await?,
+                Connection::Sqlite(transaction) => transaction.count(table)?,
+                Connection::Postgres(transaction) => transaction.count(table).await?,
             };
             for (flock, rows) in counts {
                 flocks.entry(flock).or_default().add(table, rows.cast_unsigned());
             }
         }
-        flocks.retain(|_, it| it.birds + it.entries + it.receipts + it.inbox_rows > 0);
+        flocks.retain(|_, counts| {
+            counts.birds + counts.entries + counts.receipts + counts.inbox_rows > 0
+        });
         Ok(flocks)
     }
 
     /// Returns whether a nest of this flock has renewed its row lately.
     pub async fn has_nests(&self, flock: &str) -> Result<bool, StoreError> {
         match &self.0 {
-            Connection::Sqlite(it) => it.has_nests(flock),
-            Connection::Postgres(it) => it.has_nests(flock).await,
+            Connection::Sqlite(transaction) => transaction.has_nests(flock),
+            Connection::Postgres(transaction) => transaction.has_nests(flock).await,
         }
     }
 
@@ -106,8 +108,8 @@ impl Session {
             return Ok(Vec::new());
         }
         match &self.0 {
-            Connection::Sqlite(it) => it.read(flock, table, after),
-            Connection::Postgres(it) => it.read(flock, table, after).await,
+            Connection::Sqlite(transaction) => transaction.read(flock, table, after),
+            Connection::Postgres(transaction) => transaction.read(flock, table, after).await,
         }
     }
 
@@ -118,15 +120,15 @@ impl Session {
         items: &[Item],
     ) -> Result<Option<usize>, StoreError> {
         let mut names: Vec<_> =
-            items.iter().filter_map(Item::owner).map(|it| it.as_str()).collect();
+            items.iter().filter_map(Item::owner).map(|name| name.as_str()).collect();
         names.dedup();
         let absent = match &self.0 {
             _ if names.is_empty() => return Ok(None),
-            Connection::Sqlite(it) => it.absent(flock, &names)?,
-            Connection::Postgres(it) => it.absent(flock, &names).await?,
+            Connection::Sqlite(transaction) => transaction.absent(flock, &names)?,
+            Connection::Postgres(transaction) => transaction.absent(flock, &names).await?,
         };
-        Ok(items.iter().position(|it| {
-            it.owner().is_some_and(|name| absent.iter().any(|it| it == name.as_str()))
+        Ok(items.iter().position(|item| {
+            item.owner().is_some_and(|name| absent.iter().any(|missing| missing == name.as_str()))
         }))
     }
 
@@ -134,8 +136,8 @@ impl Session {
     /// replaces that of the store, with its rows and gaps. All other views get a gap for each bird.
     pub async fn write(&self, flock: &str, items: &[Item]) -> Result<(), StoreError> {
         let added = match &self.0 {
-            Connection::Sqlite(it) => it.write(flock, items)?,
-            Connection::Postgres(it) => it.write(flock, items).await?,
+            Connection::Sqlite(transaction) => transaction.write(flock, items)?,
+            Connection::Postgres(transaction) => transaction.write(flock, items).await?,
         };
         let twice = "a row occurs twice, or a nest has written it meanwhile. Stop the flock's nests, \
                      and use an export that wasn't edited";
@@ -145,7 +147,7 @@ impl Session {
     /// Fails if the reads so far may not be of one snapshot.
     pub fn check_snapshot(&self) -> Result<(), StoreError> {
         match &self.0 {
-            Connection::Sqlite(it) => it.check_snapshot(),
+            Connection::Sqlite(transaction) => transaction.check_snapshot(),
             Connection::Postgres(_) => Ok(()),
         }
     }
@@ -153,8 +155,8 @@ impl Session {
     /// Makes all writes durable.
     pub async fn commit(self) -> Result<(), StoreError> {
         match self.0 {
-            Connection::Sqlite(it) => it.commit(),
-            Connection::Postgres(it) => it.commit().await,
+            Connection::Sqlite(transaction) => transaction.commit(),
+            Connection::Postgres(transaction) => transaction.commit().await,
         }
     }
 }

@@ -176,7 +176,7 @@ pub(super) struct Rare {
 impl Rare {
     #[inline]
     fn has_news(&self) -> bool {
-        !self.merges.is_empty() || self.stored.as_ref().is_some_and(|it| it.delays_move())
+        !self.merges.is_empty() || self.stored.as_ref().is_some_and(|stored| stored.delays_move())
     }
 }
 
@@ -492,7 +492,8 @@ impl Restarter {
     fn poll_commands(&mut self, cx: &Context<'_>) -> Poll<InstanceEnd> {
         loop {
             let Poll::Ready(command) = self.commands.poll(cx) else {
-                let moves = self.stored().map_or(Poll::Pending, |it| it.poll_move(cx.waker()));
+                let moves =
+                    self.stored().map_or(Poll::Pending, |stored| stored.poll_move(cx.waker()));
                 return moves.map(|why| InstanceEnd::Departed(why, None));
             };
             return Poll::Ready(match command {
@@ -517,7 +518,9 @@ impl Restarter {
 
     /// Whether the bird goes on running for now, although it was told to depart.
     fn waits_for_jobs(&self, why: Suspension) -> bool {
-        let Some(count) = self.stored().and_then(|it| it.delay_move(why)) else { return false };
+        let Some(count) = self.stored().and_then(|stored| stored.delay_move(why)) else {
+            return false;
+        };
         tracing::debug!(bird = %self.name(), "the bird's move waits for {count} of its jobs");
         self.plane().nest.submit(Input::Lingers { name: self.name().clone() });
         true
@@ -535,7 +538,7 @@ impl Restarter {
     /// bird's state.
     #[inline]
     fn merge_into(&mut self, instance: &Instance) {
-        let Some(rare) = self.rare.as_mut().filter(|it| !it.merges.is_empty()) else { return };
+        let Some(rare) = self.rare.as_mut().filter(|rare| !rare.merges.is_empty()) else { return };
         let merges = std::mem::take(&mut rare.merges);
         if self.blueprint.standby.is_some() {
             instance.shared.in_flight().merges.borrow_mut().extend(merges);

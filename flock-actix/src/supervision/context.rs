@@ -156,7 +156,7 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
         plane: &Arc<DataPlane>,
         body: &[u8],
     ) -> Result<Fired, CallError> {
-        let fire = message_handler::find::<B>(message).and_then(|it| it.fire);
+        let fire = message_handler::find::<B>(message).and_then(|handler| handler.fire);
         fire.ok_or(CallError::NotHeard)?(self.bird, self.ctx, plane, body)
     }
 

@@ -49,12 +49,13 @@ impl Hatch {
         // The name of a bird that a call has started also tells its arguments, so the type of an id can
         // change.
         let args_of_name = || {
-            let species =
-                bird.species().filter(|_| bird.stored().is_some_and(|it| it.is_on_demand()));
+            let species = bird
+                .species()
+                .filter(|_| bird.stored().is_some_and(|stored| stored.is_on_demand()));
             let args_of_name = species?.args_of_name?;
             caught(|| args_of_name(bird.name().as_str(), Format::Extended)).ok()??.ok()
         };
-        let bytes = bird.stored().and_then(|it| it.args()).unwrap_or(&bird.args);
+        let bytes = bird.stored().and_then(|stored| stored.args()).unwrap_or(&bird.args);
         if bird.plane().builds.differ() && !bird.stored().is_some_and(StoredBird::is_on_demand) {
             bird.entry().note_unread(&Part::Args, || bytes.clone(), None);
         }
@@ -113,10 +114,12 @@ fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
 }
 
 fn failed(error: &anyhow::Error, is_first_hatch: bool) -> InstanceEnd {
-    match error.chain().any(|cause| cause.is::<Gone>()) {
-        true if is_first_hatch => InstanceEnd::NoSuchThing(format!("{error:#}")),
-        true => InstanceEnd::Itself,
-        false => InstanceEnd::NotHatched(format!("{error:#}")),
+    if !error.chain().any(|cause| cause.is::<Gone>()) {
+        InstanceEnd::NotHatched(format!("{error:#}"))
+    } else if is_first_hatch {
+        InstanceEnd::NoSuchThing(format!("{error:#}"))
+    } else {
+        InstanceEnd::Itself
     }
 }
 

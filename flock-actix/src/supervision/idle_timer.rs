@@ -185,7 +185,7 @@ impl IdleTimer {
         if !entry.may_sleep() || shared.has_work() || older::may_include_0_1_0(&entry.home.view()) {
             self.touch();
         }
-        let awaits_slot = || shared.engine.as_ref().is_some_and(|it| it.awaits_slot());
+        let awaits_slot = || shared.engine.as_ref().is_some_and(|engine| engine.awaits_slot());
         (self.quiet_ticks > TICKS && !awaits_slot()) || self.is_asked()
     }
 

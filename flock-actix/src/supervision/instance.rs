@@ -72,7 +72,7 @@ impl Instance {
 
     /// Whether the end of this instance has interrupted a message that Flock itself repeats.
     pub(super) fn is_excused(&self) -> bool {
-        self.shared.lazy.get().is_some_and(|it| it.excuses.any())
+        self.shared.lazy.get().is_some_and(|in_flight| in_flight.excuses.any())
             || self.engine().is_some_and(Engine::was_reminded)
     }
 
@@ -165,11 +165,11 @@ impl Actor {
 
     #[cold]
     fn end(&mut self, panic: Option<String>, shared: &Shared) -> Polled {
-        let has_stopped = self.context.as_mut().is_some_and(|it| it.has_stopped());
+        let has_stopped = self.context.as_mut().is_some_and(|context| context.has_stopped());
         let polled = match panic {
             Some(panic) if !has_stopped => {
                 let handler = activity::message().and_then(|id| self.handlers.with_id(id));
-                Polled::Crashed(explained(panic, handler.map(|it| it.name)))
+                Polled::Crashed(explained(panic, handler.map(|handler| handler.name)))
             }
             panic => {
                 shared.lazy.get().inspect(|in_flight| in_flight.ended());
@@ -184,7 +184,7 @@ impl Actor {
     #[cold]
     fn halt(&mut self, why: Halted, shared: &Rc<Shared>, cx: &mut Context<'_>) -> Ended {
         if let (Halted::Deleted, Some(context)) = (&why, &mut self.context)
-            && let Some(review) = shared.engine.as_ref().and_then(|it| it.last_review())
+            && let Some(review) = shared.engine.as_ref().and_then(|engine| engine.last_review())
         {
             context.run_alone(review, shared.clone());
             self.poll(shared, cx);

@@ -133,17 +133,22 @@ impl Restarter {
         let view = self.plane().view();
         let species = self.blueprint.handlers.id;
         // Only the bird's record keeps such a nest from starting it anew, without its state.
-        let lacks_store = |it: &Profile| it.species.contains(&species) && !it.is_durable(species);
-        engine.uses().is_some_and(|it| it.has_lingered(NOT_WORTH_A_MOVE, self.plane().now()))
+        let lacks_store =
+            |nest: &Profile| nest.species.contains(&species) && !nest.is_durable(species);
+        engine.uses().is_some_and(|uses| uses.has_lingered(NOT_WORTH_A_MOVE, self.plane().now()))
             && self.entry().may_sleep()
             && !instance.shared.has_work()
             && !engine.awaits_slot()
             && !older::may_include_0_1_0(&view)
-            && !view.members().iter().filter_map(|it| it.profile.as_deref()).any(lacks_store)
+            && !view
+                .members()
+                .iter()
+                .filter_map(|member| member.profile.as_deref())
+                .any(lacks_store)
     }
 
     fn skips_move(&self) -> bool {
-        self.rare.as_ref().is_some_and(|it| it.skips_move)
+        self.rare.as_ref().is_some_and(|rare| rare.skips_move)
     }
 
     /// Prepares the next hatch of a bird whose species rehatches.
@@ -323,7 +328,8 @@ impl Restarter {
     fn usable_snapshot(&self, state: Result<Bytes, String>, end: &InstanceEnd) -> Option<Bytes> {
         let stays_here = matches!(end, InstanceEnd::Outdated);
         let limit = if stays_here { usize::MAX } else { self.plane().settings.snapshot_bytes };
-        let checked = state.and_then(|it| check_size("its snapshot", it.len(), limit).map(|()| it));
+        let checked =
+            state.and_then(|bytes| check_size("its snapshot", bytes.len(), limit).map(|()| bytes));
         let lost = |why| Event::StateLost { bird: self.name().clone(), why };
         checked.map_err(|why| self.plane().nest.event(lost(why))).ok()
     }

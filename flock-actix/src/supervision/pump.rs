@@ -50,8 +50,8 @@ impl Pump {
         heal_wait: Option<Box<HealWait>>,
     ) -> Self {
         let species = entry.home.species(handlers.id);
-        let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
-        let rehatches = species.is_some_and(|it| it.rehatches);
+        let idle = species.and_then(|species| species.rules.idle_after).map(IdleTimer::new);
+        let rehatches = species.is_some_and(|species| species.rehatches);
         // The mailbox may contain messages from the time before this instance started.
         Self { entry, handlers, idle, checkpointer, heal_wait, rehatches, may_have_waited: true }
     }
@@ -139,7 +139,7 @@ impl Pump {
         let mut now = None;
         for _ in 0..MESSAGES_PER_POLL {
             // The context polls this future again when the actor no longer waits, so no waker is needed.
-            if actor.is_waiting() || engine.is_some_and(|it| it.must_yield(task)) {
+            if actor.is_waiting() || engine.is_some_and(|engine| engine.must_yield(task)) {
                 return;
             }
             let (envelope, more) = self.entry.pop(task.waker());
@@ -162,7 +162,7 @@ impl Pump {
                 let now = *now.insert(self.entry.home.now());
                 let Some(admitted) = engine.admit(envelope, now, task) else { return };
                 envelope = admitted;
-                engine.uses().inspect(|it| it.note(now));
+                engine.uses().inspect(|uses| uses.note(now));
             } else if self.rehatches && shared.in_flight().was_frozen(&self.entry) {
                 return self.leave_to_next_instance(envelope, task);
             }
@@ -198,7 +198,7 @@ impl Pump {
         };
         self.handlers.count(&self.entry.home, message);
         let _span = spans::are_on().then(|| self.span(&envelope, message()).entered());
-        if matches!(&envelope, Envelope::Typed(it) if it.info().species != self.handlers.id) {
+        if matches!(&envelope, Envelope::Typed(typed) if typed.info().species != self.handlers.id) {
             return self.refuse_other_species(envelope);
         }
         match engine {
@@ -217,14 +217,15 @@ impl Pump {
     #[cold]
     fn span(&self, envelope: &Envelope, message: MessageId) -> tracing::Span {
         let Self { entry, handlers, .. } = self;
-        let message = handlers.with_id(message).map_or("unknown", |it| it.name);
+        let message = handlers.with_id(message).map_or("unknown", |handler| handler.name);
         spans::handler(envelope.parent(), &entry.home.name, &entry.name, handlers.shown_as, message)
     }
 
     /// The next message for an instance that is ending, but still takes some messages.
     #[cold]
     fn pop_while_ending(&self, shared: &Shared) -> Option<Envelope> {
-        let in_flight = shared.lazy.get().filter(|it| it.admits.get() != Admits::Nothing)?;
+        let in_flight =
+            shared.lazy.get().filter(|in_flight| in_flight.admits.get() != Admits::Nothing)?;
         self.entry.pop_admitted(|envelope, is_firing| {
             let info = CallInfo { message: Engine::message_in(envelope), ..*envelope.info() };
             in_flight.pick(&info, is_firing)

@@ -40,7 +40,10 @@ impl Watchdog {
     }
 
     pub(crate) fn gauges(&self) -> Vec<ThreadGauge> {
-        self.0.iter().map(|it| ThreadGauge::new(it.thread.clone(), it.activity.clone())).collect()
+        self.0
+            .iter()
+            .map(|worker| ThreadGauge::new(worker.thread.clone(), worker.activity.clone()))
+            .collect()
     }
 
     pub(crate) fn activities(&self) -> Vec<Arc<Activity>> {
@@ -67,9 +70,9 @@ impl Watchdog {
                     warn(&plane, &worker.blocked_by, worker.blocked);
                 }
             }
-            let blocked = workers.iter().filter(|it| it.blocked >= FIRST_WARNING);
+            let blocked = workers.iter().filter(|worker| worker.blocked >= FIRST_WARNING);
             *lock(&plane.stats.blocked) =
-                blocked.map(|it| (it.blocked_by.clone(), it.blocked)).collect();
+                blocked.map(|worker| (worker.blocked_by.clone(), worker.blocked)).collect();
         }
     }
 }

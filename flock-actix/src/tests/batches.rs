@@ -124,7 +124,7 @@ async fn a_bird_that_cannot_start_is_reported_and_affects_no_other() {
 async fn a_bird_that_is_ended_before_it_starts_never_hatches() {
     let nest = alone();
     let birds = names("unwanted", 3);
-    nest.start_together(&birds, Whim::None, || birds.iter().for_each(|it| nest.stop(it)));
+    nest.start_together(&birds, Whim::None, || birds.iter().for_each(|bird| nest.stop(bird)));
     for bird in &birds {
         nest.ended(bird).await;
         assert_eq!(nest.reports_about(bird), ["ended"], "{bird}");

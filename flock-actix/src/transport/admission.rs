@@ -52,7 +52,9 @@ impl Links {
             return refuse(Reason::CROWDED, "this nest has too many links already".into());
         }
         let is_control = hello.link == LinkKind::Control;
-        if is_control && open.control.get(&hello.id).is_some_and(|it| it.peer.name != hello.nest) {
+        if is_control
+            && open.control.get(&hello.id).is_some_and(|link| link.peer.name != hello.nest)
+        {
             let why = "another nest already has the same incarnation number";
             return Err(Refusal::outdated(why, hello.id));
         }

@@ -44,7 +44,9 @@ impl DialFailed {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
             Self::Network(e) if e.kind() == io::ErrorKind::NotFound => DialFailure::Unresolved,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
-            Self::Unfit(it) | Self::Refused(it) if it.unproven.is_some() => DialFailure::Unproven,
+            Self::Unfit(refusal) | Self::Refused(refusal) if refusal.unproven.is_some() => {
+                DialFailure::Unproven
+            }
             Self::Unfit(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {

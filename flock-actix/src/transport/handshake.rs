@@ -43,9 +43,10 @@ impl Links {
         #[cfg(feature = "noise")]
         if let Some(keys) = &self.config.keys {
             let flock = lock(&self.me).flock.clone();
-            let ciphers = match dialled {
-                true => connection.initiate(keys, &flock).await?,
-                false => connection.respond(keys, &flock).await?,
+            let ciphers = if dialled {
+                connection.initiate(keys, &flock).await?
+            } else {
+                connection.respond(keys, &flock).await?
             };
             connection.encrypt(crate::security::noise_record::session(ciphers));
         }

@@ -183,8 +183,11 @@ mod tests {
     fn beyond_the_limit_lanes_share_the_links_of_the_data_thread() {
         let mut table = LinkTable::default();
         let ends = call_from_everywhere(&mut table, 7, 2);
-        assert!(ends.iter().all(|it| it.there.is_some()), "each call goes to its bird's thread");
-        assert_eq!(ends.last().map(|it| it.here), Some(Lane::Shared));
+        assert!(
+            ends.iter().all(|ends| ends.there.is_some()),
+            "each call goes to its bird's thread"
+        );
+        assert_eq!(ends.last().map(|ends| ends.here), Some(Lane::Shared));
         assert_eq!(
             table.all().count(),
             older::MAX_DIALLED_LINKS - 1,

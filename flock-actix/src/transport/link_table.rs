@@ -121,7 +121,9 @@ impl LinkTable {
         for peer in self.0.values_mut().filter(|peer| peer.links.iter().any(&which)) {
             let peer = Arc::make_mut(peer);
             removed.extend(peer.links.extract_if(.., |link| which(link)));
-            for (_, row) in peer.rows.iter_mut().filter(|it| it.1.iter().flatten().any(&which)) {
+            for (_, row) in
+                peer.rows.iter_mut().filter(|entry| entry.1.iter().flatten().any(&which))
+            {
                 Arc::make_mut(row).iter_mut().for_each(|at| _ = at.take_if(|link| which(link)));
             }
         }

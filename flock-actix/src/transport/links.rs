@@ -243,7 +243,7 @@ impl Links {
         let mut hello = lock(&self.me).hello(link, clock, nonce);
         hello.traces = self.config.reads_traces;
         hello.store = self.directory().map(|directory| directory.id());
-        hello.accepted = self.directory().map(|it| lock(&it.standing).is_accepted());
+        hello.accepted = self.directory().map(|directory| lock(&directory.standing).is_accepted());
         hello
     }
 

@@ -22,7 +22,8 @@ impl Links {
 
     async fn check_claim(&self, hello: &Hello) -> Result<(), Refusal> {
         // The check of the control link covers the data links, so calls don't wait for the core.
-        if lock(&self.open).control.get(&hello.id).is_some_and(|it| it.peer.name == hello.nest) {
+        if lock(&self.open).control.get(&hello.id).is_some_and(|link| link.peer.name == hello.nest)
+        {
             return Ok(());
         }
         let peer = Peer { id: hello.id, name: hello.nest.clone(), address: hello.address.clone() };
@@ -45,7 +46,8 @@ fn explain(name: &NestName, refusal: NameRefusal) -> Refusal {
                 Holder::Unreachable => "can't be reached, and may still be running",
             };
             let why = format!("another nest named {name} {does}");
-            let silent_ms = silent_for.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+            let silent_ms =
+                silent_for.map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX));
             let soon_free = by.may_go_soon();
             Refusal { soon_free, silent_ms, ..Refusal::new(Reason::NAME_TAKEN, why) }
         }

@@ -42,7 +42,7 @@ pub(super) struct Proofs {
 
 impl Proofs {
     fn remember(&mut self, row: u64) {
-        self.rows.retain(|it| *it != row);
+        self.rows.retain(|known| *known != row);
         self.rows.push_front(row);
         self.rows.truncate(MAX_PROOFS);
     }
@@ -103,8 +103,8 @@ impl Links {
     /// Notes whether a nest of this nest's store has refused it at this address.
     pub(super) fn note_failed_dial(&self, address: &str, failed: &DialFailed) {
         let Some(directory) = self.directory() else { return };
-        let is_stranger = matches!(failed, DialFailed::Refused(it) | DialFailed::Unfit(it)
-            if matches!(it.code, Reason::OTHER_FLOCK | Reason::OTHER_STORE));
+        let is_stranger = matches!(failed, DialFailed::Refused(refusal) | DialFailed::Unfit(refusal)
+            if matches!(refusal.code, Reason::OTHER_FLOCK | Reason::OTHER_STORE));
         let answer = match failed.how() {
             _ if is_stranger => Answer::NoObjection,
             DialFailure::Closed | DialFailure::Myself => Answer::NoObjection,
@@ -122,14 +122,16 @@ impl Links {
         let view = self.view.load();
         let before = std::mem::take(&mut lock(&self.proofs).members);
         // Linked members too, because a link may open again and again without carrying a frame.
-        for member in view.members().iter().filter(|it| it.id != view.me()) {
+        for member in view.members().iter().filter(|member| member.id != view.me()) {
             let mut since = before.get(&member.id).copied().unwrap_or(Some(Instant::now()));
             let is_its = |name: &str, address: Option<&str>| {
                 name == member.name.as_str() && address == Some(&member.address)
             };
             if since
-                .take_if(|it| {
-                    listing.written_after(*it).any(|row| is_its(&row.name, row.address.as_deref()))
+                .take_if(|since| {
+                    listing
+                        .written_after(*since)
+                        .any(|row| is_its(&row.name, row.address.as_deref()))
                 })
                 .is_some()
             {

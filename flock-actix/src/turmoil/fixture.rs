@@ -42,10 +42,10 @@ pub fn run_test<F: Future>(test: F) -> F::Output {
 
 /// Takes a trait object, so that the runtime's code isn't compiled again for each test.
 fn run_boxed<T>(test: Pin<Box<dyn Future<Output = T> + '_>>) -> T {
-    if std::env::var_os("FLOCK_TESTS_REAL_TIME").is_some_and(|it| it == "1") {
+    if std::env::var_os("FLOCK_TESTS_REAL_TIME").is_some_and(|value| value == "1") {
         return System::new().block_on(test);
     }
-    let seed = std::env::var("SEED").map_or(DEFAULT_SEED, |it| it.parse().expect("a number"));
+    let seed = std::env::var("SEED").map_or(DEFAULT_SEED, |seed| seed.parse().expect("a number"));
     let Run { output, elapsed, traffic } = simulate(seed, test);
     println!("simulated {elapsed:?} with seed {seed}: {traffic:?}");
     output

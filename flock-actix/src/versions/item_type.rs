@@ -31,6 +31,6 @@ impl ItemType {
 
     /// Whether an item of this version needs a flag, because this build or the one before it can't read it.
     pub(crate) fn flags(self, version: u32) -> bool {
-        version > self.version || self.way_back.is_some_and(|it| it.strands(version))
+        version > self.version || self.way_back.is_some_and(|way_back| way_back.strands(version))
     }
 }

@@ -86,7 +86,7 @@ impl StateLoss {
 
     fn narrow(&self, next: Loss) {
         match &mut *lock(&self.0) {
-            Some(loss) => loss.fields.retain(|it| next.fields.contains(it)),
+            Some(loss) => loss.fields.retain(|field| next.fields.contains(field)),
             first => *first = Some(next),
         }
     }

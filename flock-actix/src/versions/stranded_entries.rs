@@ -35,7 +35,7 @@ impl StrandedEntries {
     /// The keys of the entries that stop fitting with these changes.
     pub(crate) fn added_by<'a>(&self, changes: &'a Changes) -> SortedSet<&'a Bytes> {
         let added = changes.entries.iter().filter(|(key, value)| {
-            value.as_ref().is_some_and(|it| self.strands(it))
+            value.as_ref().is_some_and(|value| self.strands(value))
                 && !self.sealed.contains(&xxh3_64(key))
         });
         added.map(|(key, _)| key).collect()
@@ -49,9 +49,10 @@ impl StrandedEntries {
     }
 
     fn note(&mut self, key: &[u8], value: Option<&Bytes>) {
-        match value.is_some_and(|it| self.strands(it)) {
-            true => self.sealed.insert(xxh3_64(key)),
-            false => self.sealed.remove(&xxh3_64(key)),
-        };
+        if value.is_some_and(|value| self.strands(value)) {
+            self.sealed.insert(xxh3_64(key));
+        } else {
+            self.sealed.remove(&xxh3_64(key));
+        }
     }
 }

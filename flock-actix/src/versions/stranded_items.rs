@@ -28,16 +28,18 @@ impl StrandedItems {
     }
 
     pub(crate) fn versions(&self) -> impl Iterator<Item = NamedVersion> {
-        self.0.iter().map(|it| NamedVersion { name: it.type_name.clone(), number: it.version })
+        self.0
+            .iter()
+            .map(|last| NamedVersion { name: last.type_name.clone(), number: last.version })
     }
 
     /// Notes the position of the last item with this version.
     pub(super) fn note(&mut self, NamedVersion { name, number }: NamedVersion, position: u64) {
-        self.0.retain(|it| it.version != number);
+        self.0.retain(|last| last.version != number);
         self.0.push(LastItem { type_name: name, version: number, position });
     }
 
     pub(crate) fn trim_before(&mut self, position: u64) {
-        self.0.retain(|it| it.position >= position);
+        self.0.retain(|last| last.position >= position);
     }
 }

@@ -138,7 +138,8 @@ impl StateType {
     pub const fn with_downgrade<T: Versioned>(code: u64) -> Self {
         // Both sides are compared as that type, so that a field with a default makes no difference.
         fn equals<Old: Serialize + DeserializeOwned>(old: &Old, bytes: &[u8]) -> bool {
-            let stored = codec::decode::<Old>(bytes).ok().and_then(|it| codec::fingerprint(&it));
+            let stored =
+                codec::decode::<Old>(bytes).ok().and_then(|stored| codec::fingerprint(&stored));
             stored.is_some() && stored == codec::fingerprint(old)
         }
         let downgrade = Downgrade {
@@ -153,7 +154,7 @@ impl StateType {
     }
 
     pub(super) fn find<T: 'static>() -> Option<&'static Self> {
-        inventory::iter::<Self>().find(|it| it.id == TypeId::of::<T>())
+        inventory::iter::<Self>().find(|known| known.id == TypeId::of::<T>())
     }
 
     /// Whether this type is a parameter or an element of the type with this name.
@@ -170,7 +171,7 @@ pub(crate) fn version_of<T: 'static>() -> anyhow::Result<u32> {
         return Ok(own.version);
     }
     let outer = type_name::<T>();
-    match inventory::iter::<StateType>().find(|it| it.is_inside(outer)) {
+    match inventory::iter::<StateType>().find(|known| known.is_inside(outer)) {
         None => Ok(1),
         Some(inner) => bail!(
             "the version of `{}` doesn't apply to the state `{outer}`; wrap the state in a struct \
@@ -182,11 +183,11 @@ pub(crate) fn version_of<T: 'static>() -> anyhow::Result<u32> {
 
 /// A hash of the code that upgrades the type `T`, if there is anything to upgrade.
 pub(crate) fn code_of<T: 'static>() -> Option<u64> {
-    StateType::find::<T>().filter(|it| it.version > 1).map(|it| it.code)
+    StateType::find::<T>().filter(|own| own.version > 1).map(|own| own.code)
 }
 
 pub(crate) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
-    let own = StateType::find::<T>().map_or(version, |it| it.version);
+    let own = StateType::find::<T>().map_or(version, |own| own.version);
     let name = type_name::<T>();
     ensure!(own == version, "`{name}` has version {own}, not {version}; pass its `VERSION`");
     Ok(())
@@ -246,7 +247,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
             let loss = old.loss();
             // The error's `Display` is user code and may panic, so it runs within `caught`, too.
             let run = || {
-                upgrade(old, |it| it.decode_encodable()).map_err(|error| {
+                upgrade(old, |old| old.decode_encodable()).map_err(|error| {
                     let why = unfit(format!("its upgrade has failed: {error:#}"));
                     match error.downcast_ref() {
                         Some(Unfit::Renamed(_)) => Unfit::Renamed(why),

@@ -32,7 +32,7 @@ pub(crate) enum RoundTrip {
 
 impl WayBack {
     pub(crate) fn of<T: 'static>() -> Option<Self> {
-        StateType::find::<T>().filter(|it| it.downgrade.is_some()).map(Self)
+        StateType::find::<T>().filter(|own| own.downgrade.is_some()).map(Self)
     }
 
     pub(crate) const fn previous_version(self) -> u32 {
@@ -77,9 +77,9 @@ impl WayBack {
 
     /// Whether this build has removed the way back from this version.
     pub(crate) fn is_given_up(NamedVersion { name, number }: &NamedVersion) -> bool {
-        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == name);
-        named().any(|it| it.version >= *number)
-            && !named().any(|it| it.version == *number && it.downgrade.is_some())
+        let named = || inventory::iter::<StateType>().filter(|known| short_name(known) == name);
+        named().any(|known| known.version >= *number)
+            && !named().any(|known| known.version == *number && known.downgrade.is_some())
     }
 }
 
@@ -96,7 +96,8 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     value: &T,
 ) -> Result<Bytes, String> {
     let own = codec::encode_versioned(what, latest, value)?;
-    let old = WayBack::of::<T>()
-        .and_then(|it| Some(codec::with_version(it.previous_version(), it.encode(value, latest)?)));
+    let old = WayBack::of::<T>().and_then(|way_back| {
+        Some(codec::with_version(way_back.previous_version(), way_back.encode(value, latest)?))
+    });
     Ok(old.unwrap_or(own))
 }

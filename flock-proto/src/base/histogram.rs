@@ -103,8 +103,8 @@ mod tests {
 
     #[test]
     fn a_quantile_is_off_by_at_most_a_third() {
-        let durations = std::iter::successors(Some(10e-6), |it| Some(it * 1.01));
-        for seconds in durations.take_while(|it| *it < 60.0) {
+        let durations = std::iter::successors(Some(10e-6), |seconds| Some(seconds * 1.01));
+        for seconds in durations.take_while(|seconds| *seconds < 60.0) {
             let mut all = Histogram::default();
             all.add(Duration::from_secs_f64(seconds), 100);
             let error = all.quantile(0.99).unwrap() / seconds - 1.0;

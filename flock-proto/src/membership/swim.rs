@@ -121,8 +121,9 @@ impl Swim {
 
     /// Whether a packet lists this nest as suspected to be dead.
     fn is_suspected_by(&self, packet: &[u8]) -> bool {
-        let suspects =
-            |it: Member<_>| it.id() == self.foca.identity() && it.state() == State::Suspect;
+        let suspects = |member: Member<_>| {
+            member.id() == self.foca.identity() && member.state() == State::Suspect
+        };
         read(packet).is_some_and(|(_, mut members)| members.any(suspects))
     }
 
@@ -199,7 +200,8 @@ impl Swim {
             // out, even if the suspect has refuted it. Drop this message if the suspect is still a
             // member. Otherwise the suspect would needlessly renew its identity, and other nests
             // would ignore it until they learned the new one.
-            let is_verdict = || read(&packet).is_some_and(|it| it.0.message == Message::TurnUndead);
+            let is_verdict =
+                || read(&packet).is_some_and(|parsed| parsed.0.message == Message::TurnUndead);
             if !self.foca.iter_members().any(|m| *m.id() == to) || !is_verdict() {
                 self.out.packets.push((to.id, packet));
             }

@@ -193,7 +193,8 @@ impl Birds {
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
     pub(super) fn sizes(&self) -> impl Iterator<Item = (&'static str, usize)> {
-        let in_transit = self.instances.suspended.keys().filter(|it| !self.unplaced.contains(it));
+        let in_transit =
+            self.instances.suspended.keys().filter(|name| !self.unplaced.contains(name));
         let own = [
             ("registries being compared", self.registry.comparing_with().into_iter().count()),
             ("wanted", self.callers.len()),

@@ -118,7 +118,12 @@ impl Fences {
     /// behind, they are kept, because another nest may still have to merge them.
     pub(super) fn note_lost_fence(&mut self, now: Time, config: &Config, instance: InstanceKey) {
         let earlier = self.lost.remove(&instance.name);
-        self.remember_lost(now, config, instance, earlier.map(|it| it.left).unwrap_or_default());
+        self.remember_lost(
+            now,
+            config,
+            instance,
+            earlier.map(|lost| lost.left).unwrap_or_default(),
+        );
     }
 
     fn remember_lost(

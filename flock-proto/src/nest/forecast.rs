@@ -221,7 +221,7 @@ fn members_after(view: &View, what: &WhatIf) -> Result<Vec<Member>, WhatIfError>
         }
         WhatIf::Rebalance => {
             take_shares(&mut members);
-            for profile in members.iter_mut().filter_map(|it| it.profile.as_mut()) {
+            for profile in members.iter_mut().filter_map(|member| member.profile.as_mut()) {
                 Arc::make_mut(profile).keeps_plain_ring = false;
             }
         }

@@ -64,7 +64,8 @@ impl Leave {
     pub(super) fn finish(self, io: &mut Io, birds: &Birds) -> (ReqId, Vec<BirdName>) {
         let instances = birds.parts().instances;
         let mut left_behind = self.cut_short.unwrap_or_default();
-        left_behind.extend(instances.names().chain(instances.offers().map(|it| it.0)).cloned());
+        left_behind
+            .extend(instances.names().chain(instances.offers().map(|offer| offer.0)).cloned());
         birds.parts().reminders.report_lost_reminders(io);
         (self.req, left_behind.into_iter().collect())
     }
@@ -73,7 +74,7 @@ impl Leave {
     fn is_done(&mut self, io: &mut Io, birds: &mut Birds) -> bool {
         let (view, parts) = (io.view(), birds.parts());
         if view.member(io.id()).is_some_and(|me| me.state != NestState::Leaving)
-            || view.members().iter().any(|it| it.state == NestState::Joining)
+            || view.members().iter().any(|member| member.state == NestState::Joining)
         {
             return false;
         }
@@ -95,10 +96,10 @@ impl Leave {
     /// Whether the nests that stay have this nest's seal. They learn from nothing else which
     /// requests it has executed, and which fencing tokens they must exceed.
     fn have_peers_our_seal(&mut self, io: &mut Io, birds: &mut Birds) -> bool {
-        let staying = io.view().members().iter().filter(|it| it.state == NestState::Up);
+        let staying = io.view().members().iter().filter(|member| member.state == NestState::Up);
         let agreement = birds.parts().agreement;
         let lacking: Vec<NestId> =
-            staying.map(|it| it.id).filter(|id| !agreement.has_our_seal(*id)).collect();
+            staying.map(|member| member.id).filter(|id| !agreement.has_our_seal(*id)).collect();
         if !lacking.is_empty() && self.asks_at <= io.now() {
             lacking.iter().for_each(|id| birds.send_seal_and(io, *id, true));
             self.asks_at = io.now() + io.config.ask_every;

@@ -59,7 +59,7 @@ struct Mixed {
 /// The placement rule that all members accept. `None` if a member has sent no `Profile`.
 pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
     let mut rule = Rule::Balanced;
-    for member in members.iter().filter(|it| it.state != NestState::Joining) {
+    for member in members.iter().filter(|member| member.state != NestState::Joining) {
         if member.profile.as_ref()?.keeps_plain_ring {
             rule = Rule::Plain;
         }
@@ -70,15 +70,16 @@ pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
 impl Placement {
     pub(super) fn new(members: &[Member], weight: impl Fn(&Member) -> u32) -> Self {
         let agreed = agreed_rule(members);
-        let up = || members.iter().filter(|it| it.state == NestState::Up);
+        let up = || members.iter().filter(|member| member.state == NestState::Up);
         let ring_by = |weight: &dyn Fn(&Member) -> u32| {
-            Ring::new(up().map(|it| (it.id, &it.name, weight(it))))
+            Ring::new(up().map(|member| (member.id, &member.name, weight(member))))
                 .with_rule(agreed.unwrap_or(Rule::Plain))
         };
         let ring = Arc::new(ring_by(&weight));
-        let hosts = up().filter(|it| weight(it) > 0 || it.due > 0);
-        let hosts: Option<NestMap<_>> =
-            agreed.map(|_| hosts.filter_map(|it| Some((it.id, it.profile.clone()?))).collect());
+        let hosts = up().filter(|member| weight(member) > 0 || member.due > 0);
+        let hosts: Option<NestMap<_>> = agreed.map(|_| {
+            hosts.filter_map(|member| Some((member.id, member.profile.clone()?))).collect()
+        });
         let builds = hosts.as_ref().map_or(Builds::Unknown, |hosts| Builds::of(members, hosts));
         let is_mixed = |hosts: &&NestMap<_>| builds == Builds::Separated || differ(hosts);
         let mixed = hosts.as_ref().filter(is_mixed).map(|hosts| Mixed {
@@ -86,7 +87,7 @@ impl Placement {
             // Give every waiting nest weight 1 instead of its pending weight `due`. The view's
             // fingerprint doesn't include the value of `due`, and views with equal fingerprints
             // must place birds alike.
-            waiting: ring_by(&|it| u32::from(weight(it) == 0 && it.due > 0)),
+            waiting: ring_by(&|member| u32::from(weight(member) == 0 && member.due > 0)),
         });
         Self { ring, hosts, mixed, builds }
     }
@@ -104,7 +105,9 @@ impl Placement {
     }
 
     pub(super) fn is_eligible(&self, nest: NestId, needs: Needs<'_>) -> bool {
-        self.hosts.as_ref().is_none_or(|hosts| hosts.get(&nest).is_some_and(|it| it.meets(needs)))
+        self.hosts
+            .as_ref()
+            .is_none_or(|hosts| hosts.get(&nest).is_some_and(|profile| profile.meets(needs)))
     }
 
     pub(super) fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
@@ -177,9 +180,9 @@ fn rings_by_species(
     let mut by_nests = LiteMap::<Vec<NestId>, _>::new();
     by_nests.insert(hosts.keys().copied().collect(), all.clone());
     let mut by_species = LiteMap::new();
-    for species in hosts.values().flat_map(|it| &it.species) {
+    for species in hosts.values().flat_map(|profile| &profile.species) {
         by_species.entry(*species).or_insert_with(|| {
-            let nests = hosts.iter().filter(|(_, it)| it.species.contains(species));
+            let nests = hosts.iter().filter(|(_, profile)| profile.species.contains(species));
             let nests: Vec<NestId> = nests.map(|(id, _)| *id).collect();
             by_nests.entry(nests.clone()).or_insert_with(|| Arc::new(all.only(&nests))).clone()
         });

@@ -43,7 +43,8 @@ pub(crate) fn exclusion(
     sleeps: impl Fn(SpeciesId) -> bool,
 ) -> Option<Exclusion> {
     let profiles = members.iter().filter_map(|host| host.profile);
-    let durable: BTreeSet<SpeciesId> = profiles.flat_map(|it| &it.durable).copied().collect();
+    let durable: BTreeSet<SpeciesId> =
+        profiles.flat_map(|profile| &profile.durable).copied().collect();
     durable.into_iter().find_map(|species| {
         let is_a_risk = newcomer.is_plain(species) && (newcomer.has_weight || sleeps(species));
         if is_a_risk && !members.iter().any(|host| host.is_plain(species)) {
@@ -62,5 +63,5 @@ pub(crate) fn ignores_needs<'a>(
     species: SpeciesId,
 ) -> bool {
     hosts.clone().any(|host| host.profile.is_none())
-        && hosts.any(|host| host.profile.is_some_and(|it| it.is_plain(species)))
+        && hosts.any(|host| host.profile.is_some_and(|profile| profile.is_plain(species)))
 }

@@ -60,7 +60,8 @@ impl Profile {
     /// Whether the nest is eligible for a bird with these needs.
     pub fn meets(&self, needs: Needs<'_>) -> bool {
         self.species.contains(&needs.species)
-            && (needs.labels().all(|it| self.labels.contains(it)) || planted(Bug::IgnoredLabels))
+            && (needs.labels().all(|label| self.labels.contains(label))
+                || planted(Bug::IgnoredLabels))
             && (!needs.is_durable() || self.is_durable(needs.species))
     }
 
@@ -244,7 +245,7 @@ mod tests {
         Profile {
             species: [ROOM, SpeciesId(7)].into(),
             durable: durable.iter().copied().collect(),
-            labels: labels.iter().map(|&it| it.into()).collect(),
+            labels: labels.iter().map(|&label| label.into()).collect(),
             ..Profile::default()
         }
     }

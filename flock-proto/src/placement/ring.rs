@@ -78,7 +78,7 @@ impl Ring {
         });
         let mut points: Vec<Point> = points.collect();
         // As one number, points compare without a branch.
-        points.sort_unstable_by_key(|it| u128::from(it.at) << 64 | u128::from(it.nest.0));
+        points.sort_unstable_by_key(|point| u128::from(point.at) << 64 | u128::from(point.nest.0));
         // Two points practically never have the same position. If they do, every machine keeps the
         // same one.
         points.dedup_by_key(|point| point.at);
@@ -94,7 +94,9 @@ impl Ring {
         };
         let slots = has_slots.then(|| {
             let index = |nest| self.weights.find_index(&nest).unwrap_or_default() as u16;
-            Slots::new(&self.points.iter().map(|it| (it.at, index(it.nest))).collect::<Vec<_>>())
+            Slots::new(
+                &self.points.iter().map(|point| (point.at, index(point.nest))).collect::<Vec<_>>(),
+            )
         });
         Self { rule, slots, ..self }
     }
@@ -103,7 +105,7 @@ impl Ring {
     pub(super) fn only(&self, nests: &[NestId]) -> Self {
         let mut weights = self.weights.clone();
         weights.retain(|nest, _| nests.binary_search(nest).is_ok());
-        let points = self.points.iter().filter(|it| weights.contains_key(&it.nest));
+        let points = self.points.iter().filter(|point| weights.contains_key(&point.nest));
         Self::with(points.copied().collect(), weights).with_rule(self.rule)
     }
 
@@ -150,9 +152,10 @@ impl Ring {
         }
         let (mut best, mut distance) = (None, u64::MAX);
         for probe in probes(hash) {
-            let mut closer =
-                self.points_from(probe).take_while(move |it| it.at.wrapping_sub(probe) < distance);
-            if let Some(point) = closer.find(|it| accepts(it.nest)) {
+            let mut closer = self
+                .points_from(probe)
+                .take_while(move |point| point.at.wrapping_sub(probe) < distance);
+            if let Some(point) = closer.find(|point| accepts(point.nest)) {
                 (best, distance) = (Some(point.nest), point.at.wrapping_sub(probe));
             }
         }

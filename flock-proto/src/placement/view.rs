@@ -121,7 +121,10 @@ impl View {
 
     /// Whether any member keeps the birds of this species in a store.
     pub fn is_durable(&self, species: SpeciesId) -> bool {
-        self.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
+        self.members()
+            .iter()
+            .flat_map(|member| &member.profile)
+            .any(|profile| profile.is_durable(species))
     }
 
     /// The incarnations of all members, in ascending order.
@@ -160,7 +163,7 @@ impl View {
     /// Whether all members support something that older releases lack.
     #[inline]
     pub(crate) fn supports(&self, newer: Newer) -> bool {
-        newer.feature().map_or_else(|| self.has_profiles(), |it| self.features().has(it))
+        newer.feature().map_or_else(|| self.has_profiles(), |feature| self.features().has(feature))
     }
 
     /// Whether placement depends only on a name's hash. True if all nests can run the same birds,

@@ -67,7 +67,9 @@ impl Changes<'_> {
     /// it before. They name the bird's start. The bird may have been restored in between, so a stop
     /// outranks any other cause.
     pub(super) fn find_causes<'a>(&mut self, batch: impl Iterator<Item = Item<'a>>) {
-        let is_open = |it: &&mut Change<_>| it.after.is_none() && it.cause != Some(Cause::Stopped);
+        let is_open = |change: &&mut Change<_>| {
+            change.after.is_none() && change.cause != Some(Cause::Stopped)
+        };
         let unexplained = self.0.iter_mut().filter(is_open);
         let mut by_birth: BTreeMap<Dot, _> =
             unexplained.filter_map(|change| Some((change.before?.0, change))).collect();
@@ -78,7 +80,8 @@ impl Changes<'_> {
             let Item::Op { covers, op: Op::Remove(removal), .. } = item else { continue };
             let is_stop = removal.cause() == Cause::Stopped;
             for birth in &covers {
-                let change = by_birth.get_mut(birth).filter(|it| is_stop || it.cause.is_none());
+                let change =
+                    by_birth.get_mut(birth).filter(|change| is_stop || change.cause.is_none());
                 change.into_iter().for_each(|change| change.set_cause(removal));
             }
         }
@@ -226,7 +229,8 @@ impl Registry {
         let mut lives = Vec::new();
         for (birth, grounded) in siblings.iter().map(Entry::life) {
             if !lives.iter().any(|(other, _)| *other == birth) {
-                let is_stopping = siblings.iter().any(|it| it.birth == birth && it.is_stopping());
+                let is_stopping =
+                    siblings.iter().any(|sibling| sibling.birth == birth && sibling.is_stopping());
                 lives.push((birth, grounded || is_stopping));
             }
         }

@@ -167,7 +167,7 @@ impl StartedBy {
 impl Halt {
     pub(crate) fn into_grounding(self) -> Option<Grounding> {
         match self {
-            Self::Grounded(it) | Self::Undecodable(it) => Some(it),
+            Self::Grounded(grounding) | Self::Undecodable(grounding) => Some(grounding),
             Self::Stopping => None,
         }
     }
@@ -178,7 +178,9 @@ impl Halt {
 
     fn encoded(&self) -> (&str, u32) {
         match self {
-            Self::Grounded(it) | Self::Undecodable(it) => (&it.reason, it.crashes),
+            Self::Grounded(grounding) | Self::Undecodable(grounding) => {
+                (&grounding.reason, grounding.crashes)
+            }
             Self::Stopping => STOPPING,
         }
     }

@@ -145,11 +145,11 @@ impl Registry {
         let mut outdone = std::mem::take(&mut self.outdone);
         self.find_removals(&mut outdone);
         let mut changes = Vec::new();
-        for it in outdone {
-            let Some(removal) = it.removal.filter(|removal| it.yields_to(*removal)) else {
+        for late in outdone {
+            let Some(removal) = late.removal.filter(|removal| late.yields_to(*removal)) else {
                 continue;
             };
-            let Outdone { name, dot, birth, .. } = it;
+            let Outdone { name, dot, birth, .. } = late;
             if !self.siblings(&name).iter().any(|record| record.dot == dot) {
                 continue;
             }
@@ -169,7 +169,8 @@ impl Registry {
         for logged in self.log.iter().filter(|logged| logged.removal.is_some()) {
             for removed in &logged.covers {
                 if let Some(late) = late.get_mut(removed) {
-                    late.removal = logged.removal.filter(|it| late.yields_to(*it)).or(late.removal);
+                    late.removal =
+                        logged.removal.filter(|removal| late.yields_to(*removal)).or(late.removal);
                 }
             }
         }

@@ -73,7 +73,7 @@ impl Status {
     fn encode(&self) -> Vec<u8> {
         let flag = |set, flag| if set { flag } else { 0 };
         let flags = flag(self.answer, ANSWER) | flag(self.wants, WANTS);
-        let finals = self.vector.as_ref().map(Vector::finals).filter(|it| !it.is_empty());
+        let finals = self.vector.as_ref().map(Vector::finals).filter(|finals| !finals.is_empty());
         let parts = flag(self.vector.is_some(), VECTOR) | flag(finals.is_some(), FINALS);
         let mut bytes = vec![flags | parts];
         bytes.extend_from_slice(&self.known.to_le_bytes());

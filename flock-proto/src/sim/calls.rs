@@ -289,8 +289,8 @@ impl World {
         let me = self.hosts[host].id()?;
         let open = self.now + self.latency();
         let link = self.net.add(LinkKind::Data, [(host, me), (target, to)], open);
-        if let Some(it) = self.net.link_mut(link) {
-            it.open = [true, false];
+        if let Some(link) = self.net.link_mut(link) {
+            link.open = [true, false];
         }
         self.hosts[host].body.data.insert(to, link);
         self.later(open.since(self.now), host, Later::DialData(link, 0));
@@ -321,7 +321,7 @@ impl World {
         envelope.redirected |= self
             .net
             .link(link)
-            .is_some_and(|it| it.side_of(host).is_some_and(|side| !it.open[1 - side]));
+            .is_some_and(|link| link.side_of(host).is_some_and(|side| !link.open[1 - side]));
         if !self.is_me(host, head.dest) {
             return self.on_transit(host, head, envelope, frame);
         }

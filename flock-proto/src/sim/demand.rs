@@ -51,7 +51,7 @@ impl World {
     /// Fails the calls that waited for an on-demand bird whose first hatch has failed.
     pub(super) fn fail_first_calls(&mut self, host: usize, name: &BirdName) {
         let entry = self.hosts[host].body.table.get_mut(name).filter(|_| self.variety.on_demand);
-        for envelope in entry.map(|it| std::mem::take(&mut it.queue)).unwrap_or_default() {
+        for envelope in entry.map(|entry| std::mem::take(&mut entry.queue)).unwrap_or_default() {
             self.reply(host, &envelope, CallEnd::NoSuchBird);
         }
     }
@@ -70,7 +70,9 @@ impl World {
     /// Begins an idle shutdown of each instance of a bird. Birds stay awake beside version 0.1.0.
     pub(super) fn idle_anywhere(&mut self, name: &BirdName) {
         for host in self.checks.hosts_of(name) {
-            if !self.is_frozen(host) && self.nest(host).is_some_and(|it| it.view().has_profiles()) {
+            if !self.is_frozen(host)
+                && self.nest(host).is_some_and(|nest| nest.view().has_profiles())
+            {
                 self.idle(host, name);
             }
         }
@@ -90,7 +92,8 @@ impl World {
 
     pub(super) fn on_idled(&mut self, host: usize, name: BirdName, fence: Fence) {
         let entry = self.hosts[host].body.table.get_mut(&name);
-        let Some(entry) = entry.filter(|it| it.state.lives() && it.first_fence == fence) else {
+        let Some(entry) = entry.filter(|entry| entry.state.lives() && entry.first_fence == fence)
+        else {
             return;
         };
         let (queue, birth) = (std::mem::take(&mut entry.queue), entry.birth);
@@ -164,9 +167,10 @@ impl World {
 
     pub(super) fn finish_reminder(&mut self, host: usize, fired: Box<ReminderEntry>) {
         let entry = self.hosts[host].body.table.get(&fired.bird);
-        let runs =
-            entry.is_some_and(|it| it.state == State::Running && it.birth == Some(fired.birth));
-        let fails = |it: &ReminderValue| it.bytes.first().is_some_and(|&n| it.errors < n.into());
+        let runs = entry
+            .is_some_and(|entry| entry.state == State::Running && entry.birth == Some(fired.birth));
+        let fails =
+            |value: &ReminderValue| value.bytes.first().is_some_and(|&n| value.errors < n.into());
         let outcome = if !runs {
             Firing::Undelivered
         } else if fired.value.as_deref().is_some_and(fails) {

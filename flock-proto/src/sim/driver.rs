@@ -142,7 +142,9 @@ impl World {
                 self.note_second_flock(host, before.as_deref(), &view);
                 // A large simulation has hundreds of view changes that only add a joining nest.
                 // Skip them, because `hosts_seen_by` ignores joining nests anyway.
-                let same = before.as_ref().is_some_and(|it| it.fingerprint() == view.fingerprint());
+                let same = before
+                    .as_ref()
+                    .is_some_and(|before| before.fingerprint() == view.fingerprint());
                 if !same || self.hosts.len() <= FEW {
                     let seen = self.hosts_seen_by(host);
                     self.checks.on_seen(host, &seen);
@@ -268,16 +270,16 @@ impl World {
 
     /// Removes the host's nest and everything that belonged to its process.
     pub(super) fn vacate(&mut self, host: usize) {
-        let it = &mut self.hosts[host];
-        if let Some(nest) = it.nest.take() {
+        let machine = &mut self.hosts[host];
+        if let Some(nest) = machine.nest.take() {
             self.by_id.remove(&nest.id());
             self.facts.on_holder_gone(|name, alive| self.checks.has_change(&nest, name, alive));
         }
-        it.boots += 1;
-        it.armed = Time::NEVER;
-        it.timers.clear();
-        it.control.clear();
-        let body = std::mem::take(&mut it.body);
+        machine.boots += 1;
+        machine.armed = Time::NEVER;
+        machine.timers.clear();
+        machine.control.clear();
+        let body = std::mem::take(&mut machine.body);
         for (name, entry) in &body.table {
             if entry.state.lives() {
                 self.checks.on_life_over(name, host);
@@ -392,8 +394,9 @@ impl World {
         let end = match route {
             Route::To(_) | Route::Outdated => {
                 let view = self.hosts[host].body.view.as_ref();
-                let keeps = view
-                    .is_some_and(|it| !it.is_uniform() || it.owner(name.hash64()) == Some(it.me()));
+                let keeps = view.is_some_and(|view| {
+                    !view.is_uniform() || view.owner(name.hash64()) == Some(view.me())
+                });
                 if let (Route::To(to), true) = (route, keeps) {
                     self.turn(host, name, State::Moved(to));
                 } else {

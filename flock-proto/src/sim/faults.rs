@@ -14,7 +14,7 @@ impl World {
     pub fn kill(&mut self, host: usize) {
         let Some(nest) = &self.hosts[host].nest else { return };
         // Joining nests don't count, because a nest receives the reminders only once its peers see it as `Up`.
-        let stays = |it: &Member| it.id != nest.id() && it.state == NestState::Up;
+        let stays = |member: &Member| member.id != nest.id() && member.state == NestState::Up;
         if !nest.view().members().iter().any(stays) {
             self.checks.reminders.on_loss();
         }
@@ -260,8 +260,8 @@ impl World {
 
     /// Corrects a system clock that was wrong when the nest started.
     pub fn set_clock(&mut self, host: usize) {
-        let it = &mut self.hosts[host];
-        (it.error, it.tolerated) = (0, 0);
+        let machine = &mut self.hosts[host];
+        (machine.error, machine.tolerated) = (0, 0);
         self.checks.on_fault();
         self.later(Duration::ZERO, host, Later::SystemClock);
     }

@@ -72,9 +72,9 @@ impl Host {
     /// possibly a system clock. The check passes if any clock of one nest is within `most` of any
     /// clock of the other.
     pub(super) fn agrees_with(&self, other: &Self, most: Duration) -> bool {
-        let clocks = |it: &Self| {
-            let (wall, system) = it.wall;
-            [Some(wall), system].map(|ahead| Some(it.skew - it.tolerated + ahead?))
+        let clocks = |host: &Self| {
+            let (wall, system) = host.wall;
+            [Some(wall), system].map(|ahead| Some(host.skew - host.tolerated + ahead?))
         };
         let near = |a: i64, b: i64| u128::from(a.abs_diff(b)) <= most.as_micros();
         let theirs = clocks(other);

@@ -564,7 +564,8 @@ impl<'a> ScriptRunner<'a> {
         others.into_iter().for_each(|host| self.boot(host));
         let is_decided =
             |world: &World, host| world.nest(host).is_none() || !world.is_listed_as_up(host);
-        self.world.run_until(LEAVE_FOR, |world| leavers.iter().all(|&it| is_decided(world, it)));
+        self.world
+            .run_until(LEAVE_FOR, |world| leavers.iter().all(|&leaver| is_decided(world, leaver)));
         let unheard: Vec<_> =
             leavers.into_iter().filter(|&host| self.world.is_listed_as_up(host)).collect();
         unheard.into_iter().for_each(|host| self.boot(host));

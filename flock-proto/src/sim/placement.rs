@@ -84,7 +84,7 @@ impl World {
             .first()
             .and_then(|&host| self.nest(host))
             .filter(|_| self.checks.is_rough());
-        for bird in nest.map(|it| it.page(None, usize::MAX)).unwrap_or_default() {
+        for bird in nest.map(|nest| nest.page(None, usize::MAX)).unwrap_or_default() {
             if bird.unplaced || (self.variety.on_demand && self.checks.lives_of(&bird.name) == 0) {
                 self.checks.on_left_behind(bird.name);
             }
@@ -153,6 +153,6 @@ impl World {
 
     pub(super) fn has_eligible_nest(&self, labels: &[String]) -> bool {
         let mut builds = self.running().into_iter().map(|host| self.build(host));
-        builds.any(|it| !it.lacks_species && (it.gpu || labels.is_empty()))
+        builds.any(|build| !build.lacks_species && (build.gpu || labels.is_empty()))
     }
 }

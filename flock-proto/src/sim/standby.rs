@@ -56,7 +56,7 @@ impl World {
         by: &Result<NestName, CheckpointFailure>,
     ) {
         let Ok(by) = by else { return };
-        let Some(holder) = self.hosts.iter().position(|it| it.name == *by) else { return };
+        let Some(holder) = self.hosts.iter().position(|host| host.name == *by) else { return };
         self.check_zones(host, holder, name);
         if let Some(entry) = self.hosts[host].body.table.get_mut(name)
             && let Some(birth) = entry.birth

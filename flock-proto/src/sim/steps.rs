@@ -69,12 +69,12 @@ impl World {
     /// Schedules a timer event for the nest's next deadline. Does nothing if the timer is already
     /// set to fire by then, because firing re-arms it.
     pub(super) fn arm(&mut self, host: usize) {
-        let it = &mut self.hosts[host];
-        let Some(nest) = &it.nest else { return };
+        let machine = &mut self.hosts[host];
+        let Some(nest) = &machine.nest else { return };
         let deadline = nest.deadline();
-        let at = it.world(deadline);
-        if at < it.armed {
-            it.armed = at;
+        let at = machine.world(deadline);
+        if at < machine.armed {
+            machine.armed = at;
             self.plan_timer(host, at.max(self.now));
         }
     }
@@ -82,25 +82,25 @@ impl World {
     /// Schedules a timer event, unless the host already has one at this time. Outdated timer events
     /// aren't cancelled: they stay in the queue, and merely re-arm the timer when they fire.
     fn plan_timer(&mut self, host: usize, at: Time) {
-        let it = &mut self.hosts[host];
-        if it.timers.insert(at) {
-            self.queue.plan(at, QueuedEvent::Timer { host, boot: it.boots });
+        let machine = &mut self.hosts[host];
+        if machine.timers.insert(at) {
+            self.queue.plan(at, QueuedEvent::Timer { host, boot: machine.boots });
         }
     }
 
     fn on_timer(&mut self, at: Time, host: usize, boot: u32) {
-        let it = &mut self.hosts[host];
-        if it.boots != boot || it.nest.is_none() {
+        let machine = &mut self.hosts[host];
+        if machine.boots != boot || machine.nest.is_none() {
             return;
         }
-        it.timers.remove(&at);
-        if it.frozen_until > self.now {
-            let until = it.frozen_until;
+        machine.timers.remove(&at);
+        if machine.frozen_until > self.now {
+            let until = machine.frozen_until;
             return self.plan_timer(host, until);
         }
-        it.armed = Time::NEVER;
-        let local = it.local(self.now);
-        if it.nest.as_ref().is_some_and(|nest| nest.deadline() <= local) {
+        machine.armed = Time::NEVER;
+        let local = machine.local(self.now);
+        if machine.nest.as_ref().is_some_and(|nest| nest.deadline() <= local) {
             self.feed(host, Input::Tick);
         } else {
             self.arm(host);
@@ -108,12 +108,12 @@ impl World {
     }
 
     fn on_later(&mut self, host: usize, boot: u32, what: Later) {
-        let it = &self.hosts[host];
-        if it.boots != boot {
+        let machine = &self.hosts[host];
+        if machine.boots != boot {
             return;
         }
-        if it.frozen_until > self.now {
-            return self.queue.plan(it.frozen_until, QueuedEvent::Later { host, boot, what });
+        if machine.frozen_until > self.now {
+            return self.queue.plan(machine.frozen_until, QueuedEvent::Later { host, boot, what });
         }
         match what {
             Later::Hatched(name, fence, why, ok) => {
@@ -130,7 +130,7 @@ impl World {
             Later::Reminded(fired) => self.finish_reminder(host, fired),
             Later::Sweep => self.sweep(host),
             Later::SystemClock => {
-                let ahead = it.error - it.skew;
+                let ahead = machine.error - machine.skew;
                 self.feed(host, Input::SystemClock { ahead });
             }
             Later::Dial(address, tries) => self.on_dial(host, address, tries),

@@ -41,13 +41,13 @@ impl World {
         if self.net.is_torn(host, target) {
             return None;
         }
-        let it = &self.hosts[target];
-        if it.nest.is_none() || self.net.is_walled(host, target) {
+        let machine = &self.hosts[target];
+        if machine.nest.is_none() || self.net.is_walled(host, target) {
             return Some(false);
         }
         // A frozen process counts as not responding. Its operating system accepts the connection,
         // but the process doesn't answer the handshake.
-        (it.frozen_until <= self.now).then_some(true)
+        (machine.frozen_until <= self.now).then_some(true)
     }
 
     pub(super) fn on_dial(&mut self, host: usize, address: String, tries: u8) {

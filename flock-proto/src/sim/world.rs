@@ -193,9 +193,9 @@ impl World {
             fenced: BTreeSet::new(),
             seeds: seeds.iter().copied().map(Self::address).collect(),
         };
-        let it = &mut self.hosts[host];
-        it.seeds = seeds;
-        (it.skew, it.wall) = (it.error, (0, None));
+        let machine = &mut self.hosts[host];
+        machine.seeds = seeds;
+        (machine.skew, machine.wall) = (machine.error, (0, None));
         let now = self.local(host);
         let seed = self.rng.next_u64();
         let mut config = self.config.clone();
@@ -212,11 +212,11 @@ impl World {
             // Two nests have drawn the same ID by chance, so they may have to rejoin.
             self.checks.on_fault();
         }
-        let it = &mut self.hosts[host];
-        it.boots += 1;
-        it.armed = Time::NEVER;
-        it.timers.clear();
-        it.nest = Some(nest);
+        let machine = &mut self.hosts[host];
+        machine.boots += 1;
+        machine.armed = Time::NEVER;
+        machine.timers.clear();
+        machine.nest = Some(nest);
         self.checks.on_boot(host, self.now);
         self.carry_out(host);
     }

@@ -66,7 +66,7 @@ impl ReminderEntry {
     }
 
     pub(crate) fn errors(&self) -> u32 {
-        self.value.as_ref().map_or(0, |it| it.errors)
+        self.value.as_ref().map_or(0, |value| value.errors)
     }
 
     /// The entry that a peer receives. A peer that doesn't support values gets a *placeholder* for

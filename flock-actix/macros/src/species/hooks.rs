@@ -39,25 +39,30 @@ impl Hooks {
         let mut hooks = Self::default();
         for mut item in std::mem::take(items) {
             match &mut item {
-                ImplItem::Const(it) if CONSTANTS.iter().any(|name| it.ident == name) => {
-                    it.vis = Visibility::Inherited;
+                ImplItem::Const(constant)
+                    if CONSTANTS.iter().any(|name| constant.ident == name) =>
+                {
+                    constant.vis = Visibility::Inherited;
                     hooks.of_bird.push(item);
                 }
-                ImplItem::Fn(it)
-                    if let Some(hook @ (name, parameters, signature)) =
-                        OF_ACTOR.iter().chain(&OF_BIRD).find(|hook| it.sig.ident == hook.0) =>
+                ImplItem::Fn(function)
+                    if let Some(hook @ (name, parameters, signature)) = OF_ACTOR
+                        .iter()
+                        .chain(&OF_BIRD)
+                        .find(|hook| function.sig.ident == hook.0) =>
                 {
                     let is_hatch = *name == "hatch";
                     if is_hatch {
-                        hooks.hatch = Some(it.sig.clone());
+                        hooks.hatch = Some(function.sig.clone());
                     }
-                    if !matches!(it.vis, Visibility::Inherited)
-                        || it.sig.inputs.len() != *parameters
-                        || it.sig.asyncness.is_some() != is_hatch
-                        || matches!(it.sig.output, ReturnType::Type(..)) != signature.contains("->")
+                    if !matches!(function.vis, Visibility::Inherited)
+                        || function.sig.inputs.len() != *parameters
+                        || function.sig.asyncness.is_some() != is_hatch
+                        || matches!(function.sig.output, ReturnType::Type(..))
+                            != signature.contains("->")
                     {
                         let remedy = format!("write `{signature}` without `pub`, or rename it");
-                        mistakes.add(&it.sig.ident, format!("`{name}` is a hook; {remedy}"));
+                        mistakes.add(&function.sig.ident, format!("`{name}` is a hook; {remedy}"));
                         items.push(ImplItem::Verbatim(item.into_token_stream()));
                     } else if OF_ACTOR.contains(hook) {
                         hooks.of_actor.push(item);
@@ -73,17 +78,18 @@ impl Hooks {
 
     pub(super) fn implement(&self, species: &Species) -> TokenStream {
         let (Self { of_actor, of_bird, .. }, bird) = (self, &species.ty);
-        let of_hatch = self.hatch.as_ref().filter(|it| it.inputs.len() == 2);
-        let args = match (&species.options.args, of_hatch.and_then(|it| it.inputs.first())) {
+        let of_hatch = self.hatch.as_ref().filter(|signature| signature.inputs.len() == 2);
+        let args = match (
+            &species.options.args,
+            of_hatch.and_then(|signature| signature.inputs.first()),
+        ) {
             (Some(args), _) => args.to_token_stream(),
             (None, Some(FnArg::Typed(first))) => first.ty.to_token_stream(),
             (None, _) => quote!(()),
         };
-        let is_hatch =
-            |item: &ImplItem| matches!(item, ImplItem::Fn(it) if it.sig.ident == "hatch");
+        let is_hatch = |item: &ImplItem| matches!(item, ImplItem::Fn(function) if function.sig.ident == "hatch");
         let hatch = (!of_bird.iter().any(is_hatch)).then(|| self.default_hatch(species));
-        let is_choice =
-            |item: &ImplItem| matches!(item, ImplItem::Const(it) if it.ident == "REFUSES_RENAMES");
+        let is_choice = |item: &ImplItem| matches!(item, ImplItem::Const(constant) if constant.ident == "REFUSES_RENAMES");
         let refusal = (!of_bird.iter().any(is_choice)).then(|| {
             quote!(
                 const REFUSES_RENAMES: bool = true;

@@ -80,12 +80,14 @@ impl Method {
         let read = |parameter| Argument::read(parameter, kind, species);
         let arguments = parameters.iter().map(read).collect::<Result<Vec<_>>>()?;
         let ident = sig.ident.clone();
-        if kind != Kind::Notice && RESERVED.split(' ').any(|it| ident == it) {
+        if kind != Kind::Notice && RESERVED.split(' ').any(|reserved| ident == reserved) {
             let text = format!("callers would reach `BirdRef`'s own `{ident}`; rename this method");
             return refuse(ident, text);
         }
         let (message, name) = match (kind, &arguments[..]) {
-            (Kind::Existing | Kind::Notice, [it]) => (it.ty.clone(), syntax::wire_name(&it.ty)),
+            (Kind::Existing | Kind::Notice, [only]) => {
+                (only.ty.clone(), syntax::wire_name(&only.ty))
+            }
             _ => {
                 // Without the suffix, `Order::status` would collide with the user's `OrderStatus`.
                 let name = syntax::upper_camel_case(&ident);
@@ -98,7 +100,7 @@ impl Method {
             name: options.name.clone().unwrap_or_else(|| LitStr::new(&name, ident.span())),
             output: read_output(sig, kind, species)?,
             only_reads: sig.receiver().is_some_and(
-                |it| matches!(&*it.ty, Type::Reference(it) if it.mutability.is_none()),
+                |receiver| matches!(&*receiver.ty, Type::Reference(receiver) if receiver.mutability.is_none()),
             ),
             vis: vis.clone(),
             docs: named(attrs, "doc"),
@@ -117,7 +119,7 @@ impl Method {
 
     /// The names on the wire of the arguments in `not_compared`.
     pub(super) fn not_compared(&self) -> impl Iterator<Item = String> {
-        self.options.not_compared.iter().map(|it| field_name(it).unraw().to_string())
+        self.options.not_compared.iter().map(|argument| field_name(argument).unraw().to_string())
     }
 
     fn check_durable_options(&self, species: &Species) -> Result<()> {
@@ -129,10 +131,13 @@ impl Method {
             return refuse(word, "only Flock sends this method's message; remove this");
         }
         for word in not_compared.iter().filter(|_| self.kind == Kind::Generated) {
-            let is_renamed = |it: &Attribute| it.to_token_stream().to_string().contains("rename");
-            match self.arguments.iter().find(|it| it.name == field_name(word)) {
+            let is_renamed =
+                |attribute: &Attribute| attribute.to_token_stream().to_string().contains("rename");
+            match self.arguments.iter().find(|argument| argument.name == field_name(word)) {
                 None => return refuse(word, "the method has no argument of this name"),
-                Some(it) if transparent.is_some() || it.serde.iter().any(is_renamed) => {
+                Some(argument)
+                    if transparent.is_some() || argument.serde.iter().any(is_renamed) =>
+                {
                     return refuse(
                         word,
                         "this argument isn't sent under its name; remove `rename` or `transparent`",
@@ -165,8 +170,10 @@ fn check_signature(sig: &Signature) -> Result<()> {
         refuse(word, format!("any caller can send a message; remove `unsafe`. {HELPER}"))
     } else if !sig.generics.params.is_empty() {
         refuse(&sig.generics, format!("a message can't be generic; use concrete types. {HELPER}"))
-    } else if let Some(it) = sig.receiver().filter(|it| !matches!(*it.ty, Type::Reference(_))) {
-        refuse(it, "the bird outlives the call; write `&self` or `&mut self`")
+    } else if let Some(receiver) =
+        sig.receiver().filter(|receiver| !matches!(*receiver.ty, Type::Reference(_)))
+    {
+        refuse(receiver, "the bird outlives the call; write `&self` or `&mut self`")
     } else {
         Ok(())
     }
@@ -177,7 +184,7 @@ fn read_output(sig: &Signature, kind: Kind, species: &Species) -> Result<TokenSt
         return Ok(quote_spanned!(at(&sig.ident)=> ()));
     };
     let futures = ["ResponseFuture", "ResponseActFuture", "AtomicResponse"];
-    if last_segment(ty).is_some_and(|it| futures.iter().any(|name| it.ident == name)) {
+    if last_segment(ty).is_some_and(|segment| futures.iter().any(|name| segment.ident == name)) {
         refuse(ty, format!("{AWAITS}. {HELPER}"))
     } else if syntax::is_opaque(ty) {
         refuse(ty, format!("the caller must decode the answer; return a concrete type. {HELPER}"))
@@ -198,18 +205,20 @@ impl Kind {
             );
         }
         let is_generated = options.describe_a_type();
-        let is_whole = |it: &&PatType| is_marked(it) || (is_notice(it) && !is_generated);
+        let is_whole =
+            |parameter: &&PatType| is_marked(parameter) || (is_notice(parameter) && !is_generated);
         match parameters.iter().find(is_whole) {
             None => Ok(Self::Generated),
-            Some(it) if parameters.len() > 1 => refuse(
-                &it.ty,
-                "this is the whole message; remove the other arguments. If it is only a value, \
+            Some(parameter) if parameters.len() > 1 => refuse(
+                &parameter.ty,
+                "this is the whole message; remove the other arguments. If parameter is only a value, \
                  write `#[message(type = Name)]` above the method",
             ),
-            Some(it) if is_generated => {
-                refuse(it, "this message exists already; remove `type`, `derive` and `transparent`")
-            }
-            Some(it) if is_marked(it) => Ok(Self::Existing),
+            Some(parameter) if is_generated => refuse(
+                parameter,
+                "this message exists already; remove `type`, `derive` and `transparent`",
+            ),
+            Some(parameter) if is_marked(parameter) => Ok(Self::Existing),
             Some(_) => Ok(Self::Notice),
         }
     }
@@ -220,15 +229,18 @@ fn is_marked(parameter: &PatType) -> bool {
 }
 
 fn is_notice(parameter: &PatType) -> bool {
-    last_segment(&parameter.ty).is_some_and(|it| match it.arguments.is_none() {
-        true => it.ident == "Reminder",
-        false => ["Due", "Undelivered", "Done", "JobProgress"].iter().any(|name| it.ident == name),
+    last_segment(&parameter.ty).is_some_and(|segment| {
+        if segment.arguments.is_none() {
+            segment.ident == "Reminder"
+        } else {
+            ["Due", "Undelivered", "Done", "JobProgress"].iter().any(|name| segment.ident == name)
+        }
     })
 }
 
 fn is_context(parameter: &PatType) -> bool {
     let Type::Reference(reference) = &*parameter.ty else { return false };
-    last_segment(&reference.elem).is_some_and(|it| it.ident == "Context")
+    last_segment(&reference.elem).is_some_and(|segment| segment.ident == "Context")
 }
 
 impl Argument {
@@ -243,17 +255,17 @@ impl Argument {
                 ty,
                 format!("a message can't be generic; use a concrete type. {HELPER}"),
             );
-        } else if let Some(it) = named(attrs, "cfg").first() {
-            return refuse(it, "put `#[cfg]` on the whole method");
-        } else if let Some(it) = serde.first().filter(|_| kind != Kind::Generated) {
-            return refuse(it, "this message exists already; put `#[serde]` on its type");
+        } else if let Some(attribute) = named(attrs, "cfg").first() {
+            return refuse(attribute, "put `#[cfg]` on the whole method");
+        } else if let Some(attribute) = serde.first().filter(|_| kind != Kind::Generated) {
+            return refuse(attribute, "this message exists already; put `#[serde]` on its type");
         }
         for mark in named(attrs, "message") {
             let text = "write `#[message]` here, and the attribute with options above the method";
             mark.meta.require_path_only().or_else(|_| refuse(&mark, text))?;
         }
         let name = match (&**pat, kind) {
-            (Pat::Ident(it), Kind::Generated) => field_name(&it.ident),
+            (Pat::Ident(binding), Kind::Generated) => field_name(&binding.ident),
             (_, Kind::Generated) => refuse(
                 pat,
                 "arguments are sent by name; give this one a name, or put `#[message]` in front of \

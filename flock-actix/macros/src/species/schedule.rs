@@ -48,7 +48,7 @@ pub(super) fn check(method: &Method, species: &Species) -> Result<()> {
     let Some(Schedule { expression, .. }) = &method.schedule else { return Ok(()) };
     let takes_at_most_the_time = method.kind == Kind::Generated
         && method.options.transparent.is_none()
-        && method.arguments.iter().all(|it| it.name == "due");
+        && method.arguments.iter().all(|argument| argument.name == "due");
     if !species.options.is_durable() {
         refuse(expression, "a schedule needs a store; remove `in_memory`")
     } else if species.options.args.is_some() {
@@ -72,7 +72,7 @@ pub(super) fn declare(method: &Method) -> Option<TokenStream> {
     let aliases = &options.aliases;
     let method_name = ident.unraw().to_string();
     let takes_time = !arguments.is_empty();
-    let types = arguments.iter().map(|it| &it.ty);
+    let types = arguments.iter().map(|argument| &argument.ty);
     let checks = types
         .map(|ty| quote_spanned!(at(ty)=> let _: fn(::std::time::SystemTime) -> #ty = |due| due;));
     let check_output =
@@ -95,7 +95,7 @@ pub(super) fn declare(method: &Method) -> Option<TokenStream> {
 
 /// Lets any call start the one bird that is named after the species.
 pub(super) fn start_on_demand(methods: &[Method], species: &Species) -> Option<TokenStream> {
-    let Schedule { expression, .. } = methods.iter().find_map(|it| it.schedule.as_ref())?;
+    let Schedule { expression, .. } = methods.iter().find_map(|method| method.schedule.as_ref())?;
     let bird = &species.ty;
     Some(quote_spanned! {at(expression)=>
         impl ::flock_actix::OnDemand for #bird {

@@ -46,9 +46,10 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let (row, is_single) = row_of(signature)?;
 
     let (borrow, id) = referent(id).map_or((None, id), |id| (Some(quote!(&)), id));
-    let id = match last_segment(id).is_some_and(|it| it.ident == "BirdName") {
-        true => quote_spanned!(at(id)=> #borrow name.clone()),
-        false => quote_spanned!(at(id)=> #borrow #private::id_of::<#species>(name)?),
+    let id = if last_segment(id).is_some_and(|segment| segment.ident == "BirdName") {
+        quote_spanned!(at(id)=> #borrow name.clone())
+    } else {
+        quote_spanned!(at(id)=> #borrow #private::id_of::<#species>(name)?)
     };
     let span = at(ident);
     let code = spelled(&quote!(#map #log (#inputs) #block));
@@ -66,7 +67,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         ),
         ([_], Some(map)) => return refuse(map, SIGNATURE),
         (_, map) => {
-            let map = map.map_or(quote!(None), |it| quote!(Some(#it)));
+            let map = map.map_or(quote!(None), |name| quote!(Some(#name)));
             let constructor = quote!(of_entries::<#species, #(#stored,)* Self>);
             (
                 constructor,
@@ -97,14 +98,14 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
 /// Returns the type of the id, and those of the state or of the key and the value.
 fn parameters(signature: &Signature) -> Result<(&Type, Vec<TokenStream>)> {
     let types = signature.inputs.iter().map(|input| match input {
-        FnArg::Typed(it) => Ok(&*it.ty),
+        FnArg::Typed(parameter) => Ok(&*parameter.ty),
         FnArg::Receiver(_) => refuse(input, USAGE),
     });
     match &types.collect::<Result<Vec<_>>>()?[..] {
         [id, stored @ ..] if matches!(stored.len(), 1 | 2) && signature.asyncness.is_none() => {
             let stored = stored
                 .iter()
-                .map(|it| referent(it).map(owned).map_or_else(|| refuse(it, SIGNATURE), Ok));
+                .map(|ty| referent(ty).map(owned).map_or_else(|| refuse(ty, SIGNATURE), Ok));
             Ok((id, stored.collect::<Result<_>>()?))
         }
         _ => refuse(signature, SIGNATURE),
@@ -126,8 +127,8 @@ fn parameters_for_log(signature: &Signature) -> Result<(&Type, Vec<TokenStream>)
 
 fn referent(ty: &Type) -> Option<&Type> {
     match ty {
-        Type::Reference(it) if it.mutability.is_none() => Some(&it.elem),
-        Type::Group(it) => referent(&it.elem),
+        Type::Reference(reference) if reference.mutability.is_none() => Some(&reference.elem),
+        Type::Group(group) => referent(&group.elem),
         _ => None,
     }
 }
@@ -136,7 +137,9 @@ fn referent(ty: &Type) -> Option<&Type> {
 fn owned(ty: &Type) -> TokenStream {
     match ty {
         Type::Slice(syn::TypeSlice { elem, .. }) => quote!(::std::vec::Vec<#elem>),
-        _ if last_segment(ty).is_some_and(|it| it.ident == "str") => quote!(::std::string::String),
+        _ if last_segment(ty).is_some_and(|segment| segment.ident == "str") => {
+            quote!(::std::string::String)
+        }
         _ => quote!(#ty),
     }
 }
@@ -147,8 +150,8 @@ fn row_of(signature: &Signature) -> Result<(&Type, bool)> {
     let row = match (&**output, last_segment(output)) {
         (_, Some(last)) if last.arguments.is_none() => return Ok((output, true)),
         (_, Some(last)) if last.ident == "Option" || last.ident == "Vec" => argument(last),
-        (Type::ImplTrait(it), _) => it.bounds.iter().find_map(|bound| match bound {
-            TypeParamBound::Trait(it) => argument(it.path.segments.last()?),
+        (Type::ImplTrait(opaque), _) => opaque.bounds.iter().find_map(|bound| match bound {
+            TypeParamBound::Trait(bound) => argument(bound.path.segments.last()?),
             _ => None,
         }),
         _ => None,
@@ -215,8 +218,12 @@ impl Parse for Options {
                 "version" => {
                     set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
                 }
-                "continues" => continuation(&option.value()?.parse()?).map(|it| continues.push(it)),
-                "extends" => continuation(&option.value()?.parse()?).map(|it| extends.push(it)),
+                "continues" => {
+                    continuation(&option.value()?.parse()?).map(|tokens| continues.push(tokens))
+                }
+                "extends" => {
+                    continuation(&option.value()?.parse()?).map(|tokens| extends.push(tokens))
+                }
                 _ => refuse(
                     word,
                     "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `index(field)`, `version = 2`, `continues = \"…\"` or `extends = \"…\"`",

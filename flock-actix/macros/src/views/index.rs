@@ -28,7 +28,7 @@ impl Indexes {
             return refuse(&option.path, text);
         } else if self.0.len() == MAX_INDEXES {
             return refuse(&option.path, format!("a view has at most {MAX_INDEXES} indexes"));
-        } else if let Some(field) = fields.iter().find(|it| *it == "bird") {
+        } else if let Some(field) = fields.iter().find(|field| *field == "bird") {
             return refuse(field, "the column `bird` has an index already; remove this");
         }
         self.0.push(fields);

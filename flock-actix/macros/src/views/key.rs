@@ -21,12 +21,13 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let (private, key) =
         (quote!(::flock_actix::__private::views), quote!(::flock_actix::views::ViewKey));
     let forms = match &data {
-        Data::Struct(it) => vec![Form { path: quote!(Self), tag: None, fields: &it.fields }],
-        Data::Enum(it) if !it.variants.is_empty() => variants(it),
+        Data::Struct(data) => vec![Form { path: quote!(Self), tag: None, fields: &data.fields }],
+        Data::Enum(data) if !data.variants.is_empty() => variants(data),
         _ => return refuse(ident, "a key is a struct, or an enum with a variant"),
     };
     let arms = forms.iter().map(|Form { path, tag, fields }| {
-        let (members, types, tag) = (fields.members(), fields.iter().map(|it| &it.ty), tag.iter());
+        let (members, types, tag) =
+            (fields.members(), fields.iter().map(|field| &field.ty), tag.iter());
         let names: Vec<_> =
             (0..fields.len()).map(|number| format_ident!("field_{number}")).collect();
         quote!(#path { #(#members: #names),* } => {
@@ -35,7 +36,8 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         })
     });
     let shapes = forms.iter().map(|Form { path, tag, fields }| {
-        let (members, types, tag) = (fields.members(), fields.iter().map(|it| &it.ty), tag.iter());
+        let (members, types, tag) =
+            (fields.members(), fields.iter().map(|field| &field.ty), tag.iter());
         let names = spelled(&quote!(#path #(#members)*));
         quote!(#private::shape(#names, &[#(#tag as u64,)* #(<#types as #key>::SHAPE),*]))
     });
@@ -49,7 +51,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         }
     });
     let somes = somes(&data, &key);
-    generics.type_params_mut().for_each(|it| it.bounds.push(parse_quote!(#key)));
+    generics.type_params_mut().for_each(|parameter| parameter.bounds.push(parse_quote!(#key)));
     let (parameters, arguments, bounds) = generics.split_for_impl();
     Ok(quote! {
         impl #parameters #key for #ident #arguments #bounds {
@@ -83,7 +85,7 @@ fn variants(data: &DataEnum) -> Vec<Form<'_>> {
 }
 
 fn is_plain(data: &DataEnum) -> bool {
-    data.variants.iter().all(|it| matches!(it.fields, Fields::Unit))
+    data.variants.iter().all(|variant| matches!(variant.fields, Fields::Unit))
 }
 
 /// `write_somes` for a struct, whose key begins with that of its first field.
@@ -105,15 +107,15 @@ fn column(
     key: &TokenStream,
 ) -> Option<(TokenStream, TokenStream)> {
     match data {
-        Data::Struct(syn::DataStruct { fields: Fields::Unnamed(it), .. })
-            if it.unnamed.len() == 1 =>
+        Data::Struct(syn::DataStruct { fields: Fields::Unnamed(fields), .. })
+            if fields.unnamed.len() == 1 =>
         {
-            let inner = &it.unnamed.first()?.ty;
+            let inner = &fields.unnamed.first()?.ty;
             Some((quote!(<#inner as #key>::COLUMN), quote!(<#inner as #key>::cell(&self.0))))
         }
-        Data::Enum(it) if is_plain(it) => {
-            let variants = it.variants.iter().map(|it| &it.ident);
-            let names = variants.clone().map(|it| it.unraw().to_string());
+        Data::Enum(data) if is_plain(data) => {
+            let variants = data.variants.iter().map(|variant| &variant.ident);
+            let names = variants.clone().map(|ident| ident.unraw().to_string());
             let name = quote!(match self { #(Self::#variants => #names),* });
             Some((
                 quote!(#private::ColumnType::Text),

@@ -18,8 +18,8 @@ pub(super) fn constants(
     let private = quote!(::flock_actix::__private::views);
     let shape = quote!(#private::shape);
     let mut required: Vec<_> =
-        fields.iter().zip(columns).filter(|(it, _)| !is_optional(it)).collect();
-    required.sort_by_key(|(it, _)| it.ident.clone());
+        fields.iter().zip(columns).filter(|(field, _)| !is_optional(field)).collect();
+    required.sort_by_key(|(field, _)| field.ident.clone());
     let has_optional = required.len() < fields.len();
     let shapes = required.iter().map(|(Field { attrs, ident, ty, .. }, column)| {
         let serde = named(attrs, "serde");
@@ -53,7 +53,7 @@ pub(super) fn constants(
 fn is_optional(field: &Field) -> bool {
     let serde = SerdeOptions::read(&field.attrs);
     let has = |word| serde.find(word).is_some();
-    let is_option = last_segment(&field.ty).is_some_and(|it| it.ident == "Option");
+    let is_option = last_segment(&field.ty).is_some_and(|segment| segment.ident == "Option");
     // With a function of its own, serde requires even an `Option`.
     let may_be_absent = has("default") || is_option && !has("with") && !has("deserialize_with");
     may_be_absent && named(&field.attrs, "key").is_empty()

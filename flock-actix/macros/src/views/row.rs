@@ -42,8 +42,8 @@ pub(super) fn implement(
 ) -> Result<TokenStream> {
     let DeriveInput { ident, attrs, generics, data, .. } = item;
     let fields: Vec<_> = match data {
-        Data::Struct(DataStruct { fields: Fields::Named(it), .. }) => {
-            it.named.into_iter().collect()
+        Data::Struct(DataStruct { fields: Fields::Named(fields), .. }) => {
+            fields.named.into_iter().collect()
         }
         _ => Vec::new(),
     };
@@ -53,18 +53,18 @@ pub(super) fn implement(
             format!("a row is a struct with 1 to {MAX_FIELDS} named fields, and isn't generic"),
         );
     }
-    if let Some(field) = fields.iter().find(|it| name(it) == "bird") {
+    if let Some(field) = fields.iter().find(|field| name(field) == "bird") {
         return refuse(
             &field.ident,
             "in SQL, the column `bird` has the bird's name; rename this field",
         );
     }
-    for key in fields.iter().flat_map(|it| named(&it.attrs, "key")) {
+    for key in fields.iter().flat_map(|field| named(&field.attrs, "key")) {
         let text = "`#[key]` has no options; to sort a field the other way, wrap it in `Reverse`";
         key.meta.require_path_only().or_else(|_| refuse(&key, text))?;
     }
     let private = quote!(::flock_actix::__private::views);
-    let keys = || fields.iter().filter(|it| !named(&it.attrs, "key").is_empty());
+    let keys = || fields.iter().filter(|field| !named(&field.attrs, "key").is_empty());
     let key_list = keys().rev().fold(quote!(()), |rest, Field { ty, .. }| quote!((#ty, #rest)));
     let key_names = keys().map(name).collect::<Vec<_>>().join(" ");
     let key_fields = keys().map(|field| access(field).key_column);
@@ -192,5 +192,5 @@ impl Access {
 }
 
 fn name(field: &Field) -> String {
-    field.ident.as_ref().map(|it| it.unraw().to_string()).unwrap_or_default()
+    field.ident.as_ref().map(|ident| ident.unraw().to_string()).unwrap_or_default()
 }

@@ -101,12 +101,16 @@ impl Builder {
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {
             return Err(StartError::BadLabel(bad.clone()));
         }
-        for species in self.species.values_mut().filter(|it| it.rules.durable && it.rules.on_demand)
+        for species in self
+            .species
+            .values_mut()
+            .filter(|species| species.rules.durable && species.rules.on_demand)
         {
             species.rules.idle_after = Some(DURABLE_IDLE_TIME);
-            species.sleep = match self.settings.stays_awake {
-                true => Sleep::WhenMemoryIsShort,
-                false => Sleep::AfterDefaultTime,
+            species.sleep = if self.settings.stays_awake {
+                Sleep::WhenMemoryIsShort
+            } else {
+                Sleep::AfterDefaultTime
             };
         }
         for &(name, time) in &self.idle_times {
@@ -119,19 +123,22 @@ impl Builder {
             species.sleep = Sleep::AsSet;
         }
         self.check_schedules()?;
-        for species in self.species.values_mut().filter(|it| !it.schedules.is_empty()) {
+        for species in self.species.values_mut().filter(|species| !species.schedules.is_empty()) {
             species.rules.idle_after = None;
             species.sleep = Sleep::AsSet;
         }
-        self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
+        self.hosting.species =
+            self.species.iter().map(|(id, species)| (*id, species.rules)).collect();
         Ok(())
     }
 
     /// Adds the species of claims, if this nest runs durable birds anyway. Any other nest would get new duties.
     pub(super) fn host_claims(&mut self) {
-        let has_labels =
-            |it: &Species| it.rules.labels.iter().all(|it| self.hosting.labels.contains(*it));
-        let runs_durable_birds = self.species.values().any(|it| it.rules.durable && has_labels(it));
+        let has_labels = |species: &Species| {
+            species.rules.labels.iter().all(|label| self.hosting.labels.contains(*label))
+        };
+        let runs_durable_birds =
+            self.species.values().any(|species| species.rules.durable && has_labels(species));
         let mut claims = Species { is_built_in: true, ..species::<Claim>() };
         claims.rules.idle_after = Some(claim::IDLE_TIME);
         let id = SpeciesId::of(claims.name);
@@ -143,15 +150,16 @@ impl Builder {
     }
 
     pub(super) fn check_schedules(&self) -> Result<(), StartError> {
-        self.species.values().filter(|it| !it.schedules.is_empty()).try_for_each(|species| {
-            let checked = match self.idle_times.iter().any(|(name, _)| *name == species.name) {
-                true => {
+        self.species.values().filter(|species| !species.schedules.is_empty()).try_for_each(
+            |species| {
+                let checked = if self.idle_times.iter().any(|(name, _)| *name == species.name) {
                     Err("its bird must stay awake to follow each deploy; remove `idle_after`"
                         .into())
-                }
-                false => declared::check(&species.schedules),
-            };
-            checked.map_err(|why| StartError::BadSchedule { species: species.shown_as, why })
-        })
+                } else {
+                    declared::check(&species.schedules)
+                };
+                checked.map_err(|why| StartError::BadSchedule { species: species.shown_as, why })
+            },
+        )
     }
 }

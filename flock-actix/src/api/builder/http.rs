@@ -83,7 +83,7 @@ impl Builder {
         config["version"] = json!(env!("CARGO_PKG_VERSION"));
         config["read_only"] = json!(self.chosen.token.is_none());
         config["encrypted"] = json!(self.has_credentials());
-        config["species"] = self.species.values().map(|it| it.name).collect();
+        config["species"] = self.species.values().map(|species| species.name).collect();
         config["settings"] = json!(self.chosen);
         config
     }
@@ -92,15 +92,15 @@ impl Builder {
 /// The settings that `/api/config` of version 0.1.1 shows, in the form that it gives them. A new
 /// setting isn't added here: `settings` shows it by itself.
 fn released_fields(settings: &Settings) -> Value {
-    let seconds = |time: Option<Duration>| time.map(|it| it.as_secs_f64());
+    let seconds = |time: Option<Duration>| time.map(|time| time.as_secs_f64());
     json!({
         "bind": settings.bind,
         "advertise": settings.advertise,
         "seeds": settings.seeds,
         "weight": settings.weight,
         "workers": settings.workers,
-        "policy": settings.policy.map(|it| format!("{it:?}")),
-        "rebalancing": settings.rebalancing.map(|it| format!("{it:?}")),
+        "policy": settings.policy.map(|policy| format!("{policy:?}")),
+        "rebalancing": settings.rebalancing.map(|when| format!("{when:?}")),
         "cool_down_seconds": seconds(settings.cool_down),
         "moves_per_second": settings.moves_per_second,
         "leave_timeout_seconds": seconds(settings.leave_timeout),
@@ -123,6 +123,8 @@ impl Prepared {
     pub(super) fn start(self, flock: &Flock) -> Result<(), StartError> {
         let (Self { site, listener }, flock) = (self, flock.without_keeper());
         Inspector { flock: flock.clone(), state: site.inspector.clone() }.listen();
-        listener.map_or(Ok(()), |it| server::start(flock, site, it).map_err(StartError::Thread))
+        listener.map_or(Ok(()), |listener| {
+            server::start(flock, site, listener).map_err(StartError::Thread)
+        })
     }
 }

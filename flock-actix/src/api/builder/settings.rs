@@ -110,19 +110,21 @@ impl Builder {
         core.founds = !*chosen.join_only.get_or_insert(false);
         core.moves_at_once = chosen.moves_at_once.unwrap_or(core.moves_at_once);
         core.moves_per_second = chosen.moves_per_second;
-        chosen.snapshot_bytes = chosen.snapshot_bytes.map(|it| it.min(MAX_SNAPSHOT_BYTES));
-        chosen.memory_bytes = chosen.memory_bytes.map(|it| (it as u64).min(MAX_BUDGET) as usize);
+        chosen.snapshot_bytes = chosen.snapshot_bytes.map(|bytes| bytes.min(MAX_SNAPSHOT_BYTES));
+        chosen.memory_bytes =
+            chosen.memory_bytes.map(|bytes| (bytes as u64).min(MAX_BUDGET) as usize);
         limit(&mut chosen.drain_timeout, MAX_DRAIN_DAYS);
         limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
         limit(&mut chosen.keep_copies_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
         chosen.shed_after =
-            chosen.shed_after.filter(|it| !it.is_zero()).map(|it| it.max(MIN_SHED_AFTER));
+            chosen.shed_after.filter(|wait| !wait.is_zero()).map(|wait| wait.max(MIN_SHED_AFTER));
         plane.shed_after = chosen.shed_after;
         chosen.revive_after.take_if(|pause| pause.is_zero());
         chosen.insecure.get_or_insert(false);
         plane.allow_renames = chosen.allow_renames.clone().unwrap_or_default();
-        plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());
+        plane.app_version =
+            chosen.app_version.as_ref().map(|version| version.chars().take(255).collect());
 
         settle(&mut chosen.form_after, &mut core.form_after);
         settle(&mut chosen.wait_for_name, &mut core.wait_for_name);
@@ -153,7 +155,7 @@ impl Builder {
 }
 
 fn limit(time: &mut Option<Duration>, days: u64) {
-    *time = time.map(|it| it.min(Duration::from_hours(24 * days)));
+    *time = time.map(|time| time.min(Duration::from_hours(24 * days)));
 }
 
 /// Overwrites `default` with `chosen` if that is set, and otherwise fills `chosen` from `default`.

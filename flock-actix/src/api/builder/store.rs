@@ -125,7 +125,7 @@ impl Builder {
     pub async fn pending_ddl(mut self) -> Result<String, StartError> {
         self.apply_settings();
         let mut views = self.check_views(true)?;
-        let has_inbox = self.species.values().any(|it| it.has_inbox);
+        let has_inbox = self.species.values().any(|species| species.has_inbox);
         let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
         let none = || StartError::Store(StoreError::new(StoreErrorKind::Misconfigured, none));
         let store = self.chosen.store.ok_or_else(none)?;
@@ -150,14 +150,14 @@ impl Builder {
     /// Sets the store if the nest needs one and has none.
     #[cfg(feature = "testing")]
     pub(crate) fn default_store(self, store: impl Store) -> Self {
-        let needs_one =
-            self.chosen.store.is_none() && self.species.values().any(|it| it.rules.durable);
+        let needs_one = self.chosen.store.is_none()
+            && self.species.values().any(|species| species.rules.durable);
         if needs_one { self.store(store) } else { self }
     }
 
     /// Checks that durable species have a store, and returns the store without connecting to it.
     pub(super) fn check_store(&self) -> Result<Option<Arc<dyn Store>>, StartError> {
-        match (&self.chosen.store, self.species.values().find(|it| it.rules.durable)) {
+        match (&self.chosen.store, self.species.values().find(|species| species.rules.durable)) {
             (Some(source), _) => source.clone().into_store().map(Some).map_err(StartError::Store),
             (None, Some(species)) => Err(StartError::NoStore(species.name)),
             (None, None) => Ok(None),
@@ -180,7 +180,9 @@ impl Builder {
         store: Arc<dyn Store>,
         executors: &Executors,
     ) -> Result<(), StartError> {
-        let Some(species) = self.species.values().find(|it| it.has_inbox).map(|it| it.name) else {
+        let Some(species) =
+            self.species.values().find(|species| species.has_inbox).map(|species| species.name)
+        else {
             return Ok(());
         };
         let flock = self.flock.clone();
@@ -215,7 +217,8 @@ impl Builder {
         store: Option<Arc<dyn Store>>,
         executors: &Executors,
     ) -> BTreeSet<String> {
-        let Some(store) = store.filter(|_| self.job_kinds.values().any(|it| !it.is_empty())) else {
+        let Some(store) = store.filter(|_| self.job_kinds.values().any(|kinds| !kinds.is_empty()))
+        else {
             return BTreeSet::new();
         };
         let flock = self.flock.clone();
@@ -233,7 +236,7 @@ impl Builder {
     ) -> Result<(), StartError> {
         let id = row_id::new(self.host.seed(name.as_str()), record::FORMAT);
         let row = NestRow {
-            id: row_id::with_inbox(id, self.species.values().any(|it| it.has_inbox)),
+            id: row_id::with_inbox(id, self.species.values().any(|species| species.has_inbox)),
             name: name.to_string(),
             address,
         };

@@ -31,7 +31,8 @@ impl Builder {
         executors: &Executors,
         nest: &NestName,
     ) -> Result<OwnViews, StartError> {
-        let backfills = store.as_ref().is_none_or(|it| Home::new(&self.flock, &**it).backfills);
+        let backfills =
+            store.as_ref().is_none_or(|store| Home::new(&self.flock, &**store).backfills);
         let own = self.check_views(backfills)?;
         for view in &own {
             let why = match view.continues {
@@ -63,11 +64,11 @@ impl Builder {
             let (view, species) = (definition.name, definition.species);
             let bad = |why| StartError::BadView { view, why };
             let new = definition.at(Home { flock: &self.flock, backfills }).map_err(bad)?;
-            let earlier = || all.iter().map(|it| &it.kept.declaration);
-            match earlier().find(|it| it.name == view) {
+            let earlier = || all.iter().map(|view| &view.kept.declaration);
+            match earlier().find(|other| other.name == view) {
                 Some(same) if *same == new.kept.declaration => {}
                 Some(_) => return Err(bad("another view has its name; rename one".into())),
-                None if earlier().filter(|it| it.species == species).count()
+                None if earlier().filter(|other| other.species == species).count()
                     == MAX_VIEWS_OF_SPECIES =>
                 {
                     return Err(bad(format!("a species has at most {MAX_VIEWS_OF_SPECIES} views")));

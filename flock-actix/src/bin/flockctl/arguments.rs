@@ -427,6 +427,6 @@ pub(crate) struct Import {
 
 fn map_version(text: &str) -> Result<(String, u32), &'static str> {
     let (name, version) = text.rsplit_once('=').unwrap_or(("", text));
-    let version = version.parse().ok().filter(|it| *it > 1);
+    let version = version.parse().ok().filter(|version| *version > 1);
     Ok((name.into(), version.ok_or("write a map's name and a version above 1, as in lines=2")?))
 }

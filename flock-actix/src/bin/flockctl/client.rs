@@ -78,8 +78,8 @@ impl Client {
             if was_sent(&why) { Code::Unknown.because(unknown) } else { self.unreachable(&why) }
         });
         let done = response.and_then(|response| self.json(self.accepted(response)?));
-        done.map_err(|it| {
-            it.hint_for(Code::Unknown, "it may take effect: look before you repeat it")
+        done.map_err(|failure| {
+            failure.hint_for(Code::Unknown, "it may take effect: look before you repeat it")
         })
     }
 
@@ -101,7 +101,7 @@ impl Client {
     }
 
     pub(crate) fn read_each<T: DeserializeOwned>(&self, parts: &[Value]) -> Result<Vec<T>> {
-        parts.iter().map(|it| self.read(it)).collect()
+        parts.iter().map(|part| self.read(part)).collect()
     }
 
     fn address(&self, path: &str) -> String {
@@ -128,9 +128,9 @@ impl Client {
         if status.is_success() {
             return Ok(response);
         }
-        let refusal = self.json(response).and_then(|it| self.read::<Refusal>(&it)).ok();
+        let refusal = self.json(response).and_then(|body| self.read::<Refusal>(&body)).ok();
         let kind = refusal.as_ref().map_or(Kind::Other, Refusal::kind);
-        Err(match (status, refusal.map(|it| it.error)) {
+        Err(match (status, refusal.map(|refusal| refusal.error)) {
             (StatusCode::UNAUTHORIZED, _) => {
                 let why = if self.token.is_some() { "refuses the token" } else { "needs a token" };
                 let hint = "set FLOCK_TOKEN or --token-file to the token of that nest";
@@ -164,7 +164,7 @@ impl Client {
 
     fn unreachable(&self, why: &Error) -> Failure {
         let cause = if let Error::Io(why) = why { why.get_ref() } else { None };
-        let tls = cause.and_then(|it| it.downcast_ref());
+        let tls = cause.and_then(|cause| cause.downcast_ref());
         let is_untrusted = matches!(tls, Some(rustls::Error::InvalidCertificate(_)));
         let why = why.to_string();
         let text = format!("can't reach {}: {}", self.url, why.trim_start_matches("io: "));
@@ -198,7 +198,7 @@ fn was_sent(error: &Error) -> bool {
 #[allow(deprecated, reason = "ring lacks post-quantum key exchange, but is simple to build")]
 fn system_tls() -> TlsConfig {
     let roots = rustls_native_certs::load_native_certs().certs;
-    let roots: Vec<_> = roots.iter().map(|it| Certificate::from_der(it).to_owned()).collect();
+    let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&roots))
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))

@@ -97,12 +97,14 @@ impl Output {
             table.enforce_styling();
         }
         if !heads.is_empty() {
-            table.set_header(heads.iter().map(|it| Cell::new(it).add_attribute(Attribute::Bold)));
+            table.set_header(
+                heads.iter().map(|head| Cell::new(head).add_attribute(Attribute::Bold)),
+            );
         }
         table.add_rows(rows.into_iter().map(|row| row.into_iter().map(|field| field.0)));
         let widths = table.column_max_content_widths();
         // In a very narrow terminal, every column must give way.
-        let needed: usize = widths.iter().map(|it| usize::from(NARROW.min(*it)) + 2).sum();
+        let needed: usize = widths.iter().map(|width| usize::from(NARROW.min(*width)) + 2).sum();
         let has_room = self.width.is_some_and(|width| needed <= usize::from(width));
         for (column, width) in table.column_iter_mut().zip(widths) {
             column.set_padding((0, 2));
@@ -158,7 +160,8 @@ impl Output {
         } else {
             let label = |label| style(label).for_stderr().bold();
             let after_label = |text| self.wrapped(&shown(text), "error: ".len());
-            let hint = hint.as_ref().map(|it| format!("\n{} {}", label("hint:"), after_label(it)));
+            let hint =
+                hint.as_ref().map(|hint| format!("\n{} {}", label("hint:"), after_label(hint)));
             format!("{} {}{}", label("error:").red(), after_label(text), hint.unwrap_or_default())
         };
         let _ = writeln!(io::stderr(), "{text}");

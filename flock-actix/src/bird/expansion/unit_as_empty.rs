@@ -27,9 +27,10 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for UnitAsEmpty<D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        match codec::is_own_error::<D::Error>() {
-            true => self.0.deserialize_struct(name, fields, UnitAsEmpty(visitor)),
-            false => self.deserialize_any(visitor),
+        if codec::is_own_error::<D::Error>() {
+            self.0.deserialize_struct(name, fields, UnitAsEmpty(visitor))
+        } else {
+            self.deserialize_any(visitor)
         }
     }
 

@@ -102,7 +102,7 @@ impl MessageType {
         // A message without fields is nil, unless nil is another value of its type.
         let is_unit = is_shortened
             && Raw::root(&short).is_empty()
-            && (self.rewrite)(&UNIT).is_none_or(|it| it != UNIT);
+            && (self.rewrite)(&UNIT).is_none_or(|rewritten| rewritten != UNIT);
         Some(if is_unit { UNIT.into() } else { short })
     }
 }
@@ -119,7 +119,9 @@ impl<'a> Search<'a> {
         }
         match self.find(position, |search| Some(search.try_without_entries(value))) {
             Some(Finding::Struct) => self.visit_struct(value, position),
-            _ => value.entries().for_each(|(key, it)| self.enter(Step::Entry(key), it, of_items)),
+            _ => {
+                value.entries().for_each(|(key, item)| self.enter(Step::Entry(key), item, of_items))
+            }
         }
     }
 
@@ -156,7 +158,7 @@ impl<'a> Search<'a> {
         trial: impl FnOnce(&Self) -> Option<Finding>,
     ) -> Option<Finding> {
         let key = (self.message.id, position.0);
-        if let Some(known) = FINDINGS.with_borrow(|it| it.get(&key).copied()) {
+        if let Some(known) = FINDINGS.with_borrow(|findings| findings.get(&key).copied()) {
             return Some(known);
         }
         if self.undecided.contains(&position.0) {
@@ -216,7 +218,7 @@ impl<'a> Search<'a> {
 }
 
 fn entry<'p>(map: Raw<'p>, key: Raw<'_>) -> Option<(Raw<'p>, Raw<'p>)> {
-    map.entries().find(|(it, _)| it.bytes() == key.bytes())
+    map.entries().find(|(own_key, _)| own_key.bytes() == key.bytes())
 }
 
 fn digest_of(value: Raw<'_>) -> u64 {
@@ -259,8 +261,9 @@ mod tests {
     use crate::codec::{self, Format};
 
     fn short<M: Serialize + DeserializeOwned + 'static>(message: Value) -> Value {
-        let rewrite =
-            |it: &[u8]| codec::encode(Format::Extended, &codec::decode::<M>(it).ok()?).ok();
+        let rewrite = |payload: &[u8]| {
+            codec::encode(Format::Extended, &codec::decode::<M>(payload).ok()?).ok()
+        };
         let payload = codec::encode(Format::Extended, &message).unwrap();
         let short = MessageType { id: TypeId::of::<M>(), rewrite }.short_form(&payload);
         codec::decode(&short.unwrap()).unwrap()

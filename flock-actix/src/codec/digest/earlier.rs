@@ -21,7 +21,7 @@ const MAX_FIELDS: usize = 64;
 /// The digest that the payload would have without these fields of its own.
 pub(crate) fn digest_without(payload: &[u8], skipped: &[&str]) -> u64 {
     let root = (!skipped.is_empty()).then(|| Node::read(payload, skipped)).flatten();
-    root.map_or_else(|| digest(payload), |it| it.digest_without(0, &[]).0)
+    root.map_or_else(|| digest(payload), |root| root.digest_without(0, &[]).0)
 }
 
 /// Whether `is_wanted` accepts the digest of this payload without the `skipped` fields, and without some of
@@ -65,16 +65,17 @@ impl Node {
         let mut root = decode::<Self>(payload).ok()?;
         if let Self::Map(fields) = &mut root {
             fields.retain(|(name, _)| {
-                skipped.iter().all(|it| Digest::of(b's', it.as_bytes()) != *name)
+                skipped.iter().all(|field| Digest::of(b's', field.as_bytes()) != *name)
             });
         }
         Some(root)
     }
 
     fn of_items(kind: u8, items: Vec<Self>) -> Self {
-        match items.iter().all(|it| matches!(it, Self::Leaf(_))) {
-            true => Self::Leaf(Self::Items(kind, items).digest_without(0, &[])),
-            false => Self::Items(kind, items),
+        if items.iter().all(|item| matches!(item, Self::Leaf(_))) {
+            Self::Leaf(Self::Items(kind, items).digest_without(0, &[]))
+        } else {
+            Self::Items(kind, items)
         }
     }
 
@@ -90,7 +91,9 @@ impl Node {
         match self {
             Self::Leaf(Digest::NIL) => true,
             _ if depth > 0 => false,
-            Self::Leaf(own) => defaults.iter().any(|(kind, it)| Digest::of(*kind, it) == *own),
+            Self::Leaf(own) => {
+                defaults.iter().any(|(kind, bytes)| Digest::of(*kind, bytes) == *own)
+            }
             Self::Map(entries) => entries.is_empty(),
             Self::Items(..) => false,
         }
@@ -100,7 +103,7 @@ impl Node {
         let deeper = depth.saturating_add(1);
         match self {
             Self::Leaf(_) => {}
-            Self::Items(_, items) => items.iter().for_each(|it| it.find_empty(deeper, found)),
+            Self::Items(_, items) => items.iter().for_each(|item| item.find_empty(deeper, found)),
             Self::Map(entries) => {
                 for (name, value) in entries {
                     let field = (depth, *name);
@@ -184,7 +187,8 @@ mod tests {
     use crate::codec::{self, Format};
 
     fn was(now: Value, before: Value) -> bool {
-        let [now, before] = [now, before].map(|it| codec::encode(Format::Extended, &it).unwrap());
+        let [now, before] =
+            [now, before].map(|value| codec::encode(Format::Extended, &value).unwrap());
         codec::had_digest(&now, &[], |digest| digest == codec::digest(&before))
     }
 
@@ -201,8 +205,9 @@ mod tests {
 
     #[test]
     fn among_many_empty_fields_one_or_the_last_ones_may_be_new() {
-        let nils =
-            |names: &str| names.chars().map(|it| (it.to_string(), Value::Null)).collect::<Value>();
+        let nils = |names: &str| {
+            names.chars().map(|name| (name.to_string(), Value::Null)).collect::<Value>()
+        };
         assert!(was(nils("abcdefghij"), nils("abcefghij")));
         assert!(was(nils("abcdefghij"), nils("abcdefg")));
     }

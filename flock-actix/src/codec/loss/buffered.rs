@@ -45,14 +45,14 @@ impl Comparison<'_, '_> {
         let has_columns = matches!(old, [map] if self.search.has_columns(self.payload, *map));
         let (old, new) = (fields_of(old), fields_of(new));
         let count =
-            |fields: &Fields<'_>, key: &[u8]| fields.get(key).map_or(0, |it| it.values.len());
-        let added = new.iter().filter(|(key, it)| it.values.len() > count(&old, key));
+            |fields: &Fields<'_>, key: &[u8]| fields.get(key).map_or(0, |field| field.values.len());
+        let added = new.iter().filter(|(key, field)| field.values.len() > count(&old, key));
         let added: Vec<_> = added.map(|(_, field)| field).collect();
-        let added_values: Vec<_> = added.iter().flat_map(|it| &it.values).copied().collect();
-        let added_bytes: SortedSet<_> = added_values.iter().map(|it| it.bytes()).collect();
+        let added_values: Vec<_> = added.iter().flat_map(|field| &field.values).copied().collect();
+        let added_bytes: SortedSet<_> = added_values.iter().map(|value| value.bytes()).collect();
         let (mut dropped, mut aliases) = (BTreeSet::new(), 0);
         for (key, field) in &old {
-            let mut kept = new.get(key).map_or(&[][..], |it| &it.values);
+            let mut kept = new.get(key).map_or(&[][..], |field| &field.values);
             if kept.len() < field.values.len() {
                 if self.is_dropped(field, kept, &added_bytes) {
                     self.search.note_drop(field.keys[0], &mut dropped);
@@ -68,7 +68,7 @@ impl Comparison<'_, '_> {
         }
         if added.len() > aliases && !has_columns {
             let mut defaulted = BTreeSet::new();
-            added.iter().for_each(|it| add_name(&mut defaulted, it.keys[0].text()));
+            added.iter().for_each(|field| add_name(&mut defaulted, field.keys[0].text()));
             self.search.note_rename(dropped, defaulted);
         }
     }
@@ -88,10 +88,10 @@ impl Comparison<'_, '_> {
             place if notes.is_ignored(place) => !value.is_empty() && !added.is_empty(),
             place => notes.is_buffered(place) && is_filled(value),
         };
-        let at_risk = field.values.iter().filter(|it| is_at_risk(it)).count();
+        let at_risk = field.values.iter().filter(|value| is_at_risk(value)).count();
         // If some variants of an enum keep the field, a trial without it would tell nothing.
         if at_risk == 0 || !kept.is_empty() {
-            return at_risk > kept.iter().filter(|it| is_filled(it)).count();
+            return at_risk > kept.iter().filter(|value| is_filled(value)).count();
         }
         match self.is_same_without(&field.keys) {
             Some(false) => !self.is_repeatable(),
@@ -112,15 +112,19 @@ impl Comparison<'_, '_> {
             keys.iter().for_each(|key| key.blot_out(&mut copy));
             Swap(*index, copy)
         })?;
-        let encoded = trial.map(|it| self.search.trials.encoded(&it)).unwrap_or_default();
-        Some(encoded.get(*index).is_some_and(|it| Raw::root(it).fingerprint() == self.fingerprint))
+        let encoded = trial.map(|trial| self.search.trials.encoded(&trial)).unwrap_or_default();
+        Some(
+            encoded
+                .get(*index)
+                .is_some_and(|bytes| Raw::root(bytes).fingerprint() == self.fingerprint),
+        )
     }
 }
 
 /// Collects the entries of these maps, and of the maps in these lists.
 fn fields_of<'p>(values: &[Raw<'p>]) -> Fields<'p> {
     fn collect<'p>(value: Raw<'p>, fields: &mut Fields<'p>) {
-        value.elements().for_each(|it| collect(it, fields));
+        value.elements().for_each(|element| collect(element, fields));
         for (key, value) in value.entries() {
             let field = fields.entry(key.bytes()).or_default();
             field.keys.push(key);
@@ -128,6 +132,6 @@ fn fields_of<'p>(values: &[Raw<'p>]) -> Fields<'p> {
         }
     }
     let mut fields = Fields::new();
-    values.iter().for_each(|it| collect(*it, &mut fields));
+    values.iter().for_each(|value| collect(*value, &mut fields));
     fields
 }

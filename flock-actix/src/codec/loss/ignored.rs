@@ -20,13 +20,13 @@ pub(super) fn search(search: &mut Search<'_>, payload: &Payload) {
 
 impl Walk<'_, '_> {
     fn visit(&mut self, value: Raw<'_>) {
-        value.elements().for_each(|it| self.visit(it));
+        value.elements().for_each(|element| self.visit(element));
         let fields = self.payload.notes.fields(value.place()).unwrap_or_default();
         let mut dropped = BTreeSet::new();
         for (key, value) in value.entries() {
             if !self.payload.notes.is_ignored(value.place()) {
                 self.visit(value);
-            } else if key.text().is_some_and(|it| fields.contains(&it)) {
+            } else if key.text().is_some_and(|name| fields.contains(&name)) {
                 // The struct has the field, with the type `IgnoredAny`.
                 self.search.loss.has_declared |= !value.is_empty();
             } else if !value.is_empty() {
@@ -44,11 +44,11 @@ impl Walk<'_, '_> {
 
     fn defaulted(&mut self, map: Raw<'_>, fields: &'static [&'static str]) -> BTreeSet<String> {
         let mut absent = fields.to_vec();
-        map.entries().for_each(|(key, _)| absent.retain(|it| Some(*it) != key.text()));
+        map.entries().for_each(|(key, _)| absent.retain(|name| Some(*name) != key.text()));
         let mut names = BTreeSet::new();
         if self.tried.insert((fields, absent.clone())) {
-            let defaulted = absent.into_iter().filter(|it| !self.is_alias(map, it));
-            defaulted.take(MAX_NAMES).for_each(|it| add_name(&mut names, Some(it)));
+            let defaulted = absent.into_iter().filter(|name| !self.is_alias(map, name));
+            defaulted.take(MAX_NAMES).for_each(|name| add_name(&mut names, Some(name)));
         }
         names
     }

@@ -12,7 +12,7 @@ fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -
         let (bytes, watch) = (&encode(format, stored).unwrap(), Watch::begin());
         let value = decode::<T>(bytes).unwrap();
         let doubted = watch.end().map(|doubts| Doubted { bytes, doubts, declared, is_row: false });
-        doubted.map(|it| it.loss(&value)).unwrap_or_default()
+        doubted.map(|payload| payload.loss(&value)).unwrap_or_default()
     });
     let [plain, extended] = [plain, extended].map(|loss| Loss { may_have_unknown: false, ..loss });
     assert_eq!(plain, extended);
@@ -23,7 +23,10 @@ fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -
 fn verdict<T: Serialize + DeserializeOwned>(stored: Value) -> String {
     let Loss { fields, rename, .. } = loss_of::<T>(&stored, &[]);
     let list = |names| Vec::from_iter(names).join(" ");
-    rename.map_or_else(|| list(fields), |it| format!("{} -> {}", list(it.from), list(it.to)))
+    rename.map_or_else(
+        || list(fields),
+        |rename| format!("{} -> {}", list(rename.from), list(rename.to)),
+    )
 }
 
 #[derive(Default, Serialize, Deserialize)]

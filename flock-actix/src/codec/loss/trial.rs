@@ -64,8 +64,8 @@ impl<'a> Trials<'a> {
     pub(super) fn encoded(&self, trial: &Trial) -> Vec<Vec<u8>> {
         match &trial.encoded {
             Some(whole) if trial.payloads.len() > 1 => {
-                let again = (self.run)(whole, None).map(|it| it.payloads).unwrap_or_default();
-                again.into_iter().map(|it| it.bytes).collect()
+                let again = (self.run)(whole, None).map(|trial| trial.payloads).unwrap_or_default();
+                again.into_iter().map(|payload| payload.bytes).collect()
             }
             whole => whole.iter().cloned().collect(),
         }
@@ -76,7 +76,7 @@ impl<'a> Trials<'a> {
 pub(super) fn run(bytes: &[u8], swap: Option<Swap>, slot: &mut dyn Slot) -> Result<Trial, String> {
     let outer = RUNNING.replace(Some(Running { payloads: Vec::new(), swap }));
     let decoded = decode_payload(bytes, slot);
-    let payloads = RUNNING.replace(outer).map(|it| it.payloads).unwrap_or_default();
+    let payloads = RUNNING.replace(outer).map(|running| running.payloads).unwrap_or_default();
     decoded.map_err(|error| error.text().to_owned())?;
     Ok(Trial { payloads, encoded: None })
 }
@@ -95,7 +95,8 @@ fn decode_payload(bytes: &[u8], slot: &mut dyn Slot) -> Result<(), CallError> {
     let notes = RefCell::default();
     let decoded = decode_noting(&bytes, Some(&notes), slot);
     RUNNING.with_borrow_mut(|running| {
-        if let Some(payload) = running.as_mut().and_then(|it| it.payloads.get_mut(index)) {
+        if let Some(payload) = running.as_mut().and_then(|running| running.payloads.get_mut(index))
+        {
             *payload = Payload { index, bytes, notes: notes.take() };
         }
     });
@@ -107,6 +108,9 @@ impl Running {
     fn begin(&mut self, bytes: &[u8]) -> (usize, Vec<u8>) {
         let index = self.payloads.len();
         self.payloads.push(Payload::default());
-        (index, self.swap.take_if(|it| it.0 == index).map_or_else(|| bytes.to_vec(), |it| it.1))
+        (
+            index,
+            self.swap.take_if(|swap| swap.0 == index).map_or_else(|| bytes.to_vec(), |swap| swap.1),
+        )
     }
 }

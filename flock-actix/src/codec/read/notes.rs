@@ -40,7 +40,7 @@ impl Watch {
 
     #[inline]
     pub(crate) fn end(self) -> Option<Doubts> {
-        Some(Doubts(DOUBTS.replace(self.0))).filter(|it| it.0 != 0)
+        Some(Doubts(DOUBTS.replace(self.0))).filter(|doubts| doubts.0 != 0)
     }
 }
 
@@ -66,15 +66,15 @@ impl Doubts {
 
 impl Notes {
     pub(in crate::codec) fn is_ignored(&self, place: usize) -> bool {
-        self.ignored.binary_search_by(|it| place.cmp(it)).is_ok()
+        self.ignored.binary_search_by(|noted| place.cmp(noted)).is_ok()
     }
 
     pub(in crate::codec) fn is_buffered(&self, place: usize) -> bool {
-        self.buffered.binary_search_by(|it| place.cmp(it)).is_ok()
+        self.buffered.binary_search_by(|noted| place.cmp(noted)).is_ok()
     }
 
     pub(in crate::codec) fn fields(&self, place: usize) -> Option<&'static [&'static str]> {
-        let found = self.structs.binary_search_by(|it| place.cmp(&it.0));
+        let found = self.structs.binary_search_by(|noted| place.cmp(&noted.0));
         found.ok().map(|at| self.structs[at].1)
     }
 }

@@ -15,9 +15,10 @@ pub(super) struct Variant<'r, 'de> {
 
 impl<'r, 'de> Variant<'r, 'de> {
     fn values(self, wanted: &str) -> Result<Reader<'r, 'de>, Error> {
-        match self.has_values {
-            true => Ok(self.reader),
-            false => Err(Error::invalid_type(Unexpected::UnitVariant, &wanted)),
+        if self.has_values {
+            Ok(self.reader)
+        } else {
+            Err(Error::invalid_type(Unexpected::UnitVariant, &wanted))
         }
     }
 }

@@ -150,9 +150,10 @@ impl Shape {
                 let shape = Self::random(dice, deep - 1);
                 // Don't put 128-bit numbers in an untagged enum. serde decodes such enums through a
                 // buffer that doesn't support these numbers.
-                match format!("{shape:?}").contains("Wide") {
-                    true => shape,
-                    false => Self::Untagged(Untagged::Named { shape: shape.into() }),
+                if format!("{shape:?}").contains("Wide") {
+                    shape
+                } else {
+                    Self::Untagged(Untagged::Named { shape: shape.into() })
                 }
             }
         }

@@ -110,8 +110,9 @@ impl Journal {
 
     /// Returns the last events of one bird. `only_local` has the same meaning as for `read`.
     pub(crate) fn about(&self, bird: &BirdName, only_local: bool) -> Vec<Line> {
-        let wanted =
-            |it: &JournalEntry| it.bird() == Some(bird) && !(only_local && it.is_flock_wide());
+        let wanted = |entry: &JournalEntry| {
+            entry.bird() == Some(bird) && !(only_local && entry.is_flock_wide())
+        };
         self.latest(20, wanted).0.iter().map(JournalEntry::line).collect()
     }
 

@@ -90,10 +90,13 @@ impl Verdict {
             _ => false,
         };
         let lacks_store = |nest| self.answers.get(nest) == Some(&Answer::No);
-        let species = hosts.iter().filter(|(species, hosts)| match self.is_in_doubt {
-            true => withheld.contains(species) || hosts.iter().any(is_better),
-            // If the others have lost the store meanwhile, the birds needn't wait for the trial.
-            false => withheld.contains(species) && !has_passed && !hosts.iter().all(lacks_store),
+        let species = hosts.iter().filter(|(species, hosts)| {
+            if self.is_in_doubt {
+                withheld.contains(species) || hosts.iter().any(is_better)
+            } else {
+                // If the others have lost the store meanwhile, the birds needn't wait for the trial.
+                withheld.contains(species) && !has_passed && !hosts.iter().all(lacks_store)
+            }
         });
         species.map(|(species, _)| *species).collect()
     }
@@ -113,7 +116,10 @@ mod tests {
         for second in 0..2000 {
             let now = start + Duration::from_secs(second);
             let lack = |spans: &[Range<u64>]| {
-                spans.iter().find(|it| it.contains(&second)).map_or(0, |it| second - it.start)
+                spans
+                    .iter()
+                    .find(|span| span.contains(&second))
+                    .map_or(0, |span| second - span.start)
             };
             verdict.on_answer(peer, Some(lack(peers) < 5), now);
             if verdict.on_tick(now, Duration::from_secs(lack(own)), !species.is_empty()) {
@@ -147,7 +153,7 @@ mod tests {
     fn each_relapse_doubles_the_trial_up_to_a_limit_until_the_store_has_worked_for_long() {
         let losses = [0, 50, 100, 200, 400, 600, 1500].map(|start| start..start + 20);
         let trials =
-            withheld(&losses, &[]).into_iter().zip(losses).map(|(it, loss)| it.end - loss.end);
+            withheld(&losses, &[]).into_iter().zip(losses).map(|(span, loss)| span.end - loss.end);
         assert_eq!(trials.collect::<Vec<_>>(), [10, 20, 40, 80, 160, 160, 10]);
     }
 

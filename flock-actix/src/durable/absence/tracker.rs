@@ -101,7 +101,8 @@ impl AbsenceTracker {
     fn changes(&self, turns: &Turns, now: i64) -> Vec<StoredReminder> {
         let parts = turns.parts();
         let reminders = parts.reminders.list().own();
-        let all: Vec<_> = reminders.filter_map(|stored| Some((stored, Expectation::of(stored)?))).collect();
+        let all: Vec<_> =
+            reminders.filter_map(|stored| Some((stored, Expectation::of(stored)?))).collect();
         let review = Review {
             gate: turns.gate(),
             now,

@@ -63,7 +63,11 @@ pub(super) fn transition(phase: Phase, facts: Facts) -> Transition {
     match (phase, facts.attendance) {
         (Phase::Present, Gone) => on_departure(facts),
         (Phase::Present, Connected | MayReturn) => {
-            if facts.renews { BE_PRESENT } else { Transition::Stay }
+            if facts.renews {
+                BE_PRESENT
+            } else {
+                Transition::Stay
+            }
         }
         (Phase::Missing { was_absent, .. }, Connected) => on_arrival(was_absent, facts),
         (Phase::Missing { was_absent, extensions }, MayReturn | Gone) => {
@@ -89,7 +93,9 @@ const fn on_arrival(was_absent: bool, facts: Facts) -> Transition {
 }
 
 fn while_missing(was_absent: bool, extensions: u8, facts: Facts) -> Transition {
-    let extend = |extensions| Transition::Enter(Phase::Missing { was_absent, extensions }, NextDue::After(GRACE));
+    let extend = |extensions| {
+        Transition::Enter(Phase::Missing { was_absent, extensions }, NextDue::After(GRACE))
+    };
     let may_still_come = match facts.overdue {
         None => return Transition::Stay,
         // This doesn't count as an extension, because an outage may last any time.
@@ -98,7 +104,11 @@ fn while_missing(was_absent: bool, extensions: u8, facts: Facts) -> Transition {
         Some(Overdue::BirdWasUnreachable) => true,
         Some(Overdue::Unexplained) => facts.attendance == Attendance::MayReturn,
     };
-    if may_still_come && extensions < MAX_EXTENSIONS { extend(extensions + 1) } else { Transition::ReportAbsent }
+    if may_still_come && extensions < MAX_EXTENSIONS {
+        extend(extensions + 1)
+    } else {
+        Transition::ReportAbsent
+    }
 }
 
 fn after_return(facts: Facts) -> Transition {
@@ -154,7 +164,11 @@ mod tests {
             (Phase::Present, CONNECTED, Stay),
             (Phase::Present, MAY_RETURN, Stay),
             (Phase::Present, Facts { renews: true, ..CONNECTED }, BE_PRESENT),
-            (Phase::Present, Facts { renews: true, ..GONE }, Enter(missing(0), NextDue::After(PATIENCE))),
+            (
+                Phase::Present,
+                Facts { renews: true, ..GONE },
+                Enter(missing(0), NextDue::After(PATIENCE)),
+            ),
             (Phase::Present, first_review, Enter(missing(0), NextDue::After(GRACE))),
         ]);
     }
@@ -187,7 +201,11 @@ mod tests {
             (Phase::Returned, without_method, BE_PRESENT),
             (Phase::Returned, GONE, Stay),
             (Phase::Returned, Facts { notice_has_failed: true, ..CONNECTED }, Stay),
-            (Phase::Returned, Facts { notice_has_failed: true, ..GONE }, Enter(Phase::Absent, NextDue::Never)),
+            (
+                Phase::Returned,
+                Facts { notice_has_failed: true, ..GONE },
+                Enter(Phase::Absent, NextDue::Never),
+            ),
         ]);
     }
 }

@@ -192,7 +192,7 @@ impl Admission {
         let demands_check =
             matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
         let wrapped = Wrapped::of(envelope);
-        if wrapped.is_some_and(|it| !self.knows_receipts(&it, turns)) {
+        if wrapped.is_some_and(|wrapped| !self.knows_receipts(&wrapped, turns)) {
             return Some(Need::Receipts);
         }
         if self.covered > 0 && self.take_cover(inbox) {
@@ -201,7 +201,7 @@ impl Admission {
         if demands_check || !self.is_trusted(turns, now) {
             return Some(Need::Row);
         }
-        wrapped.is_some_and(|it| it.terms == Terms::Fresh).then_some(Need::FreshRow)
+        wrapped.is_some_and(|wrapped| wrapped.terms == Terms::Fresh).then_some(Need::FreshRow)
     }
 
     fn knows_receipts(&mut self, wrapped: &Wrapped<'_>, turns: &Turns) -> bool {
@@ -339,9 +339,9 @@ fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
 /// Fails all waiting calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as
 /// nobody would learn of their loss.
 pub(crate) fn fail_calls(inbox: &BirdEntry, need: Need, why: &dyn Display) {
-    let fails = |it: &Envelope| match need {
-        Need::Row => it.info().is_call,
-        Need::FreshRow | Need::Receipts => Wrapped::of(it).is_some(),
+    let fails = |envelope: &Envelope| match need {
+        Need::Row => envelope.info().is_call,
+        Need::FreshRow | Need::Receipts => Wrapped::of(envelope).is_some(),
     };
     let calls = inbox.with(|state| state.withdraw(|inbox| inbox.take_if(fails)));
     inbox.home.losses.fail_all(calls, &CallError::NotStored { reason: why.to_string() });

@@ -84,7 +84,7 @@ impl Answers {
         }
         let turns = &self.turns;
         if let Some(claimed) = self.take_claim(&mut to) {
-            return claimed.finish(turns, outcome.as_ref().ok().map(|it| it as _));
+            return claimed.finish(turns, outcome.as_ref().ok().map(|answer| answer as _));
         }
         let outcome = turns.end_call(End::Keep).and(outcome);
         pass(turns, self.since.get(), to, outcome, is_stopping);
@@ -170,7 +170,7 @@ impl Answers {
             return to.finish(Err(error));
         }
         let pass = move |turns: &Turns, outcome: Result<R, CallError>| match claimed {
-            Some(claimed) => claimed.finish(turns, outcome.as_ref().ok().map(|it| it as _)),
+            Some(claimed) => claimed.finish(turns, outcome.as_ref().ok().map(|answer| answer as _)),
             None => pass(turns, since, to, outcome, false),
         };
         let news = Arc::new(News::default());
@@ -196,7 +196,7 @@ impl Answers {
             let outcome = outcome.and_then(|answer| {
                 turns.end(End::Keep);
                 let is_undone = appearance.was_undone(&turns)
-                    || undone.is_some_and(|it| it.0.has_happened.get());
+                    || undone.is_some_and(|undone| undone.0.has_happened.get());
                 if is_undone { Err(turns.machine().error_for_discarded(since)) } else { Ok(answer) }
             });
             pass(&turns, outcome);
@@ -248,9 +248,9 @@ impl Undone {
     pub(crate) fn waker(&self, task: &Waker) -> Waker {
         let Watch { turns, waker, has_happened } = &*self.0;
         let mut waker = waker.borrow_mut();
-        let woken_in = waker.as_ref().map_or(0, |it| it.turn.load(Ordering::Relaxed));
+        let woken_in = waker.as_ref().map_or(0, |waker| waker.turn.load(Ordering::Relaxed));
         has_happened.set(has_happened.get() || turns.machine().was_discarded(woken_in));
-        waker.take_if(|it| !it.task.will_wake(task));
+        waker.take_if(|waker| !waker.task.will_wake(task));
         Waker::from(waker.get_or_insert_with(|| TurnWaker::new(turns, task)).clone())
     }
 }

@@ -187,7 +187,9 @@ impl Claimed {
         }
         let outcome = match (&self.claim, result) {
             (Claim::Outbox { .. } | Claim::Inbox(_), _) => Ok(fate(true)),
-            (Claim::Call(call), Some(it)) => call.rules.encode(it, "the call was handled, but"),
+            (Claim::Call(call), Some(result)) => {
+                call.rules.encode(result, "the call was handled, but")
+            }
             (Claim::Call(_), None) => Err(CallError::Unfinished),
         };
         self.claim.redeem(turns, outcome.clone());

@@ -90,8 +90,11 @@ impl Dispatch<'_> {
             };
             return bird.take(call, key, actor);
         }
-        let pending = if let Terms::Reading(it) = wrapped.terms { Some(it) } else { None };
-        if pending.is_some() && handlers.with_id(wrapped.message).is_some_and(|it| !it.is_method) {
+        let pending =
+            if let Terms::Reading(pending) = wrapped.terms { Some(pending) } else { None };
+        if pending.is_some()
+            && handlers.with_id(wrapped.message).is_some_and(|handler| !handler.is_method)
+        {
             return call.into_reply().fail(CallError::NotEncodable(ONLY_READS.into()));
         }
         let settings = &call.reply.plane.settings;
@@ -160,5 +163,6 @@ pub(crate) fn payload_in(call: &EncodedCall) -> Option<(Part, &[u8])> {
 /// A withdrawal concerns the name, so a durable bird of any species takes it.
 fn is_withdrawal(call: &BoxedCall) -> bool {
     call.info.message == TERMS
-        && Wrapped::read(&call.body).is_some_and(|it| matches!(it.terms, Terms::Withdrawal { .. }))
+        && Wrapped::read(&call.body)
+            .is_some_and(|wrapped| matches!(wrapped.terms, Terms::Withdrawal { .. }))
 }

@@ -56,7 +56,8 @@ pub(crate) async fn discard(
                 Standing::Before(time) => now - micros(age) < time - micros(DOUBT),
                 Standing::Listed(keys) => keys.contains(&key),
             };
-            let outcome = CallReceipt::decode(&receipt.value).ok().and_then(|it| it.outcome);
+            let outcome =
+                CallReceipt::decode(&receipt.value).ok().and_then(|receipt| receipt.outcome);
             if !stands && !matches!(outcome, Some(Err(CallError::Erased | CallError::Discarded))) {
                 changes.receipts.insert(key, CallReceipt::DISCARDED.encode(receipt.life));
             }

@@ -143,10 +143,11 @@ impl Parked {
         let now = call.reply.plane.now();
         let is_full = || self.calls.borrow().len() >= MAX_PARKED;
         let overlap = if is_full() { Duration::ZERO } else { OVERLAP };
-        self.answer_while(|it| it.question.renewed_at + overlap <= now);
-        match is_full() {
-            true => call.reply.fail(CallError::Overloaded),
-            false => self.calls.borrow_mut().push_back(call),
+        self.answer_while(|parked| parked.question.renewed_at + overlap <= now);
+        if is_full() {
+            call.reply.fail(CallError::Overloaded);
+        } else {
+            self.calls.borrow_mut().push_back(call);
         }
     }
 
@@ -155,7 +156,7 @@ impl Parked {
     pub(crate) fn review(&self, turns: &Turns, actor: &mut dyn AnyActor) {
         let version = turns.version();
         while may_read(turns, actor)
-            && let Some(call) = self.next_if(|it| it.version < version)
+            && let Some(call) = self.next_if(|call| call.version < version)
         {
             let Call { question, reply, answer, .. } = call;
             let is_open = reply.plane.now() < question.renewed_at + OVERLAP;
@@ -172,7 +173,7 @@ impl Parked {
     /// next bird of its name, so they stay for a last review.
     pub(crate) fn release(&self, turns: &Turns) {
         if !self.is_empty() && !is_deleted(turns) {
-            self.answer_while(|it| it.version < turns.version());
+            self.answer_while(|call| call.version < turns.version());
         }
     }
 
@@ -187,11 +188,12 @@ impl Parked {
     }
 
     fn next_if(&self, is_meant: impl Fn(&Call) -> bool) -> Option<Call> {
-        self.calls.borrow_mut().pop_front_if(|it| is_meant(it))
+        self.calls.borrow_mut().pop_front_if(|call| is_meant(call))
     }
 
     fn answer_while(&self, is_over: impl Fn(&Call) -> bool) {
-        std::iter::from_fn(|| self.next_if(&is_over)).for_each(|it| it.reply.send(Ok(it.answer)));
+        std::iter::from_fn(|| self.next_if(&is_over))
+            .for_each(|call| call.reply.send(Ok(call.answer)));
     }
 }
 

@@ -21,13 +21,13 @@ pub(crate) struct KeyedMessage<'a> {
 /// Whether the call is exactly the one in this receipt. If not, the comparison may need the [`ShortForms`].
 pub(super) fn is_exact(call: &Wrapped<'_>, receipt: &Bytes) -> bool {
     CallReceipt::decode(receipt)
-        .is_ok_and(|it| it.digest == codec::digest(call.payload) ^ call.message.0)
+        .is_ok_and(|first| first.digest == codec::digest(call.payload) ^ call.message.0)
 }
 
 impl<'a> KeyedMessage<'a> {
     pub(crate) fn new(call: &Wrapped<'a>, handlers: &'a Handlers) -> Self {
         let accepted = handlers.with_id(call.message);
-        let skipped = accepted.map_or(&[][..], |it| it.not_compared);
+        let skipped = accepted.map_or(&[][..], |accepted| accepted.not_compared);
         let digest = codec::digest_without(call.payload, skipped) ^ call.message.0;
         Self { payload: call.payload, handlers, accepted, digest }
     }
@@ -35,7 +35,7 @@ impl<'a> KeyedMessage<'a> {
     /// `None` if they would add nothing to the digest.
     pub(super) fn short_forms(&self) -> Option<ShortForms> {
         let digests = self.short_digests(self.accepted?);
-        let are_needed = digests.iter().any(|it| *it != self.digest);
+        let are_needed = digests.iter().any(|digest| *digest != self.digest);
         are_needed.then_some(ShortForms { of: self.digest, digests })
     }
 
@@ -56,9 +56,9 @@ impl<'a> KeyedMessage<'a> {
     }
 
     fn shares_short_form(&self, own: &Accepted, stored: u64, short_forms: Option<&[u8]>) -> bool {
-        let forms = short_forms.and_then(ShortForms::decode).filter(|it| it.of == stored);
-        let first = forms.map(|it| it.digests).unwrap_or_default();
-        self.short_digests(own).iter().any(|it| *it == stored || first.contains(it))
+        let forms = short_forms.and_then(ShortForms::decode).filter(|forms| forms.of == stored);
+        let first = forms.map(|forms| forms.digests).unwrap_or_default();
+        self.short_digests(own).iter().any(|digest| *digest == stored || first.contains(digest))
     }
 
     fn short_digests(&self, own: &Accepted) -> Vec<u64> {
@@ -72,7 +72,8 @@ impl<'a> KeyedMessage<'a> {
     /// so its receipts need this search.
     #[cold]
     fn was_sent_as(&self, own: &Accepted, stored: u64) -> bool {
-        let is_stored = |digest: u64| self.under_each_name(own, digest).any(|it| it == stored);
+        let is_stored =
+            |digest: u64| self.under_each_name(own, digest).any(|named| named == stored);
         let had_it_without = |payload: &[u8], skipped| {
             is_stored(codec::digest_without(payload, skipped))
                 || codec::had_digest(payload, skipped, is_stored)
@@ -80,11 +81,12 @@ impl<'a> KeyedMessage<'a> {
         let had_it = |payload: &[u8]| {
             had_it_without(payload, &[]) || had_it_without(payload, own.not_compared)
         };
-        had_it(self.payload) || (own.rewrite)(self.payload).is_some_and(|it| had_it(&it))
+        had_it(self.payload)
+            || (own.rewrite)(self.payload).is_some_and(|rewritten| had_it(&rewritten))
     }
 
     fn under_each_name(&self, own: &Accepted, digest: u64) -> impl Iterator<Item = u64> {
-        let names = self.handlers.all().filter(|it| it.message_type == own.message_type);
-        names.map(move |it| digest ^ it.id.0)
+        let names = self.handlers.all().filter(|handler| handler.message_type == own.message_type);
+        names.map(move |handler| digest ^ handler.id.0)
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn as_repeat<F: Future>(is_repeat: bool, attempt: F) -> impl Future<O
 }
 
 pub(crate) fn is_in_repeated_job() -> bool {
-    IS_REPEAT.try_with(|it| *it).unwrap_or(false)
+    IS_REPEAT.try_with(|is_repeat| *is_repeat).unwrap_or(false)
 }
 
 /// The body of a message `flock.terms`.
@@ -88,7 +88,7 @@ impl<'a> Wrapped<'a> {
             Terms::Hold { .. } => (HOLD_KIND, &[]),
         };
         body.push(kind);
-        body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
+        body.extend([self.message.0].iter().chain(numbers).flat_map(|number| number.to_le_bytes()));
         if let Terms::Once { key, .. } | Terms::Hold { key } = self.terms {
             let length = u8::try_from(key.len()).unwrap_or(u8::MAX);
             body.push(length);

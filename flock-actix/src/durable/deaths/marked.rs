@@ -21,7 +21,7 @@ impl<T> Marked<T> {
             original,
             version: turn.version,
             #[cfg(feature = "testing")]
-            _work: time.map(|it| it.begin("work from before a restart", turn.gate.name())),
+            _work: time.map(|time| time.begin("work from before a restart", turn.gate.name())),
         }
     }
 

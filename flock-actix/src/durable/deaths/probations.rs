@@ -40,11 +40,11 @@ impl Probations {
     /// Returns when a job should ask for its probation. `None` if too many jobs wait for one.
     pub(crate) fn reserve(&self, earliest: i64, now: i64) -> Option<i64> {
         let reserved = &mut self.state(now).reserved;
-        while reserved.first().is_some_and(|it| *it < now / SPACING) {
+        while reserved.first().is_some_and(|index| *index < now / SPACING) {
             reserved.pop_first();
         }
         let first = earliest / SPACING + 1;
-        let free = (first..first + LONGEST_QUEUE).find(|it| reserved.insert(*it))?;
+        let free = (first..first + LONGEST_QUEUE).find(|index| reserved.insert(*index))?;
         Some(free.saturating_mul(SPACING))
     }
 

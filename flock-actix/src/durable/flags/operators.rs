@@ -37,7 +37,7 @@ pub(crate) fn shown(plane: &DataPlane, storage: &Storage) -> Known {
             *species = own.shown_as.into();
         }
         *flag != Flag::LeftOutOfView
-            || storage.views.declarations().any(|it| Subject::of_view(it) == *subject)
+            || storage.views.declarations().any(|view| Subject::of_view(view) == *subject)
     });
     known
 }
@@ -61,7 +61,7 @@ pub(crate) async fn read(
 ) -> Result<(Known, bool), StoreError> {
     stored::read(storage).await?;
     let flags = shown(plane, storage);
-    let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
+    let is_full = |flag| flags.keys().filter(|flagged| flagged.flag == flag).count() >= MAX_KNOWN;
     let has_more = Flag::ALL.into_iter().any(is_full);
     Ok((flags, has_more))
 }
@@ -75,7 +75,11 @@ pub(crate) async fn raise_loss(
 }
 
 pub(crate) fn unstrand(storage: &Storage, bird: &BirdName, has: impl Fn(&NamedVersion) -> bool) {
-    storage.flags.retain(Flag::Stranded, bird, |it| matches!(it, Subject::Version(it) if has(it)));
+    storage.flags.retain(
+        Flag::Stranded,
+        bird,
+        |subject| matches!(subject, Subject::Version(version) if has(version)),
+    );
 }
 
 impl fmt::Display for Group {

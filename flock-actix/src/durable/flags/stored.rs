@@ -41,7 +41,9 @@ impl Flag {
             Self::LeftOutOfView => Subject::parse_view(text),
             Self::LeftoverSchedule => BirdName::new(text).ok().map(Subject::Reminder),
         };
-        subject.filter(|it| it.to_string() == text).unwrap_or_else(|| Subject::Unknown(text.into()))
+        subject
+            .filter(|subject| subject.to_string() == text)
+            .unwrap_or_else(|| Subject::Unknown(text.into()))
     }
 }
 
@@ -87,7 +89,8 @@ pub(crate) async fn read(storage: &Storage) -> Result<(), StoreError> {
     while let (flags, Some(last)) = page(storage, &after).await? {
         known.extend(flags);
         let kind = last.get(1).copied().unwrap_or_default();
-        let is_full = known.keys().filter(|it| it.flag.byte() == kind).count() >= MAX_KNOWN;
+        let is_full =
+            known.keys().filter(|flagged| flagged.flag.byte() == kind).count() >= MAX_KNOWN;
         after = if is_full { vec![FIRST, kind, 0xff].into() } else { last };
     }
     storage.flags.learn(known);
@@ -100,7 +103,12 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
     loop {
         let batch: Unwritten = {
             let state = lock(&storage.flags.state);
-            state.unwritten.iter().take(AT_ONCE).map(|(it, to)| (it.clone(), to.clone())).collect()
+            state
+                .unwritten
+                .iter()
+                .take(AT_ONCE)
+                .map(|(flagged, to)| (flagged.clone(), to.clone()))
+                .collect()
         };
         if batch.is_empty() {
             return Ok(());
@@ -108,7 +116,7 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
         if notes::are_kept(&*storage.store) {
             notes::commit(storage, batch.iter().map(note_of).collect()).await?;
         }
-        lock(&storage.flags.state).unwritten.retain(|it, to| batch.get(it) != Some(to));
+        lock(&storage.flags.state).unwritten.retain(|flagged, to| batch.get(flagged) != Some(to));
     }
 }
 
@@ -132,9 +140,9 @@ fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {
 /// `None` for a flag that is lowered, or that a later version has raised.
 fn decode(key: &[u8], value: &[u8]) -> Option<(Flagged, String)> {
     let ([FIRST, kind, names @ ..], [FORMAT, species @ ..]) = (key, value) else { return None };
-    let flag = Flag::ALL.into_iter().find(|it| it.byte() == *kind)?;
+    let flag = Flag::ALL.into_iter().find(|flag| flag.byte() == *kind)?;
     let (bird, subject) = str::from_utf8(names).ok()?.split_once('\0')?;
-    let species = str::from_utf8(species).ok().filter(|it| !it.is_empty())?;
+    let species = str::from_utf8(species).ok().filter(|name| !name.is_empty())?;
     Some((
         Flagged::new(flag, &BirdName::new(bird).ok()?, flag.read_subject(subject)),
         species.into(),

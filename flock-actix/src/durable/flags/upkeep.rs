@@ -53,16 +53,16 @@ async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
 async fn refresh(storage: &Storage, looked_up: &mut Option<Flagged>) -> Result<(), StoreError> {
     stored::read(storage).await?;
     let known = storage.flags.known();
-    let is_given_up = |it: &&Flagged| {
-        it.flag == Flag::Stranded
-            && matches!(&it.subject, Subject::Version(version) if WayBack::is_given_up(version))
+    let is_given_up = |flagged: &&Flagged| {
+        flagged.flag == Flag::Stranded
+            && matches!(&flagged.subject, Subject::Version(version) if WayBack::is_given_up(version))
     };
     storage.flags.lower(known.keys().filter(is_given_up).cloned());
     let after = looked_up.take();
-    let next = known.into_keys().filter(|it| Some(it) > after.as_ref());
+    let next = known.into_keys().filter(|flagged| Some(flagged) > after.as_ref());
     for (count, flagged) in (1..=LOOKED_UP_AT_ONCE).zip(next) {
         let found = storage.reads.preview(&flagged.bird).await?;
-        if found.is_none_or(|it| it.row.status == Status::Deleted) {
+        if found.is_none_or(|preview| preview.row.status == Status::Deleted) {
             storage.flags.lower([flagged.clone()]);
         }
         *looked_up = (count == LOOKED_UP_AT_ONCE).then_some(flagged);

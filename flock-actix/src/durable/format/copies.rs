@@ -147,14 +147,16 @@ impl Content {
     /// Tells whether a bird has changed. It is stored, so it must never change itself. A state that is
     /// written again with the same value keeps its digest, even if it has a `HashMap`.
     pub(crate) fn digest(&self) -> u64 {
-        let state = self.state.as_ref().map(|it| codec::digest(&it.value) ^ u64::from(it.version));
-        let entries = self.entries.iter().map(|(key, it)| xxh3_64_with_seed(it, xxh3_64(key)));
+        let state =
+            self.state.as_ref().map(|state| codec::digest(&state.value) ^ u64::from(state.version));
+        let entries =
+            self.entries.iter().map(|(key, value)| xxh3_64_with_seed(value, xxh3_64(key)));
         entries.chain(state).fold(0, u64::wrapping_add)
     }
 
     /// The values of `self` that differ in `other`.
     pub(crate) fn parts_unlike(&self, other: &Self) -> Vec<Part> {
-        let own = self.entries.iter().filter(|(key, it)| other.entries.get(*key) != Some(it));
+        let own = self.entries.iter().filter(|(key, value)| other.entries.get(*key) != Some(value));
         let own = own.map(|(key, value)| Part::Entry(key.clone(), Some(value.clone())));
         let absent = other.entries.keys().filter(|key| !self.entries.contains_key(*key));
         let state = (self.state != other.state).then(|| Part::State(self.state.clone()));

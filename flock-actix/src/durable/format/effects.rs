@@ -25,13 +25,16 @@ pub(crate) struct Effects {
 
 impl Effects {
     pub(crate) fn of(record: &Record) -> Self {
-        let jobs = record.jobs.iter().flat_map(|it| &it.list);
+        let jobs = record.jobs.iter().flat_map(|jobs| &jobs.list);
         let jobs = jobs.fold(0, |hash, job| xxh3_64_with_seed(job.key.as_bytes(), hash));
         let messages = record.outbox.iter().flat_map(|outbox| {
-            [outbox.last_number()].into_iter().chain(outbox.messages().map(|it| it.number))
+            [outbox.last_number()]
+                .into_iter()
+                .chain(outbox.messages().map(|message| message.number))
         });
         let numbers = messages.chain([record.reminders.returns().count() as u64]);
-        let unfinished = numbers.fold(jobs, |hash, it| xxh3_64_with_seed(&it.to_le_bytes(), hash));
+        let unfinished =
+            numbers.fold(jobs, |hash, number| xxh3_64_with_seed(&number.to_le_bytes(), hash));
         Self {
             birth: record.birth,
             mark: record.effects,

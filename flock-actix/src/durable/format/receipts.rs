@@ -172,7 +172,7 @@ impl ShortForms {
     }
 
     pub(crate) fn encode(&self, life: Duration) -> Receipt {
-        let digests = self.digests.iter().flat_map(|it| it.to_le_bytes());
+        let digests = self.digests.iter().flat_map(|digest| digest.to_le_bytes());
         let value = self.of.to_le_bytes().into_iter().chain(Self::MARK).chain(digests).collect();
         Receipt { value, life }
     }
@@ -205,7 +205,8 @@ impl PartReceipt {
     }
 
     pub(crate) fn is_discarded(value: &Bytes) -> bool {
-        CallReceipt::decode(value).is_ok_and(|it| it.outcome == Some(Err(CallError::Discarded)))
+        CallReceipt::decode(value)
+            .is_ok_and(|receipt| receipt.outcome == Some(Err(CallError::Discarded)))
     }
 }
 
@@ -305,7 +306,10 @@ mod tests {
     #[test]
     fn no_message_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
         let receipt = OutboxReceipt { number: 5, is_withdrawn: true };
-        assert_eq!([4, 5, 6].map(|it| receipt.fate_of(it)), [Some(true), Some(false), None]);
+        assert_eq!(
+            [4, 5, 6].map(|number| receipt.fate_of(number)),
+            [Some(true), Some(false), None]
+        );
         assert_eq!([0, 5, 6].map(|after| receipt.allows(after)), [true, false, false]);
         assert!(OutboxReceipt { is_withdrawn: false, ..receipt }.allows(5));
     }

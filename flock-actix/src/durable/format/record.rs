@@ -145,14 +145,14 @@ impl Record {
 
     /// What a deletion marker keeps: the outbox messages that are still on their way.
     pub(crate) fn deleted(self) -> Option<Self> {
-        let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
+        let outbox = self.outbox.filter(|outbox| !outbox.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
     }
 
     /// What a bird gets back from an export. The messages of its deletion marker are still on their way.
     #[cfg(feature = "http")]
     pub(crate) fn revived(&self, marker: Option<Self>) -> Self {
-        let outbox = marker.and_then(|it| it.outbox);
+        let outbox = marker.and_then(|marker| marker.outbox);
         Self { outbox, reminders: self.reminders.without_returns(), jobs: None, ..self.clone() }
     }
 
@@ -169,7 +169,7 @@ impl Record {
 
     pub(crate) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<WakeAt> {
         let reminder = self.reminders.due_at().filter(|_| status == Status::Live);
-        let outbox = self.outbox.as_ref().and_then(|it| it.due_at(now()));
+        let outbox = self.outbox.as_ref().and_then(|outbox| outbox.due_at(now()));
         let time = reminder.into_iter().chain(outbox).min();
         let may_fail = self.reminders.has_failing();
         let other = time.map(|time| WakeAt { time, queue: None, may_fail });
@@ -191,9 +191,11 @@ impl Record {
             _ if self.claims.is_some() => WITH_CLAIMS,
             _ if !self.logs.is_empty() => WITH_LOGS,
             _ if self.jobs.is_some() => WITH_JOBS,
-            _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,
+            _ if self.reminders.all().iter().any(|reminder| reminder.cron.is_some()) => WITH_JOBS,
             _ if self.has_named_maps => WITH_NAMED_MAPS,
-            Some(outbox) if outbox.messages().any(|it| it.never_gives_up) => WITH_NAMED_MAPS,
+            Some(outbox) if outbox.messages().any(|message| message.never_gives_up) => {
+                WITH_NAMED_MAPS
+            }
             None if !self.has_map => 1,
             _ => WITH_MAPS,
         }

@@ -73,7 +73,7 @@ pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Cause>, D::Error> {
     let stored = Option::<Box<str>>::deserialize(deserializer)?;
-    Ok(stored.map(|it| if *it == *DIED_IN_RESULT { Cause::Mark } else { Cause::Error(it) }))
+    Ok(stored.map(|text| if *text == *DIED_IN_RESULT { Cause::Mark } else { Cause::Error(text) }))
 }
 
 /// The time that a parked job has in its record, and in its row's `wake_at`.

@@ -82,7 +82,7 @@ impl WakeAt {
             return queue.column(time.saturating_add(999).max(1000)) | i64::from(may_fail);
         }
         let rounding = if may_fail { (FAILING_DIGITS - time % 1000).rem_euclid(1000) } else { 0 };
-        Some(time.saturating_add(rounding)).filter(|it| *it < FIRST_QUEUED).unwrap_or(i64::MAX)
+        Some(time.saturating_add(rounding)).filter(|time| *time < FIRST_QUEUED).unwrap_or(i64::MAX)
     }
 
     /// When a row is due for work that a running bird has had since this time. It is rounded, so that most
@@ -130,12 +130,12 @@ impl Queue {
     }
 
     pub(crate) fn of_other_types(known: &[Self]) -> Vec<RangeInclusive<Self>> {
-        let blocks = known.iter().map(|it| it.with_those_of_keys().into_inner());
+        let blocks = known.iter().map(|queue| queue.with_those_of_keys().into_inner());
         let mut taken: Vec<_> =
-            blocks.chain([Self::FAILING, Self(QUEUES)].map(|it| (it, it))).collect();
+            blocks.chain([Self::FAILING, Self(QUEUES)].map(|queue| (queue, queue))).collect();
         taken.sort();
         let gaps = taken.windows(2).map(|pair| Self(pair[0].1.0 + 1)..=Self(pair[1].0.0 - 1));
-        gaps.filter(|it| !it.is_empty()).collect()
+        gaps.filter(|gap| !gap.is_empty()).collect()
     }
 
     fn column(self, time: i64) -> i64 {
@@ -188,7 +188,7 @@ mod tests {
     fn the_queues_of_keys_stay_in_the_block_of_their_type() {
         for own in [1, 17, 4096, QUEUES - 1].map(Queue) {
             assert!(!own.those_with_time().contains(&own));
-            for key in (0..20_000).map(|it| it.to_string()) {
+            for key in (0..20_000).map(|number| number.to_string()) {
                 assert!(own.with_those_of_keys().contains(&own.of_key(&key)));
                 assert!(own.those_with_time().contains(&own.of_key_with_time(&key)));
             }

@@ -34,7 +34,8 @@ pub(crate) async fn send(
             matches!(caught(|| args(bird.as_str(), Format::Extended)), Ok(Some(_)))
         })
     };
-    let by_id = plane.all_species().filter(has_id).map(|it| SpeciesId::of(it.name)).collect();
+    let by_id =
+        plane.all_species().filter(has_id).map(|species| SpeciesId::of(species.name)).collect();
     if let Some(outcome) = try_each(plane, bird, TERMS, body, by_id).await {
         return outcome;
     }

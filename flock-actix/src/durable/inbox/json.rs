@@ -47,7 +47,7 @@ pub(crate) fn message_in(wrapped: &Wrapped<'_>, handlers: &Handlers) -> MessageI
 
 /// If the call wraps JSON, makes it wrap the method's own message.
 pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(), CallError> {
-    let Some(wrapped) = Wrapped::read(&call.body).filter(|it| it.message == JSON) else {
+    let Some(wrapped) = Wrapped::read(&call.body).filter(|wrapped| wrapped.message == JSON) else {
         return Ok(());
     };
     let (message, payload) = read(wrapped.payload, handlers)?;

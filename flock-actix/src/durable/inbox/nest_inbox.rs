@@ -33,6 +33,7 @@ impl NestInbox {
         let mut unreadable = lock(&self.unreadable);
         let since = unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since);
         // The commits report a store that is away.
-        *unreadable = error.filter(|it| !it.may_pass()).map(|it| (since, it.to_string()));
+        *unreadable =
+            error.filter(|error| !error.may_pass()).map(|error| (since, error.to_string()));
     }
 }

@@ -126,7 +126,7 @@ impl Reader<'_> {
     }
 
     fn is_reader(&self) -> bool {
-        self.storage.directory.as_ref().is_none_or(|it| it.reads_inbox())
+        self.storage.directory.as_ref().is_none_or(|directory| directory.reads_inbox())
     }
 
     /// Waits for this long, or until a call ends. Then settles the calls that have ended.
@@ -143,7 +143,8 @@ impl Reader<'_> {
         let flock = &self.storage.flock;
         let now = self.storage.clocks.system_time();
         let round = self.inbox.heads(flock, &Pick::After(self.after.clone()), PAGE).await?;
-        let last = round.get(PAGE - 1).map(|it| it.bird.clone()).filter(|it| *it > self.after);
+        let last =
+            round.get(PAGE - 1).map(|row| row.bird.clone()).filter(|bird| *bird > self.after);
         let mut rows = Vec::new();
         if last.is_some() || !self.after.is_empty() {
             rows.extend(self.inbox.heads(flock, &Pick::Newest, NEWEST).await?);
@@ -159,9 +160,9 @@ impl Reader<'_> {
         }
         self.after = last.unwrap_or_default();
         rows.extend(round);
-        rows.retain(|it| !planted(Bug::SkippedLateRows) || it.id.number > self.passed);
+        rows.retain(|row| !planted(Bug::SkippedLateRows) || row.id.number > self.passed);
         let mut taken = SortedSet::new();
-        let is_due = |it: &Setback| it.retry_at.is_some_and(|at| at <= now);
+        let is_due = |setback: &Setback| setback.retry_at.is_some_and(|at| at <= now);
         rows.retain(|row| {
             row.setback.as_ref().is_none_or(is_due)
                 && !self.under_way.has(&row.bird)
@@ -172,9 +173,10 @@ impl Reader<'_> {
 
     /// A row stays due while it is on its way. This puts such rows behind the others that are due.
     fn let_others_pass(&mut self, due: &[InboxRow], now: i64) {
-        for row in due.iter().filter(|it| self.under_way.has(&it.bird)) {
-            let behind = row.setback.clone().map(|it| Setback { retry_at: Some(now), ..it });
-            self.setbacks.extend(behind.map(|it| (row.id, it)));
+        for row in due.iter().filter(|row| self.under_way.has(&row.bird)) {
+            let behind =
+                row.setback.clone().map(|setback| Setback { retry_at: Some(now), ..setback });
+            self.setbacks.extend(behind.map(|setback| (row.id, setback)));
         }
     }
 
@@ -182,9 +184,9 @@ impl Reader<'_> {
     async fn mark_suspects(&mut self, rows: &[InboxRow]) -> Result<(), StoreError> {
         for row in rows {
             let last = row.setback.as_ref();
-            let cause = row.failure().map(|it| Cause::from(it.error.clone()));
+            let cause = row.failure().map(|failure| Cause::from(failure.error.clone()));
             let has_mark = last.is_some() && matches!(cause, None | Some(Cause::Mark));
-            let due = last.and_then(|it| it.retry_at).unwrap_or(row.inserted_at);
+            let due = last.and_then(|setback| setback.retry_at).unwrap_or(row.inserted_at);
             if has_mark || self.storage.deaths.suspects(due) {
                 // Each row that waits through a restart gets a first mark, so that one counts as no failure.
                 let cause = if has_mark { Some(Cause::Mark) } else { cause };
@@ -213,7 +215,7 @@ impl Reader<'_> {
 
     /// A first mark has no cause.
     fn setback(&self, row: &InboxRow, cause: Option<Cause>) -> Setback {
-        let failures = row.setback.as_ref().map_or(0, |it| it.failures).saturating_add(1);
+        let failures = row.setback.as_ref().map_or(0, |last| last.failures).saturating_add(1);
         let failed_at = self.storage.clocks.system_time();
         let retry_at = Some(failed_at + self.storage.deaths.pause(failures));
         Setback {

@@ -35,9 +35,10 @@ pub(crate) async fn run(storage: Arc<Storage>) {
         sleep(pause).await;
         let began = Instant::now();
         let has_reader = directory.inbox_reader().is_some();
-        let survey = match has_reader && !directory.reads_inbox() {
-            true => Ok(Survey::default()),
-            false => take(inbox, &storage.flock, has_reader).await,
+        let survey = if has_reader && !directory.reads_inbox() {
+            Ok(Survey::default())
+        } else {
+            take(inbox, &storage.flock, has_reader).await
         };
         // Counting takes no more than a twentieth of the time.
         pause =
@@ -54,8 +55,8 @@ pub(crate) async fn run(storage: Arc<Storage>) {
 
 async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<Survey, StoreError> {
     let methods = inbox.count(flock, LISTED).await?;
-    let rows = methods.iter().map(|it| it.rows).sum();
-    let failing = methods.iter().map(|it| it.failing).sum();
+    let rows = methods.iter().map(|method| method.rows).sum();
+    let failing = methods.iter().map(|method| method.failing).sum();
     let problem = match (rows, failing) {
         (1.., _) if !has_reader => Some((
             rows,
@@ -68,13 +69,14 @@ async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<S
         }
         _ => None,
     };
-    Ok(Survey { rows, failing, oldest: methods.iter().map(|it| it.oldest).min(), problem })
+    Ok(Survey { rows, failing, oldest: methods.iter().map(|method| method.oldest).min(), problem })
 }
 
 /// `None` unless the row's failure is lasting.
 fn describe(row: &InboxRow) -> Option<Advice> {
-    let failure =
-        row.failure().filter(|it| it.retry_at.is_none() || it.failures >= LASTING_FAILURES)?;
+    let failure = row
+        .failure()
+        .filter(|failure| failure.retry_at.is_none() || failure.failures >= LASTING_FAILURES)?;
     let text = format!(
         "The call {} to {} fails. List the rows with `flockctl failing`, remove the cause, and retry or \
          drop them.",

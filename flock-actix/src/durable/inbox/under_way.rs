@@ -36,9 +36,10 @@ impl<T: Send + 'static> UnderWay<T> {
     /// `None` if there is room for a row. Otherwise, when to ask again unless a call ends.
     pub(super) fn time_until_room(&self) -> Option<Duration> {
         let now = Instant::now();
-        let times = self.birds.values().map(|sent| *sent + LINGERS_AFTER).filter(|it| *it > now);
+        let times =
+            self.birds.values().map(|sent| *sent + LINGERS_AFTER).filter(|time| *time > now);
         let is_full = self.calls.len() >= MAX_ROWS || times.clone().count() >= AT_ONCE;
-        is_full.then(|| times.min().map_or(LINGERS_AFTER, |it| it - now))
+        is_full.then(|| times.min().map_or(LINGERS_AFTER, |time| time - now))
     }
 
     pub(super) fn send(
@@ -54,9 +55,10 @@ impl<T: Send + 'static> UnderWay<T> {
     pub(super) async fn ended_within(&mut self, time: Duration) -> Vec<(InboxRow, T)> {
         let mut first = None;
         if !time.is_zero() {
-            match self.calls.is_empty() {
-                true => sleep(time).await,
-                false => first = timeout(time, self.calls.join_next()).await.unwrap_or(None),
+            if self.calls.is_empty() {
+                sleep(time).await;
+            } else {
+                first = timeout(time, self.calls.join_next()).await.unwrap_or(None);
             }
         }
         let mut all = Vec::new();

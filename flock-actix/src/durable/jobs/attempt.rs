@@ -155,7 +155,7 @@ impl Attempt {
     /// The checkpoint isn't a `T`, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES) field. Pass the
     /// error on with `?`. The job then waits for a build that can read the checkpoint, and loses no attempt.
     pub fn last_checkpoint<T: DeserializeOwned>(&self) -> anyhow::Result<Option<T>> {
-        self.checkpoint.as_ref().map(|it| checkpoint::read(&self.decoder, it)).transpose()
+        self.checkpoint.as_ref().map(|bytes| checkpoint::read(&self.decoder, bytes)).transpose()
     }
 
     /// Resolves when this nest begins to [leave](Flock::leave), as in a deploy. Returns the time that the

@@ -69,7 +69,7 @@ impl Attempts {
     /// rollbacks that the nest has seen.
     pub(super) fn on_hatch(&self, jobs: &JobList, rollbacks: u64) {
         let is_open = |key: &str| {
-            jobs.list.iter().any(|it| it.key == key && !matches!(it.stage, Stage::Ended { .. }))
+            jobs.list.iter().any(|job| job.key == key && !matches!(job.stage, Stage::Ended { .. }))
         };
         self.entries.borrow_mut().retain_mut(|entry| {
             entry.recorded_in = None;
@@ -110,7 +110,7 @@ impl Attempts {
     }
 
     pub(super) fn poll(&self, task: &mut Context<'_>) {
-        for entry in self.entries.borrow_mut().iter_mut().filter(|it| it.outcome.is_none()) {
+        for entry in self.entries.borrow_mut().iter_mut().filter(|entry| entry.outcome.is_none()) {
             if let Poll::Ready(outcome) = Pin::new(&mut entry.task).poll(task) {
                 entry.outcome = Some(outcome.unwrap_or(Outcome::Interrupted(None)));
             }
@@ -120,13 +120,14 @@ impl Attempts {
     /// The attempts with reports or checkpoints that wait. The others wake the task when they have one.
     pub(super) fn senders(&self, task: &Context<'_>) -> Vec<Sender> {
         let entries = self.entries.borrow();
-        let waiting =
-            entries.iter().filter(|it| it.recorded_in.is_none() && it.channel.poll(task.waker()));
+        let waiting = entries
+            .iter()
+            .filter(|entry| entry.recorded_in.is_none() && entry.channel.poll(task.waker()));
         waiting
-            .map(|it| Sender {
-                key: it.key.clone(),
-                ticket: it.ticket,
-                channel: it.channel.clone(),
+            .map(|entry| Sender {
+                key: entry.key.clone(),
+                ticket: entry.ticket,
+                channel: entry.channel.clone(),
             })
             .collect()
     }
@@ -135,15 +136,15 @@ impl Attempts {
     /// for the attempt that the record names, because a rival instance may have gone on since.
     pub(super) fn of(&self, job: &StoredJob) -> Option<Own> {
         let mut entries = self.entries.borrow_mut();
-        let is_outdated = |it: &mut Entry| match (&it.outcome, &job.stage) {
+        let is_outdated = |entry: &mut Entry| match (&entry.outcome, &job.stage) {
             (None | Some(Outcome::Succeeded(_)), _) => false,
-            (_, Stage::Running { ticket, .. }) if *ticket == it.ticket => false,
-            _ => it.recorded_in.is_none(),
+            (_, Stage::Running { ticket, .. }) if *ticket == entry.ticket => false,
+            _ => entry.recorded_in.is_none(),
         };
         let mut own = range_of(&entries, &job.key);
         own.end -= entries.extract_if(own.clone(), is_outdated).count();
-        let pending = entries[own].iter().filter(|it| it.recorded_in.is_none());
-        let entry = pending.min_by_key(|it| it.outcome.is_some())?;
+        let pending = entries[own].iter().filter(|entry| entry.recorded_in.is_none());
+        let entry = pending.min_by_key(|entry| entry.outcome.is_some())?;
         let running = Own::Running { may_stop: !entry.is_stopping && entry.outcome.is_none() };
         // The outcome comes after the reports.
         Some(
@@ -158,7 +159,7 @@ impl Attempts {
     /// Returns what stops the running attempt at this job.
     pub(super) fn take_stop(&self, key: &str) -> Option<Arc<Notify>> {
         let mut entries = self.entries.borrow_mut();
-        let entry = entries.iter_mut().find(|it| it.key == key && it.outcome.is_none())?;
+        let entry = entries.iter_mut().find(|entry| entry.key == key && entry.outcome.is_none())?;
         entry.is_stopping = true;
         Some(entry.stop.clone())
     }
@@ -167,8 +168,8 @@ impl Attempts {
     pub(super) fn on_recorded(&self, key: &str, version: u64) {
         let mut entries = self.entries.borrow_mut();
         // An outcome counts only after its reports, as in `Self::of`.
-        let has_ended = |it: &Entry| it.outcome.is_some() && it.channel.is_empty();
-        for entry in entries.iter_mut().filter(|it| it.key == key && has_ended(it)) {
+        let has_ended = |entry: &Entry| entry.outcome.is_some() && entry.channel.is_empty();
+        for entry in entries.iter_mut().filter(|entry| entry.key == key && has_ended(entry)) {
             entry.recorded_in.get_or_insert(version);
             #[cfg(feature = "testing")]
             drop(entry.test.take());
@@ -177,7 +178,9 @@ impl Attempts {
     }
 
     pub(super) fn forget_committed(&self, committed: u64) {
-        self.entries.borrow_mut().retain(|it| it.recorded_in.is_none_or(|it| it > committed));
+        self.entries
+            .borrow_mut()
+            .retain(|entry| entry.recorded_in.is_none_or(|version| version > committed));
     }
 
     /// Returns `false` if an earlier instance has crashed in the method for this job's result.
@@ -192,9 +195,10 @@ impl Attempts {
     /// Delays a departure if attempts are under way, and returns their number. Only an ordinary move
     /// can wait. In all other cases the bird must stop answering at once.
     pub(crate) fn delay_move(&self, why: Suspension) -> Option<usize> {
-        let count = self.entries.borrow().iter().filter(|it| it.recorded_in.is_none()).count();
+        let count =
+            self.entries.borrow().iter().filter(|entry| entry.recorded_in.is_none()).count();
         let waits = count > 0 && matches!(why, Suspension::Move | Suspension::LastNest);
-        let earlier = self.delayed_move.take().filter(|it| it.why == why);
+        let earlier = self.delayed_move.take().filter(|delayed| delayed.why == why);
         self.delayed_move.replace(waits.then(|| earlier.unwrap_or_else(|| DelayedMove::new(why))));
         waits.then_some(count)
     }
@@ -206,8 +210,12 @@ impl Attempts {
 
     pub(super) fn may_begin(&self, type_name: &str) -> bool {
         let entries = self.entries.borrow();
-        let running = entries.iter().filter(|it| it.outcome.is_none()).map(|it| it.begun);
-        self.delayed_move.borrow_mut().as_mut().is_none_or(|it| it.admits(type_name, running))
+        let running =
+            entries.iter().filter(|entry| entry.outcome.is_none()).map(|entry| entry.begun);
+        self.delayed_move
+            .borrow_mut()
+            .as_mut()
+            .is_none_or(|delayed| delayed.admits(type_name, running))
     }
 
     /// Ready when a move that was delayed may go on. A bird that can't record the outcomes within
@@ -225,11 +233,11 @@ impl Attempts {
         waiting.watch(cx);
         self.poll(cx);
         let entries = self.entries.borrow();
-        let have_finished = entries.iter().all(|it| it.outcome.is_some());
-        let is_over = entries.iter().all(|it| it.recorded_in.is_some())
+        let have_finished = entries.iter().all(|entry| entry.outcome.is_some());
+        let is_over = entries.iter().all(|entry| entry.recorded_in.is_some())
             || (have_finished && now - *waiting.finished_at.get_or_insert(now) >= patience)
             || has_lost_store();
-        delayed.take_if(|_| is_over).map_or(Poll::Pending, |it| Poll::Ready(it.why))
+        delayed.take_if(|_| is_over).map_or(Poll::Pending, |delayed| Poll::Ready(delayed.why))
     }
 }
 
@@ -241,5 +249,6 @@ impl Drop for Entry {
 }
 
 fn range_of(entries: &[Entry], key: &str) -> Range<usize> {
-    entries.partition_point(|it| *it.key < *key)..entries.partition_point(|it| *it.key <= *key)
+    entries.partition_point(|entry| *entry.key < *key)
+        ..entries.partition_point(|entry| *entry.key <= *key)
 }

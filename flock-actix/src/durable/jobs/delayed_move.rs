@@ -52,8 +52,8 @@ impl DelayedMove {
 
     /// Whether a job of this type may begin beside the attempts that run.
     pub(super) fn admits(&mut self, type_name: &str, running: impl Iterator<Item = Begun>) -> bool {
-        let long: Vec<_> = running.filter(|it| it.at.elapsed() >= LONG).collect();
-        if long.iter().any(|it| it.at <= self.since) {
+        let long: Vec<_> = running.filter(|attempt| attempt.at.elapsed() >= LONG).collect();
+        if long.iter().any(|attempt| attempt.at <= self.since) {
             return true;
         }
         for attempt in &long {

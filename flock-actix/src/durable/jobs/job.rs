@@ -114,7 +114,7 @@ impl JobType {
             prepare: prepare::<J>,
             limit_key: |decoder, input| {
                 let (job, _) = decoder.read_work::<J>(input).ok()?;
-                job.limit_key().filter(|it| it.len() <= MAX_KEY)
+                job.limit_key().filter(|key| key.len() <= MAX_KEY)
             },
             can_read: |decoder, input| decoder.read_work::<J>(input).is_ok(),
         }
@@ -192,15 +192,16 @@ impl<T> Stored<T> {
     ) -> Result<String, JobError> {
         let name = BirdName::new(name)?;
         let storage = self.turns.gate().storage();
-        let kinds = self.entry.species().map_or(&[][..], |it| storage.jobs.kinds_of(it.name));
-        let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
+        let kinds =
+            self.entry.species().map_or(&[][..], |species| storage.jobs.kinds_of(species.name));
+        let kind = kinds.iter().find(|kind| kind.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
             self.turns.note_passing_refusal();
             return Err(JobError::OldNest(nest));
         }
         let limit_key = job.limit_key();
-        if limit_key.as_ref().is_some_and(|it| it.len() > MAX_KEY) {
+        if limit_key.as_ref().is_some_and(|key| key.len() > MAX_KEY) {
             return Err(JobError::NotEncodable(format!(
                 "its `limit_key` has more than {MAX_KEY} bytes"
             )));
@@ -269,7 +270,7 @@ impl<T> Stored<T> {
     pub fn job_checkpoint<V: DeserializeOwned>(&self, name: &str) -> anyhow::Result<Option<V>> {
         let parts = self.turns.parts();
         let job = parts.jobs.named(name);
-        let Some(bytes) = job.and_then(|it| it.checkpoint.as_ref()) else { return Ok(None) };
+        let Some(bytes) = job.and_then(|job| job.checkpoint.as_ref()) else { return Ok(None) };
         let species = self.entry.species().context("this nest doesn't know the bird's species")?;
         let value = checkpoint::read(&self.entry.home.decoder(species.fields), bytes);
         // One text, because a method's error may show no sources.

@@ -83,9 +83,10 @@ impl Drop for Running<'_> {
             Shown(job),
             Shown(bird.as_str())
         );
-        match self.warns {
-            true => tracing::warn!(key, "{text}; attempts get two thirds of FLOCK_LEAVE_TIMEOUT"),
-            false => tracing::info!(key, "{text}"),
+        if self.warns {
+            tracing::warn!(key, "{text}; attempts get two thirds of FLOCK_LEAVE_TIMEOUT");
+        } else {
+            tracing::info!(key, "{text}");
         }
         lock(&self.leave.cut_off).push(attempt);
     }

@@ -28,7 +28,7 @@ impl NestJobs {
     pub(crate) fn set_kinds(&self, kinds: JobKinds) {
         let mut types = Vec::<Arc<Slots>>::new();
         for kind in kinds.values().flatten() {
-            if types.iter().all(|it| it.kind.type_id != kind.type_id) {
+            if types.iter().all(|slots| slots.kind.type_id != kind.type_id) {
                 types.push(Slots::new(*kind).into());
             }
         }
@@ -44,16 +44,16 @@ impl NestJobs {
     }
 
     pub(crate) fn slots(&self, type_id: std::any::TypeId) -> Option<&Arc<Slots>> {
-        self.types().iter().find(|it| it.kind.type_id == type_id)
+        self.types().iter().find(|slots| slots.kind.type_id == type_id)
     }
 
     /// Whether enough birds of this queue are awake and wait. Two types may share a queue.
     pub(crate) fn has_enough_of(&self, queue: Queue) -> bool {
-        self.types().iter().any(|it| it.has_enough_of(queue))
+        self.types().iter().any(|slots| slots.has_enough_of(queue))
     }
 
     pub(crate) fn set_paused(&self, names: &BTreeSet<String>) {
-        self.types().iter().for_each(|it| it.set_paused(names.contains(it.name)));
+        self.types().iter().for_each(|slots| slots.set_paused(names.contains(slots.name)));
     }
 }
 
@@ -61,11 +61,11 @@ impl NestJobs {
 pub(crate) fn check_names(kinds: &JobKinds) -> Result<(), StartError> {
     let all = || kinds.values().flatten();
     let has_namesake = |kind: &&JobKind| {
-        all().any(|it| {
-            it.type_id != kind.type_id && type_name(it.message) == type_name(kind.message)
+        all().any(|other| {
+            other.type_id != kind.type_id && type_name(other.message) == type_name(kind.message)
         })
     };
-    match all().filter(|it| it.limits.has_any()).find(has_namesake) {
+    match all().filter(|kind| kind.limits.has_any()).find(has_namesake) {
         Some(kind) => Err(StartError::DuplicateJob(type_name(kind.message))),
         None => Ok(()),
     }

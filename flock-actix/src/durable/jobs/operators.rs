@@ -83,15 +83,18 @@ pub(crate) fn figures(storage: &Storage) -> Types {
         figures.local.failed += slots.counts.failed.load(Relaxed);
         figures.local.put_off += slots.counts.put_off.load(Relaxed);
         figures.local.cut_off += slots.counts.cut_off.load(Relaxed);
-        if let Some(it) = slots.counts.streak.recent(storage.clocks.system_time()) {
-            figures.local.without_success += it.attempts;
-            figures.last_error = figures.last_error.take().max(Some((it.last_at, it.last_error)));
+        if let Some(failures) = slots.counts.streak.recent(storage.clocks.system_time()) {
+            figures.local.without_success += failures.attempts;
+            figures.last_error =
+                figures.last_error.take().max(Some((failures.last_at, failures.last_error)));
         }
-        for (it, since) in slots.running() {
-            figures.running.add(&it.bird, &it.key, since, 1);
+        for (applicant, since) in slots.running() {
+            figures.running.add(&applicant.bird, &applicant.key, since, 1);
         }
     }
-    for (name, pending) in storage.failing.each(|_, it| it.backlogs.clone()).into_iter().flatten() {
+    for (name, pending) in
+        storage.failing.each(|_, found| found.backlogs.clone()).into_iter().flatten()
+    {
         types.entry(name).or_default().pending.merge(pending);
     }
     types
@@ -100,13 +103,17 @@ pub(crate) fn figures(storage: &Storage) -> Types {
 /// The types whose attempts keep failing on this nest.
 pub(crate) fn outages(storage: &Storage) -> impl Iterator<Item = (&'static str, Failures)> {
     let now = storage.clocks.system_time();
-    storage.jobs.types().iter().filter_map(move |it| Some((it.name, it.counts.streak.outage(now)?)))
+    storage
+        .jobs
+        .types()
+        .iter()
+        .filter_map(move |slots| Some((slots.name, slots.counts.streak.outage(now)?)))
 }
 
 /// The paused types, each with a nest that is too old to know of pauses.
 pub(crate) fn paused(storage: &Storage) -> impl Iterator<Item = (&'static str, Option<NestName>)> {
-    let paused = storage.jobs.types().iter().filter(|it| it.is_paused());
-    paused.map(|it| (it.name, storage.nest_before_format(WITH_LIMITS)))
+    let paused = storage.jobs.types().iter().filter(|slots| slots.is_paused());
+    paused.map(|slots| (slots.name, storage.nest_before_format(WITH_LIMITS)))
 }
 
 /// The types whose limits this nest grants, each with a nest that ignores them.
@@ -132,8 +139,8 @@ pub(crate) fn mend(record: &mut Record, order: &Order, status: Status, now: i64)
     let applies = is_live || order.remedy == Remedy::Drop;
     let Some(list) = record.jobs.as_mut().filter(|_| applies) else { return 0 };
     let changed =
-        order.jobs.iter().filter(|it| list.mend(it, order.remedy, now, |_| is_live)).count();
-    record.jobs.take_if(|it| it.list.is_empty());
+        order.jobs.iter().filter(|key| list.mend(key, order.remedy, now, |_| is_live)).count();
+    record.jobs.take_if(|jobs| jobs.list.is_empty());
     changed
 }
 
@@ -169,15 +176,15 @@ fn describe(job: &StoredJob) -> Value {
 
 /// Adds the objects of a plain export to `all`.
 pub(crate) fn export(name: &BirdName, record: &Record, all: &mut Vec<Value>) -> Result<(), String> {
-    for it in of(record) {
+    for job in of(record) {
         all.push(json!({
-            "type": "job", "bird": name, "name": it.name, "job": type_name(&it.message), "key": it.key,
-            "input": whole(&it.input)?, "started_at": rfc3339(it.started_at), "attempts": it.number(), "error": it.error_text(),
+            "type": "job", "bird": name, "name": job.name, "job": type_name(&job.message), "key": job.key,
+            "input": whole(&job.input)?, "started_at": rfc3339(job.started_at), "attempts": job.number(), "error": job.error_text(),
         }));
     }
     Ok(())
 }
 
 fn of(record: &Record) -> impl Iterator<Item = &StoredJob> {
-    record.jobs.iter().flat_map(|it| &it.list)
+    record.jobs.iter().flat_map(|jobs| &jobs.list)
 }

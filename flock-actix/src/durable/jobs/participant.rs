@@ -37,7 +37,7 @@ impl Jobs {
     pub(crate) fn start(&mut self, turn: Turn<'_>, job: StoredJob) -> Result<(), JobError> {
         let jobs = &self.all().list;
         let count = jobs.len() + 1;
-        let bytes = jobs.iter().chain([&job]).map(|it| it.input.len()).sum();
+        let bytes = jobs.iter().chain([&job]).map(|job| job.input.len()).sum();
         if count > MAX_JOBS || bytes > MAX_INPUTS {
             return Err(JobError::TooMany);
         }
@@ -67,14 +67,14 @@ impl Jobs {
     }
 
     pub(crate) fn replace(&mut self, job: StoredJob) {
-        if let Some(old) = self.edit().list.iter_mut().find(|it| it.key == job.key) {
+        if let Some(old) = self.edit().list.iter_mut().find(|old| old.key == job.key) {
             *old = job;
         }
     }
 
     /// Removes a job whose result this turn takes.
     pub(crate) fn end(&mut self, key: &str) {
-        let job = self.edit().list.extract_if(.., |it| it.key == key).next();
+        let job = self.edit().list.extract_if(.., |job| job.key == key).next();
         self.ending = job.map(Box::new);
     }
 
@@ -84,7 +84,7 @@ impl Jobs {
             .as_deref()
             .into_iter()
             .chain(&self.all().list)
-            .find(|it| it.name.as_str() == name)
+            .find(|job| job.name.as_str() == name)
     }
 
     /// See [`JobList::mend`].
@@ -95,7 +95,7 @@ impl Jobs {
         now: i64,
         is_taken: impl Fn(&StoredJob) -> bool,
     ) -> bool {
-        self.all().list.iter().any(|it| it.key == key)
+        self.all().list.iter().any(|job| job.key == key)
             && self.edit().mend(key, remedy, now, is_taken)
     }
 
@@ -146,7 +146,7 @@ impl Participant for Jobs {
         self.ending = None;
         self.stops = false;
         if let Some(jobs) = self.open.take() {
-            self.sealed = Some(jobs).filter(|it| !it.list.is_empty());
+            self.sealed = Some(jobs).filter(|jobs| !jobs.list.is_empty());
         }
     }
 

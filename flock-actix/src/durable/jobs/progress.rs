@@ -69,7 +69,7 @@ impl<J, T> Message for JobProgress<J, T> {
 /// Encodes a report. It isn't read back, because it may be borrowed, and only the bird knows the owned type.
 pub(super) fn encode_report<T: Serialize>(value: &T, limit: usize) -> Result<Bytes, String> {
     codec::refuse_versions(value)?;
-    let bytes = codec::encode(Format::Extended, value).map_err(|it| it.to_string())?;
+    let bytes = codec::encode(Format::Extended, value).map_err(|error| error.to_string())?;
     check_size("it", bytes.len(), limit)?;
     Ok(bytes.into())
 }

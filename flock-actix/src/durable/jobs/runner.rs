@@ -107,8 +107,8 @@ impl JobRunner {
         self.attempts.forget_committed(self.turns.gate().last_committed());
         self.waiters.go_on();
         // An operator may have dropped a job since it was marked.
-        let has = |key: &str| self.turns.parts().jobs.all().list.iter().any(|it| it.key == key);
-        self.marked.retain(|it| has(&it.original.key));
+        let has = |key: &str| self.turns.parts().jobs.all().list.iter().any(|job| job.key == key);
+        self.marked.retain(|marked| has(&marked.original.key));
         if self.turns.parts().jobs.all().list.is_empty()
             || self.entry.phase() != BirdPhase::Running
             || self.turns.gate().storage().is_work_paused
@@ -125,7 +125,8 @@ impl JobRunner {
             plane: &self.entry.home,
             in_flight,
         };
-        let has_taken = takes_reports && senders.iter().all(|it| delivery.take_from(it, actor));
+        let has_taken =
+            takes_reports && senders.iter().all(|sender| delivery.take_from(sender, actor));
         self.take_steps(actor, in_flight, task);
         // The attempts that have just begun must wake the task, too.
         self.attempts.poll(task);
@@ -192,9 +193,9 @@ impl JobRunner {
             let job = &jobs.list[at];
             let own = self.attempts.of(job);
             let job_type = self.job_type(job);
-            let policy = job_type.map(|(_, it)| it.policy);
+            let policy = job_type.map(|(_, job_type)| job_type.policy);
             let moment = Moment { now, policy, storage };
-            let marked = self.marked.iter().find(|it| it.original.key == job.key);
+            let marked = self.marked.iter().find(|marked| marked.original.key == job.key);
             let step = match (marked, &job.stage) {
                 (Some(marked), _) if !marked.is_committed(turns.gate()) => Err(i64::MAX),
                 (Some(_), Stage::Ended { result, .. }) => Ok(Step::Offer(result.clone())),
@@ -212,11 +213,11 @@ impl JobRunner {
                     }
                     let bird = &self.entry.name;
                     let row_has_time = || {
-                        let mut others = jobs.list.iter().filter(|it| it.key != job.key);
+                        let mut others = jobs.list.iter().filter(|other| other.key != job.key);
                         parts.reminders.list().due_at().is_some()
                             || parts.outbox.has_work()
                             || jobs.waits_in_several_queues()
-                            || others.any(|it| it.due_at(now).is_some())
+                            || others.any(|other| other.due_at(now).is_some())
                     };
                     if let Some(slots) = storage.jobs.slots(job_type.type_id)
                         && let Some(slot) = self.waiters.take(
@@ -251,7 +252,8 @@ impl JobRunner {
         if !jobs.waits_in_several_queues() {
             return;
         }
-        let chosen = jobs.choose_queue(|job| self.slots_of(job).is_some_and(|it| it.is_paused()));
+        let chosen =
+            jobs.choose_queue(|job| self.slots_of(job).is_some_and(|slots| slots.is_paused()));
         if chosen != jobs.queues_for || jobs.look_again <= now {
             drop(parts);
             self.turns.change(|parts, _| parts.jobs.queue_for(chosen, now + LOOK_AGAIN_AFTER));
@@ -386,7 +388,7 @@ impl JobRunner {
 
     /// The type of a job, with the wire name of its `Done`.
     fn job_type(&self, job: &StoredJob) -> Option<(&'static str, JobType)> {
-        handler(self.handlers, job).and_then(|it| Some((it.name, it.job?)))
+        handler(self.handlers, job).and_then(|handler| Some((handler.name, handler.job?)))
     }
 
     fn decoder(&self) -> Decoder {
@@ -394,7 +396,7 @@ impl JobRunner {
     }
 
     fn slots_of(&self, job: &StoredJob) -> Option<&Arc<Slots>> {
-        self.job_type(job).and_then(|(_, it)| self.storage().jobs.slots(it.type_id))
+        self.job_type(job).and_then(|(_, job_type)| self.storage().jobs.slots(job_type.type_id))
     }
 
     fn storage(&self) -> &Arc<Storage> {
@@ -414,7 +416,7 @@ fn applicant(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> Applicant 
 }
 
 fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static Accepted> {
-    handlers.all().find(|it| it.job.is_some() && it.name == job.message)
+    handlers.all().find(|handler| handler.job.is_some() && handler.name == job.message)
 }
 
 fn no_method(job: &StoredJob) -> String {

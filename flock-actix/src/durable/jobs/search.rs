@@ -25,7 +25,9 @@ pub(crate) fn all_of(species: &'static str, jobs: &NestJobs) -> Vec<Search> {
         all.push(search(Wanted::DueIn(queue), false));
         all.push(search(Wanted::DueInEach(queue.those_with_time()), false));
         let slots = jobs.slots(kind.type_id).cloned();
-        all.extend(slots.map(|it| search(Wanted::ForSlots(queue.with_those_of_keys(), it), false)));
+        all.extend(
+            slots.map(|slots| search(Wanted::ForSlots(queue.with_those_of_keys(), slots), false)),
+        );
         known.push(queue);
     }
     // After a rollback, rows wait in the queues of types that this build doesn't know. Once awake, their

@@ -163,7 +163,7 @@ impl Slots {
 
     /// Each attempt that runs, with the time at which it began.
     pub(super) fn running(&self) -> Vec<(Applicant, i64)> {
-        lock(&self.rota).running().map(|(it, since)| (it.clone(), since)).collect()
+        lock(&self.rota).running().map(|(applicant, since)| (applicant.clone(), since)).collect()
     }
 
     #[cfg(feature = "testing")]
@@ -203,7 +203,7 @@ impl Slot {
 
     /// Call this just before the job's code runs.
     pub(super) fn begin(&self, now: i64) {
-        self.of.journal.iter().for_each(|it| it.note_start(&self.key, now));
+        self.of.journal.iter().for_each(|journal| journal.note_start(&self.key, now));
         self.of.change(|rota| rota.begin(self.ticket, now));
     }
 

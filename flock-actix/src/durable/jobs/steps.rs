@@ -118,15 +118,15 @@ impl Moment<'_> {
                 StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),
             ),
             Outcome::Interrupted(at) => {
-                let stage = at.map_or(Stage::Ready { since: self.now }, |it| Stage::Pausing {
-                    until: it.first_time(self.now),
+                let stage = at.map_or(Stage::Ready { since: self.now }, |time| Stage::Pausing {
+                    until: time.first_time(self.now),
                 });
                 let mut again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
                 again.cuts.is_uncounted = !job.is_restarting;
                 let cut =
                     StoredJob { error: Some(Cause::Error(INTERRUPTED.into())), ..again.clone() };
                 self.reason_to_end(&cut)
-                    .map_or(Step::Update(again.into()), |it| Step::Offer(Err(it)))
+                    .map_or(Step::Update(again.into()), |failure| Step::Offer(Err(failure)))
             }
         }
     }
@@ -202,7 +202,8 @@ impl Moment<'_> {
             Next::Retry(None) => Stage::Pausing { until: self.end_of_pause(job) },
         };
         let job = failed(job, why, stage, self.now);
-        self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
+        self.reason_to_end(&job)
+            .map_or(Step::Update(job.into()), |failure| Step::Offer(Err(failure)))
     }
 
     /// The attempt has had no effect, so the job goes on as if it hadn't begun.
@@ -233,7 +234,7 @@ impl Moment<'_> {
 
     /// Why a job without a running attempt gets no further one, if that is so.
     fn reason_to_end(&self, job: &StoredJob) -> Option<JobFailure> {
-        let is_spent = self.policy.is_some_and(|it| job.is_spent(&it));
+        let is_spent = self.policy.is_some_and(|policy| job.is_spent(&policy));
         let kind = job.ends_as.or(is_spent.then_some(FailureKind::OutOfAttempts))?;
         let why = match kind {
             FailureKind::Cancelled => "the bird has cancelled it",

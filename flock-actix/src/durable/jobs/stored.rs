@@ -158,7 +158,7 @@ pub enum FailureKind {
 
 /// The name under which operators see a type of job: `Charge` for the wire name `Done<Charge>`.
 pub(crate) fn type_name(message: &str) -> &str {
-    message.strip_prefix("Done<").and_then(|it| it.strip_suffix('>')).unwrap_or(message)
+    message.strip_prefix("Done<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(message)
 }
 
 /// Encodes a job, or a value that comes from one.
@@ -202,9 +202,10 @@ impl StoredJob {
 
     /// Whether the policy allows no attempt beyond those that have begun.
     pub(crate) fn is_spent(&self, policy: &JobPolicy) -> bool {
-        let used = match policy.counts_all_attempts {
-            true => self.cuts.counted(self.attempts, policy),
-            false => self.attempts_in_vain(policy),
+        let used = if policy.counts_all_attempts {
+            self.cuts.counted(self.attempts, policy)
+        } else {
+            self.attempts_in_vain(policy)
         };
         !self.never_gives_up && used >= policy.attempts
     }
@@ -286,7 +287,7 @@ impl JobList {
 
     pub(crate) fn waits_in_several_queues(&self) -> bool {
         let mut ready = self.ready().map(|(job, _)| (&job.message, &job.limit_key));
-        ready.next().is_some_and(|first| ready.any(|it| it != first))
+        ready.next().is_some_and(|first| ready.any(|other| other != first))
     }
 
     /// What [`Self::queues_for`] should be. No search takes rows from the queue of a paused type.
@@ -298,7 +299,7 @@ impl JobList {
 
     /// Since when a row in a queue waits, unless it has a time of its own.
     pub(crate) fn waits_since(wake_at: WakeAt) -> Option<i64> {
-        Some(wake_at.time - CENTURY).filter(|it| *it > 0)
+        Some(wake_at.time - CENTURY).filter(|since| *since > 0)
     }
 
     /// Adds the jobs to what the bird's reminders and outbox make of the column.
@@ -309,7 +310,7 @@ impl JobList {
         now: i64,
     ) -> Option<WakeAt> {
         let failing = |time| WakeAt { time, queue: Some(Queue::FAILING), may_fail: true };
-        let other_time = other.map(|it| it.time);
+        let other_time = other.map(|other| other.time);
         if status != Status::Live {
             return Some(failing(other_time.unwrap_or(i64::MAX)));
         }
@@ -317,7 +318,7 @@ impl JobList {
         let own = self.list.iter().filter_map(|job| job.due_at(now));
         let time = own.chain(look_again).chain(other_time).min();
         let has_failed = self.list.iter().any(|job| job.error.is_some());
-        let may_fail = has_failed || other.is_some_and(|it| it.may_fail);
+        let may_fail = has_failed || other.is_some_and(|other| other.may_fail);
         let chosen = self.ready().find(|(job, _)| self.queues_for.as_ref() == Some(&job.key));
         match chosen.or_else(|| self.ready().next()) {
             Some((job, since)) => {
@@ -367,7 +368,7 @@ impl JobList {
     /// What a stopped bird keeps.
     pub(crate) fn stopped(mut self: Box<Self>) -> Option<Box<Self>> {
         self.list.retain(|job| job.ends_as.is_none());
-        Some(self).filter(|it| !it.list.is_empty())
+        Some(self).filter(|jobs| !jobs.list.is_empty())
     }
 
     /// The events that report the jobs of a bird that was stopped or deleted.

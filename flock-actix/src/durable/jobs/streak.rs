@@ -57,14 +57,15 @@ impl Streak {
     /// `None` after a success, and while the type has no further attempts. The next failure continues the
     /// count, so that rare jobs can have an outage, too.
     pub(crate) fn recent(&self, now: i64) -> Option<Failures> {
-        let quiet_for = |it: &Failures| now.saturating_sub(it.last_at.max(it.put_off_until));
-        lock(&self.0).clone().filter(|it| quiet_for(it) < micros(REPORTED_FOR))
+        let quiet_for =
+            |failures: &Failures| now.saturating_sub(failures.last_at.max(failures.put_off_until));
+        lock(&self.0).clone().filter(|failures| quiet_for(failures) < micros(REPORTED_FOR))
     }
 
     pub(crate) fn outage(&self, now: i64) -> Option<Failures> {
-        self.recent(now).filter(|it| {
-            it.attempts >= OUTAGE_ATTEMPTS
-                && now.saturating_sub(it.first_at) >= micros(OUTAGE_AFTER)
+        self.recent(now).filter(|failures| {
+            failures.attempts >= OUTAGE_ATTEMPTS
+                && now.saturating_sub(failures.first_at) >= micros(OUTAGE_AFTER)
         })
     }
 }

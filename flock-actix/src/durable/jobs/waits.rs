@@ -27,17 +27,16 @@ impl LongWait {
     pub(crate) fn of(bird: &BirdName, jobs: &JobList, now: i64) -> Option<Self> {
         let waiting = jobs.ready().filter(|(job, _)| job.ends_as.is_none());
         let (job, since) = waiting.min_by_key(|(_, since)| *since)?;
-        let waited = Some(now.saturating_sub(since)).filter(|it| *it >= LONG_WAIT)?;
-        let reason = match job.waits_for_move {
-            true => {
-                "its bird to move to another nest, which waits for the attempts that run. Let them \
+        let waited = Some(now.saturating_sub(since)).filter(|waited| *waited >= LONG_WAIT)?;
+        let reason = if job.waits_for_move {
+            "its bird to move to another nest, which waits for the attempts that run. Let them \
                  finish, or end them with `flockctl restart NAME --job JOB`"
-                    .into()
-            }
-            false => format!(
+                .into()
+        } else {
+            format!(
                 "a slot. If the provider can take more, raise `at_once` or the limits in the policy of {}",
                 type_name(&job.message)
-            ),
+            )
         };
         let seconds = waited / 1_000_000;
         let text = format!("the job {} of {bird} has waited {seconds} s for {reason}", job.name);

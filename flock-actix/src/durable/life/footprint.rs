@@ -46,8 +46,9 @@ impl Footprint {
     fn count(&mut self, turns: &Turns) -> usize {
         let mut parts = turns.parts();
         let reminders = parts.reminders.list().own();
-        let reminders: usize =
-            reminders.map(|it| REMINDER + it.value.as_ref().map_or(0, |it| it.bytes.len())).sum();
+        let reminders: usize = reminders
+            .map(|reminder| REMINDER + reminder.value.as_ref().map_or(0, |value| value.bytes.len()))
+            .sum();
         let stored = parts.state.weight() + parts.maps.weight() + parts.logs.weight();
         self.charge.set(self.fixed + reminders + stored);
         // Busy birds never sleep, so only this keeps their keys from pushing all other birds out.

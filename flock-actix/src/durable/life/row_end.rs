@@ -70,7 +70,7 @@ impl<'a> RowEnd<'a> {
         gate.set_deadline(self.deadline);
         let committed = gate.commit_alone(version).await;
         if matches!(committed, Ok(()) | Err(CallError::OutcomeUnknown)) {
-            if let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) {
+            if let Some(jobs) = Record::decode(&row.record).ok().and_then(|record| record.jobs) {
                 let left = jobs.left(self.name, matches!(self.goal, Goal::Erase(_)));
                 left.for_each(|event| self.storage.report(event));
             }
@@ -102,9 +102,10 @@ impl<'a> RowEnd<'a> {
                 // stamp, and the store refuses this write.
                 let deletion = RequestReceipt::Deletion(*request);
                 self.has_effect = has_erased(storage, name, *request).await?;
-                match !self.has_effect && row.status != Status::Deleted {
-                    true => Some(marker_for(storage, &row).await?.after(deletion.changes())),
-                    false => None,
+                if !self.has_effect && row.status != Status::Deleted {
+                    Some(marker_for(storage, &row).await?.after(deletion.changes()))
+                } else {
+                    None
                 }
             }
         };

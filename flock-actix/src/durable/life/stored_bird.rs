@@ -197,13 +197,14 @@ impl StoredBird {
         let row = row.filter(|row| row.status != Status::Deleted);
         let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
-            return Err(match has_row {
-                true => self.displaced(species, &row.species),
-                false => InstanceEnd::NotHatched(format!(
+            return Err(if has_row {
+                self.displaced(species, &row.species)
+            } else {
+                InstanceEnd::NotHatched(format!(
                     "the store keeps the state of a stopped bird of species {} under this name; \
                      erase it with `Flock::delete`",
                     row.species
-                )),
+                ))
             });
         }
         let old = row.map(|row| Record::decode(&row.record)).transpose();
@@ -280,11 +281,11 @@ impl StoredBird {
 
     /// Whether a call has created the bird.
     pub(crate) fn is_on_demand(&self) -> bool {
-        self.instance.as_ref().is_some_and(|it| it.is_on_demand)
+        self.instance.as_ref().is_some_and(|instance| instance.is_on_demand)
     }
 
     pub(crate) fn may_have_row(&self) -> bool {
-        self.instance.as_ref().is_some_and(|it| it.may_have_row())
+        self.instance.as_ref().is_some_and(|instance| instance.may_have_row())
     }
 
     /// Delays a departure if attempts at jobs are under way, and returns their number.
@@ -294,7 +295,7 @@ impl StoredBird {
 
     #[inline]
     pub(crate) fn delays_move(&self) -> bool {
-        self.attempts.as_ref().is_some_and(|it| it.delays_move())
+        self.attempts.as_ref().is_some_and(|attempts| attempts.delays_move())
     }
 
     /// Ready when a move that was delayed may go on.
@@ -318,9 +319,10 @@ impl StoredBird {
     /// Checks that the stored bird is the one that the registry means.
     fn check_stored(&self, record: Record, species: &Species) -> Result<Record, InstanceEnd> {
         let is_same = self.origin.request.is_none_or(|key| record.birth == Birth::Start(key));
-        match is_same && record.labels == self.origin.labels {
-            true => Ok(record),
-            false => Err(self.displaced(species, species.name)),
+        if is_same && record.labels == self.origin.labels {
+            Ok(record)
+        } else {
+            Err(self.displaced(species, species.name))
         }
     }
 
@@ -356,9 +358,10 @@ impl StoredBird {
             || !self.origin.labels.is_empty()
             || (has_ended && matches!(why, Why::Move | Why::NestLost));
         // The next call then makes a record of its own, which the old stop can't remove.
-        match is_only_woken || is_left_over {
-            true => Err(InstanceEnd::Displaced(SpeciesId::of(species.name))),
-            false => Ok(()),
+        if is_only_woken || is_left_over {
+            Err(InstanceEnd::Displaced(SpeciesId::of(species.name)))
+        } else {
+            Ok(())
         }
     }
 
@@ -372,7 +375,7 @@ impl StoredBird {
     ) -> Result<Record, InstanceEnd> {
         let gone = || gone(is_first_hatch);
         let (birth, args) = match self.origin.request.map(Birth::Start) {
-            Some(birth) if stopped.as_ref().is_some_and(|it| it.birth == birth) => {
+            Some(birth) if stopped.as_ref().is_some_and(|stopped| stopped.birth == birth) => {
                 return Err(gone());
             }
             Some(birth) => (birth, args.clone()),
@@ -395,7 +398,7 @@ impl StoredBird {
     pub(crate) fn why(&self, why: HatchWhy) -> HatchWhy {
         match why {
             _ if self.was_superseded => HatchWhy::Superseded,
-            HatchWhy::Start if self.instance.as_ref().is_some_and(|it| it.has_row) => {
+            HatchWhy::Start if self.instance.as_ref().is_some_and(|instance| instance.has_row) => {
                 HatchWhy::Wake
             }
             why => why,
@@ -420,15 +423,16 @@ impl StoredBird {
 
     /// Whether the store has refused a change of the last instance, or the instance has given it up.
     fn has_lost_changes(&self) -> bool {
-        self.instance.as_ref().is_some_and(|it| !it.turns.is_committed())
+        self.instance.as_ref().is_some_and(|instance| !instance.turns.is_committed())
     }
 
     /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
     fn report_halt(&mut self) {
-        self.instance
-            .iter()
-            .for_each(|it| it.turns.parts().reminders.report_cut_handlers(it.turns.gate()));
-        let halt = self.instance.as_ref().and_then(|it| it.turns.machine().why_halted());
+        self.instance.iter().for_each(|instance| {
+            instance.turns.parts().reminders.report_cut_handlers(instance.turns.gate())
+        });
+        let halt =
+            self.instance.as_ref().and_then(|instance| instance.turns.machine().why_halted());
         self.was_superseded = matches!(halt, Some(Halt::Superseded));
         let bird = self.entry.name.clone();
         match halt {
@@ -464,7 +468,7 @@ impl StoredBird {
             biased;
             () = last_commit => {}
             () = plane.shutdown.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
-                self.instance.iter().for_each(|it| it.turns.gate().abandon());
+                self.instance.iter().for_each(|instance| instance.turns.gate().abandon());
             }
         }
     }
@@ -473,15 +477,16 @@ impl StoredBird {
     /// store. Waiting for their commit would only keep the bird from a nest that has it.
     pub(crate) fn give_up_if_store_is_lost(&self) {
         if self.has_lost_changes() && self.has_lost_store() {
-            self.instance.iter().for_each(|it| it.turns.gate().abandon());
+            self.instance.iter().for_each(|instance| instance.turns.gate().abandon());
         }
     }
 
     fn has_lost_store(&self) -> bool {
         let view = self.entry.home.view();
         let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
-        let offers =
-            |it: &Species| profile.is_none_or(|own| own.is_durable(SpeciesId::of(it.name)));
+        let offers = |species: &Species| {
+            profile.is_none_or(|own| own.is_durable(SpeciesId::of(species.name)))
+        };
         !self.entry.species().is_none_or(offers) && self.storage.client.problem().is_some()
     }
 
@@ -497,8 +502,8 @@ impl StoredBird {
             InstanceEnd::NotHatched(_) => has_row && self.origin.request.is_some(),
             _ => false,
         };
-        let is_done = last.is_some_and(|it| {
-            it.turns.is_committed() && it.turns.parts().row.status != Status::Live
+        let is_done = last.is_some_and(|last| {
+            last.turns.is_committed() && last.turns.parts().row.status != Status::Live
         });
         let deletion = self.storage.deletions.take(&self.entry.name);
         let deletion = deletion.map(|(request, deadline)| (Goal::Erase(request), deadline));
@@ -533,7 +538,7 @@ impl StoredBird {
         }
         if let Ok(Some(row)) = storage.reads.load(&entry.name).await
             && row.status == Status::Live
-            && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
+            && Record::decode(&row.record).is_ok_and(|record| Some(record.birth) != own)
         {
             fail_calls(entry, Need::Row, &"another nest has started a new bird of this name");
         }
@@ -556,9 +561,10 @@ impl StoredBird {
 
 /// How a bird ends whose record in the registry has outlasted it.
 fn gone(is_first_hatch: bool) -> InstanceEnd {
-    match is_first_hatch {
-        true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
-        false => InstanceEnd::Itself,
+    if is_first_hatch {
+        InstanceEnd::NoSuchThing("it was stopped before it hatched".into())
+    } else {
+        InstanceEnd::Itself
     }
 }
 
@@ -575,7 +581,7 @@ async fn find(
     // A rollback that is noticed later would supersede this instance, too.
     storage.history.verify().await?;
     let epoch = storage.client.trust.epoch(storage.clocks.now());
-    let looked_up = entry.with(|it| it.take_looked_up());
+    let looked_up = entry.with(|state| state.take_looked_up());
     let FirstRead { row, entries, keys } = storage.reads.bird(name, looked_up).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {

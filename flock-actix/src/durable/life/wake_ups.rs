@@ -20,14 +20,16 @@ const MARK_WITHIN: Duration = Duration::from_secs(1);
 /// repeats that.
 pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &Row) -> bool {
     let is_only_woken = || {
-        entry.with(|it| !it.inbox.is_empty() && it.inbox.iter().all(|it| it.info().message == WAKE))
+        entry.with(|state| {
+            !state.inbox.is_empty() && state.inbox.iter().all(|call| call.info().message == WAKE)
+        })
     };
     let Some(wake_at) = row.wake_at.filter(|_| row.status == Status::Live && is_only_woken())
     else {
         return true;
     };
     let Ok(mut record) = Record::decode(&row.record) else { return true };
-    let ready = record.jobs.iter().flat_map(|it| it.ready()).map(|(_, since)| since);
+    let ready = record.jobs.iter().flat_map(|jobs| jobs.ready()).map(|(_, since)| since);
     let due = ready.fold(WakeAt::decode(wake_at).time, i64::min);
     loop {
         match storage.deaths.judge(due, record.suspicion) {

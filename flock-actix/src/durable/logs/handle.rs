@@ -128,7 +128,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     pub fn newest_first(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + use<T> {
         let decoder = self.decoder.clone();
         let mut items = self.read(LogPart::newest);
-        items.retain(|it| !it.is_empty());
+        items.retain(|item| !item.is_empty());
         items.into_iter().map(move |item| match versioned::decode(&decoder, &item) {
             Ok((item, _)) => item,
             Err(why) => panic!("an item of a log can no longer be read: {why}"),

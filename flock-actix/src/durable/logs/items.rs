@@ -54,7 +54,7 @@ pub(crate) async fn newest(
             .stored_logs()
             .map(|log| log.keys(log.head.last(log.head.newest.into())))
             .collect();
-        let newest = known.iter().filter(|(key, _)| ranges.iter().any(|it| it.contains(key)));
+        let newest = known.iter().filter(|(key, _)| ranges.iter().any(|range| range.contains(key)));
         return Ok(Some(newest.cloned().collect()));
     }
     let mut all = Vec::new();
@@ -67,6 +67,10 @@ pub(crate) async fn newest(
         all.extend(items);
     }
     let is_valid = is_whole
-        || storage.reads.preview(&row.name).await?.is_some_and(|it| it.row.stamp == row.stamp);
+        || storage
+            .reads
+            .preview(&row.name)
+            .await?
+            .is_some_and(|preview| preview.row.stamp == row.stamp);
     Ok(is_valid.then_some(all))
 }

@@ -31,8 +31,8 @@ pub(crate) async fn list(
     for log in record.stored_logs() {
         let last = log.head.last(most.min(log.head.newest.into()) as u64);
         let newest = items::first(storage, bird, &log, last, most).await?.into_iter().rev();
-        let newest = newest.map(|(key, it)| {
-            let value = as_json::part(&it, max_value);
+        let newest = newest.map(|(key, item)| {
+            let value = as_json::part(&item, max_value);
             Item { position: position_of(&key), value }
         });
         let length = log.head.end.saturating_sub(log.head.first);
@@ -57,11 +57,12 @@ pub(crate) fn may_have_version(
     newest: &Items,
     version: &NamedVersion,
 ) -> bool {
-    let heads = record.iter().flat_map(|it| it.logs.values());
-    let named: Vec<_> = heads.flat_map(|it| it.stranded.versions()).collect();
-    match named.is_empty() {
-        true => newest.iter().any(|(_, it)| codec::split_version(it).0 == version.number),
-        false => named.contains(version),
+    let heads = record.iter().flat_map(|record| record.logs.values());
+    let named: Vec<_> = heads.flat_map(|head| head.stranded.versions()).collect();
+    if named.is_empty() {
+        newest.iter().any(|(_, item)| codec::split_version(item).0 == version.number)
+    } else {
+        named.contains(version)
     }
 }
 
@@ -71,7 +72,7 @@ pub(crate) async fn trash_orphans(
     bird: &BirdName,
     row: Option<&Row>,
 ) -> Result<Option<Changes>, StoreError> {
-    let record = row.and_then(|it| Record::decode(&it.record).ok());
+    let record = row.and_then(|row| Record::decode(&row.record).ok());
     let logs = orphans::find(storage, bird, record.as_ref()).await?;
     Ok((!logs.is_empty()).then(|| orphans::trashing(&logs)))
 }
@@ -90,18 +91,20 @@ pub(crate) async fn recover(
     let found = orphans::find(storage, bird, None).await?;
     record
         .logs
-        .retain(|name, head| found.iter().any(|it| it.name() == name && it.head.id == head.id));
+        .retain(|name, head| found.iter().any(|log| log.name() == name && log.head.id == head.id));
     for log in found {
-        let Some(head) = record.logs.get_mut(log.name()).filter(|it| it.id == log.head.id) else {
+        let Some(head) = record.logs.get_mut(log.name()).filter(|head| head.id == log.head.id)
+        else {
             continue;
         };
         // A binary search for the end.
         let mut unknown = log.head.positions();
         while !unknown.is_empty() {
             let middle = unknown.start.midpoint(unknown.end);
-            match items::first(storage, bird, &log, middle..u64::MAX, 1).await?.is_empty() {
-                true => unknown.end = middle,
-                false => unknown.start = middle + 1,
+            if items::first(storage, bird, &log, middle..u64::MAX, 1).await?.is_empty() {
+                unknown.end = middle;
+            } else {
+                unknown.start = middle + 1;
             }
         }
         let mut stranded = std::mem::take(&mut head.stranded);

@@ -25,7 +25,10 @@ pub(crate) async fn find(
         let head = LogHead { first: position_of(&key), end: u64::MAX, ..LogHead::empty(id) };
         let log = Log { space, head };
         after = log.key(u64::MAX).max(key);
-        if record.and_then(|it| it.stored_log(&log.space)).is_none_or(|it| it.head.id != id) {
+        if record
+            .and_then(|record| record.stored_log(&log.space))
+            .is_none_or(|current| current.head.id != id)
+        {
             found.push(log);
         }
     }

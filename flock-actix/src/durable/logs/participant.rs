@@ -69,7 +69,7 @@ impl Logs {
         id: impl FnOnce() -> u64,
         item_type: ItemType,
     ) -> Result<LogId, String> {
-        let place = match self.0.iter().position(|it| it.sealed.space == space) {
+        let place = match self.0.iter().position(|log| log.sealed.space == space) {
             Some(place) if self.0[place].is_attached() => {
                 return Err(format!(
                     "the bird has {space} already; give each log a name of its own"
@@ -96,26 +96,28 @@ impl Logs {
     }
 
     pub(crate) fn extent(&self, name: &str) -> Option<(u64, Range<u64>)> {
-        let log = self.0.iter().find(|it| it.is_attached() && it.sealed.name() == name)?;
+        let log = self.0.iter().find(|log| log.is_attached() && log.sealed.name() == name)?;
         Some((log.sealed.head.id, log.positions()))
     }
 
     pub(crate) fn on_hatched(&self, gate: &Gate) {
-        for log in self.0.iter().filter(|it| !it.is_attached() && !it.positions().is_empty()) {
+        for log in self.0.iter().filter(|log| !log.is_attached() && !log.positions().is_empty()) {
             warnings::of_unused(gate, log.sealed.space.clone());
         }
     }
 
     /// About how much memory the newest items take.
     pub(crate) fn weight(&self) -> usize {
-        self.0.iter().flat_map(|it| &it.newest).map(|it| it.len() + 64).sum()
+        self.0.iter().flat_map(|log| &log.newest).map(|item| item.len() + 64).sum()
     }
 
     /// The versions of the items that a rollback would strand, or has stranded.
     pub(crate) fn stranded(&self) -> impl Iterator<Item = NamedVersion> {
         self.0.iter().flat_map(|log| {
             let versions = log.sealed.head.stranded.versions();
-            versions.filter(|version| log.item_type.is_some_and(|it| it.flags(version.number)))
+            versions.filter(|version| {
+                log.item_type.is_some_and(|item_type| item_type.flags(version.number))
+            })
         })
     }
 
@@ -125,7 +127,7 @@ impl Logs {
         space: &KeySpace,
         visit: &mut Visit<'_>,
     ) -> Result<(), String> {
-        let log = self.0.iter().find(|it| it.sealed.space == *space && it.is_attached());
+        let log = self.0.iter().find(|log| log.sealed.space == *space && log.is_attached());
         let log =
             log.ok_or_else(|| format!("the bird doesn't have {space}; check the option `log`"))?;
         let Some(open) = &log.open else { return Ok(()) };
@@ -138,19 +140,19 @@ impl Logs {
     }
 
     fn check(&self, gate: &Gate) -> Result<(), String> {
-        let open = || self.0.iter().filter_map(|it| it.open.as_deref());
-        if let Some(flaw) = open().find_map(|it| it.flaw.clone()) {
+        let open = || self.0.iter().filter_map(|log| log.open.as_deref());
+        if let Some(flaw) = open().find_map(|turn| turn.flaw.clone()) {
             return Err(flaw);
         }
-        let items: usize = open().map(|it| it.pushed.len()).sum();
-        let bytes: usize = open().flat_map(|it| &it.pushed).map(|(it, _)| it.len()).sum();
+        let items: usize = open().map(|turn| turn.pushed.len()).sum();
+        let bytes: usize = open().flat_map(|turn| &turn.pushed).map(|(item, _)| item.len()).sum();
         if items > MAX_ITEMS_PER_TURN || bytes > MAX_BYTES_PER_TURN {
             return Err(format!(
                 "one turn can add 50,000 items with 16 MiB, not {items} items with {}",
                 Size(bytes)
             ));
         }
-        let is_first = !self.0.iter().any(|it| it.is_stored);
+        let is_first = !self.0.iter().any(|log| log.is_stored);
         match is_first.then(|| gate.storage().nest_before_format(WITH_LOGS)).flatten() {
             Some(nest) => Err(format!(
                 "the nest {nest} runs a version of Flock without logs; upgrade all nests"
@@ -169,7 +171,7 @@ impl LogPart {
         self.item_type = Some(item_type);
         // The build that has stored these may not have noted them.
         let head = &mut self.sealed.head;
-        let newest = head.positions().rev().zip(self.newest.iter().rev().map(|it| &it[..]));
+        let newest = head.positions().rev().zip(self.newest.iter().rev().map(|item| &item[..]));
         item_type.note_stranded(newest, &mut head.stranded);
     }
 
@@ -182,12 +184,12 @@ impl LogPart {
         let head = &self.sealed.head;
         self.open
             .as_ref()
-            .map_or(head.positions(), |it| it.first..head.end + it.pushed.len() as u64)
+            .map_or(head.positions(), |open| open.first..head.end + open.pushed.len() as u64)
     }
 
     /// The newest items with the open turn, the last one first. One that can't be stored is empty.
     pub(crate) fn newest(&self) -> Vec<Bytes> {
-        let pushed = self.open.iter().flat_map(|it| &it.pushed).map(|(bytes, _)| bytes);
+        let pushed = self.open.iter().flat_map(|open| &open.pushed).map(|(bytes, _)| bytes);
         let items = self.newest.iter().chain(pushed).rev().zip(self.positions()).take(NEWEST);
         let mut newest = Vec::new();
         let mut size = 0;
@@ -202,7 +204,7 @@ impl LogPart {
     }
 
     pub(crate) fn is_moving(&self) -> bool {
-        self.open.as_ref().map_or(self.sealed.head.is_moving, |it| it.is_moving)
+        self.open.as_ref().map_or(self.sealed.head.is_moving, |open| open.is_moving)
     }
 
     pub(crate) fn set_moving(&mut self, is_moving: bool) {
@@ -236,7 +238,7 @@ impl LogPart {
         let mut stranded = take(&mut self.sealed.head.stranded);
         let before = &self.sealed.head;
         if let Some(item_type) = self.item_type {
-            let pushed = open.pushed.iter().rev().map(|(it, _)| &it[..]);
+            let pushed = open.pushed.iter().rev().map(|(item, _)| &item[..]);
             item_type.note_stranded((before.end..end).rev().zip(pushed), &mut stranded);
         }
         stranded.trim_before(first);
@@ -244,7 +246,7 @@ impl LogPart {
         let items = (before.end..).zip(open.pushed).filter(|(position, _)| *position >= first);
         changes
             .entries
-            .extend(items.map(|(position, (it, _))| (self.sealed.key(position), Some(it))));
+            .extend(items.map(|(position, (item, _))| (self.sealed.key(position), Some(item))));
         let count = newest.len().try_into().unwrap_or(u8::MAX);
         self.sealed.head = LogHead {
             id: before.id,
@@ -272,7 +274,7 @@ impl Participant for Logs {
     }
 
     fn has_changes(&self) -> bool {
-        self.0.iter().any(|it| it.open.as_ref().is_some_and(|open| !open.is_last))
+        self.0.iter().any(|log| log.open.as_ref().is_some_and(|open| !open.is_last))
     }
 
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
@@ -287,9 +289,9 @@ impl Participant for Logs {
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
-        for log in self.0.iter_mut().filter(|it| it.open.is_some()) {
+        for log in self.0.iter_mut().filter(|log| log.open.is_some()) {
             if turn.deletes {
-                log.open.iter_mut().for_each(|it| it.is_last = true)
+                log.open.iter_mut().for_each(|open| open.is_last = true)
             } else {
                 log.seal(changes)
             }
@@ -298,17 +300,18 @@ impl Participant for Logs {
 
     fn discard(&mut self) -> Result<(), String> {
         if !planted(Bug::KeptItems) {
-            self.0.iter_mut().for_each(|it| it.open = None);
+            self.0.iter_mut().for_each(|log| log.open = None);
         }
         Ok(())
     }
 
     fn record(&self, record: &mut Record) {
-        let stored = self.0.iter().filter(|it| it.is_stored);
-        record.logs = stored.map(|it| (it.sealed.name().into(), it.sealed.head.clone())).collect();
+        let stored = self.0.iter().filter(|log| log.is_stored);
+        record.logs =
+            stored.map(|log| (log.sealed.name().into(), log.sealed.head.clone())).collect();
     }
 
     fn close(&mut self, _: &Gate) {
-        self.0.iter_mut().for_each(|it| it.open = None);
+        self.0.iter_mut().for_each(|log| log.open = None);
     }
 }

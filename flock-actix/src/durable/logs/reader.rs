@@ -78,11 +78,10 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         let known =
             B::STORED_FIELDS.iter().filter(|(_, part)| is_log(part)).filter_map(|(name, _)| *name);
         let known: Vec<_> = known.collect();
-        let space = match known.is_empty() || known.contains(&name) {
-            true => KeySpace::of_log(name),
-            false => {
-                Err(format!("the species {} has the logs {known:?}, but not {name:?}", B::SHOWN_AS))
-            }
+        let space = if known.is_empty() || known.contains(&name) {
+            KeySpace::of_log(name)
+        } else {
+            Err(format!("the species {} has the logs {known:?}, but not {name:?}", B::SHOWN_AS))
         };
         let rules = field_rules::of::<B>();
         Self { bird: bird.to.clone(), species: B::SPECIES, rules, space, item: PhantomData }
@@ -143,7 +142,7 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         id: Option<u64>,
     ) -> Result<LogPage<T>, LogError> {
         let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
-        let plane = self.bird.home().filter(|it| !it.is_closed()).ok_or(LogError::Closed)?;
+        let plane = self.bird.home().filter(|plane| !plane.is_closed()).ok_or(LogError::Closed)?;
         let storage = Storage::behind(&self.bird).ok_or(LogError::NoStore)?.clone();
         let bird = self.bird.name();
         let count = count.min(MAX_ITEMS);
@@ -194,7 +193,7 @@ impl Request {
     async fn find(&self, storage: &Storage) -> Result<Log, LogError> {
         let empty = || Log { space: self.space.clone(), head: LogHead::empty(0) };
         let row = storage.reads.load_patiently(&self.bird).await.map_err(LogError::Store)?;
-        let Some(row) = row.filter(|it| it.status != Status::Deleted) else { return Ok(empty()) };
+        let Some(row) = row.filter(|row| row.status != Status::Deleted) else { return Ok(empty()) };
         if row.species != self.species {
             return Err(LogError::UnknownLog(format!(
                 "{} has the species {}",
@@ -249,7 +248,7 @@ impl Request {
             }
             // The store reads only forwards, so a page before a position drops its oldest items.
             while matches!(self.anchor, Anchor::Before(_)) && size > MAX_BYTES && items.len() > 1 {
-                size -= items.pop_front().map_or(0, |it| it.len());
+                size -= items.pop_front().map_or(0, |item| item.len());
                 positions.start += 1;
             }
         }

@@ -84,7 +84,7 @@ impl Route<'_> {
         let test = TestAttempt::begin(self);
         let Batch { first, others, .. } = batch;
         // After a second death, each message goes alone, so that only the deadly one pauses.
-        let goes_alone = first.suspicion.is_some_and(|it| it.deaths > 1);
+        let goes_alone = first.suspicion.is_some_and(|suspicion| suspicion.deaths > 1);
         let others = if goes_alone { &[] } else { &others[..] };
         let early = match self.storage.deaths.judge(first.sent_at, first.suspicion) {
             Verdict::Mark(suspicion) => {
@@ -148,7 +148,11 @@ impl Route<'_> {
         let failure = Failure { why, may_have_arrived: true };
         Some(match self.receipt().await {
             // An earlier message has arrived lately, so this one hasn't.
-            Some(it) if !it.is_withdrawn && (1..first.number).contains(&it.number) => return None,
+            Some(receipt)
+                if !receipt.is_withdrawn && (1..first.number).contains(&receipt.number) =>
+            {
+                return None;
+            }
             _ if !any_never_gives_up => self.give_up(first, failure, false).await,
             None => Round::Failed(Obstacle::Error("its receipt can't be read".into())),
             Some(OutboxReceipt { number: 0, .. }) => Round::Failed(Obstacle::Parked),
@@ -175,12 +179,12 @@ impl Route<'_> {
         let others: Vec<_> = others
             .iter()
             .zip(messages())
-            .map(|(it, before)| (it.number, self.send(it, before.number)))
+            .map(|(message, before)| (message.number, self.send(message, before.number)))
             .collect();
         let mut answer = answer.await;
         let mut attempts = 1;
         if let Some(before) = before
-            && answer.as_ref().is_err_and(|it| Refusal::of(it) == Refusal::NotYet)
+            && answer.as_ref().is_err_and(|error| Refusal::of(error) == Refusal::NotYet)
         {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
@@ -224,7 +228,9 @@ impl Route<'_> {
         }
         #[cfg(feature = "testing")]
         if self.plane.settings.delivers_twice.load(Ordering::Relaxed) {
-            for message in messages().take_while(|it| it.number <= last).collect::<Vec<_>>() {
+            for message in
+                messages().take_while(|message| message.number <= last).collect::<Vec<_>>()
+            {
                 let _ = self.send(message, 0).await;
             }
         }
@@ -268,9 +274,10 @@ impl Route<'_> {
         let plane = self.plane;
         let species = SpeciesId::of(&message.species);
         // The build that has stored the message may have had another wire name for its receiver.
-        let is_heir = |it: &&Species| it.also_stored_as.contains(&message.species.as_str());
+        let is_heir =
+            |species: &&Species| species.also_stored_as.contains(&message.species.as_str());
         let heir = plane.all_species().find(is_heir).filter(|_| !plane.view().is_durable(species));
-        let species = heir.map_or(species, |it| SpeciesId::of(it.name));
+        let species = heir.map_or(species, |species| SpeciesId::of(species.name));
         let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
         let within = plane.settings.call_deadline;
         Box::pin(plane.call_encoded(self.to.as_str(), info, &wrapped.write(), within))

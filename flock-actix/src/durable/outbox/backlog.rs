@@ -63,7 +63,7 @@ impl Stall {
 impl Backlog {
     /// Notes the outbox of an instance. `None` if the instance has ended.
     pub(crate) fn note(&self, instance: i64, outbox: Option<&Outbox>) {
-        let figures = outbox.and_then(|it| Some((it.messages().count(), it.oldest()?)));
+        let figures = outbox.and_then(|outbox| Some((outbox.messages().count(), outbox.oldest()?)));
         match figures {
             Some(figures) => lock(&self.instances).insert(instance, figures),
             None => lock(&self.instances).remove(&instance),
@@ -93,9 +93,9 @@ impl Backlog {
     /// The current stalls: the parked ones first, and then the oldest.
     pub(crate) fn stalls(&self, now: Time) -> Vec<Stall> {
         let mut all = lock(&self.stalls);
-        all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
+        all.retain(|_, stall| now.since(stall.noted) < FORGET_AFTER);
         let mut stalls: Vec<_> = all.values().cloned().collect();
-        sort_by_key(&mut stalls, |it| (!it.is_parked(), it.sent_at));
+        sort_by_key(&mut stalls, |stall| (!stall.is_parked(), stall.sent_at));
         stalls
     }
 }

@@ -118,11 +118,11 @@ impl Dispatcher {
         let Self { turns, to, .. } = self;
         let gate = self.turns.gate();
         loop {
-            let batch = turns.parts().outbox.sealed().and_then(|it| it.batch(to, most));
+            let batch = turns.parts().outbox.sealed().and_then(|outbox| outbox.batch(to, most));
             let committed = gate.last_committed();
             match batch {
                 Some(mut batch) if batch.first.version <= committed => {
-                    batch.others.retain(|it| it.version <= committed);
+                    batch.others.retain(|message| message.version <= committed);
                     return Some(batch);
                 }
                 Some(_) if gate.committed(turns.version()).await.is_ok() => {}

@@ -39,7 +39,7 @@ pub(crate) fn stalls(storage: &Storage) -> Vec<Stall> {
 
 /// How many messages are parked, or wait behind one that is.
 pub(crate) fn parked(stalls: &[Stall]) -> usize {
-    stalls.iter().filter(|it| it.is_parked()).map(|it| it.messages).sum()
+    stalls.iter().filter(|stall| stall.is_parked()).map(|stall| stall.messages).sum()
 }
 
 pub(crate) fn as_work(stall: Stall) -> FailingWork {
@@ -68,7 +68,7 @@ pub(crate) fn deliver_now(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: 
 }
 
 pub(crate) fn count(record: &Record) -> usize {
-    record.outbox.as_ref().map_or(0, |it| it.messages().count())
+    record.outbox.as_ref().map_or(0, |outbox| outbox.messages().count())
 }
 
 /// Shows up to `most` receivers, and as many messages to each.
@@ -76,9 +76,9 @@ pub(crate) fn list(record: &Record, most: usize, with_values: bool) -> Vec<Value
     let Some(outbox) = &record.outbox else { return Vec::new() };
     let describe = |to: &BirdName| {
         let oldest = outbox.messages_to(to).next()?;
-        let next = outbox.messages_to(to).take(most).map(|it| {
-            let value = with_values.then(|| part(&it.body, MAX_SHOWN));
-            Message { number: it.number.to_string(), name: it.name.clone(), value }
+        let next = outbox.messages_to(to).take(most).map(|message| {
+            let value = with_values.then(|| part(&message.body, MAX_SHOWN));
+            Message { number: message.number.to_string(), name: message.name.clone(), value }
         });
         Some(json!(Receiver {
             to: to.to_string(),
@@ -94,11 +94,12 @@ pub(crate) fn list(record: &Record, most: usize, with_values: bool) -> Vec<Value
 /// Adds the objects of a plain export to `all`.
 pub(crate) fn export(name: &BirdName, record: &Record, all: &mut Vec<Value>) -> Result<(), String> {
     let Some(outbox) = &record.outbox else { return Ok(()) };
-    for (to, it) in outbox.receivers().flat_map(|to| outbox.messages_to(to).map(move |it| (to, it)))
+    for (to, message) in
+        outbox.receivers().flat_map(|to| outbox.messages_to(to).map(move |message| (to, message)))
     {
         all.push(json!({
-            "type": "message", "bird": name, "to": to, "message": compact(&it.name), "value": whole(&it.body)?,
-            "sent_at": rfc3339(it.sent_at),
+            "type": "message", "bird": name, "to": to, "message": compact(&message.name), "value": whole(&message.body)?,
+            "sent_at": rfc3339(message.sent_at),
         }));
     }
     Ok(())
@@ -160,19 +161,20 @@ pub(crate) async fn resume(
     let outbox = row.and_then(|row| Record::decode(&row.record).ok()?.outbox);
     let (outbox, last) = outbox.zip(number.checked_sub(1)).ok_or(RequestError::NoSuchMessage)?;
     // A number that is too high would also drop messages that have yet to be sent.
-    let named = outbox.messages_to(to).find(|it| (last..=number).contains(&it.number));
+    let named = outbox.messages_to(to).find(|message| (last..=number).contains(&message.number));
     let named = named.ok_or(RequestError::NoSuchMessage)?;
     let route = Route { plane: &plane, storage, from, outbox: outbox.id, to };
-    let dropped: Vec<_> = outbox.messages_to(to).take_while(|it| it.number < number).collect();
+    let dropped: Vec<_> =
+        outbox.messages_to(to).take_while(|message| message.number < number).collect();
     if let Some(returning) =
-        dropped.iter().find(|it| !it.never_gives_up && !route.may_be_forgotten(it))
+        dropped.iter().find(|message| !message.never_gives_up && !route.may_be_forgotten(message))
     {
         return Err(RequestError::MessageReturns(returning.number));
     }
     // The stored outbox may still have messages that have arrived.
     let settled = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
     let is_handled = route.withdraw(named, last, true).await.ok_or(RequestError::TimedOut)?;
-    let dropped = dropped.iter().filter(|it| it.number > settled && !is_handled).count();
+    let dropped = dropped.iter().filter(|message| message.number > settled && !is_handled).count();
     let from = Shown(from.as_str());
     let to = Shown(to.as_str());
     tracing::warn!(

@@ -58,8 +58,13 @@ impl OutboxPart {
         to: &BirdName,
         message: OutboxMessage,
     ) -> Result<(), OutboxError> {
-        let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
-        let open = self.sent_in_open_turn().iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
+        let sealed = self
+            .sealed
+            .iter()
+            .flat_map(|outbox| outbox.messages_to(to))
+            .map(|message| &message.body);
+        let open =
+            self.sent_in_open_turn().iter().filter(|sent| sent.0 == *to).map(|sent| &sent.1.body);
         let one = Load::of(sealed.chain(open).chain([&message.body]));
         let all = Load::of(self.unsettled(reminders).chain([&message.body]));
         all.check(turn.gate, to, one)?;
@@ -77,8 +82,10 @@ impl OutboxPart {
         &'a self,
         reminders: &'a ReminderList,
     ) -> impl Iterator<Item = &'a Bytes> {
-        let sealed = self.sealed.iter().flat_map(|it| it.messages()).map(|it| &it.body);
-        let returns = reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
+        let sealed =
+            self.sealed.iter().flat_map(|outbox| outbox.messages()).map(|message| &message.body);
+        let returns =
+            reminders.returns().flat_map(|reminder| &reminder.value).map(|value| &value.bytes);
         sealed
             .chain(returns)
             .chain(self.sent_in_open_turn().iter().map(|(_, message)| &message.body))
@@ -116,7 +123,7 @@ impl OutboxPart {
     /// which `sleepers` removes the messages.
     pub(crate) fn follow_inherited(&mut self, record: &[u8]) {
         if self.sealed.is_some() {
-            self.sealed = Record::decode(record).ok().and_then(|it| it.outbox);
+            self.sealed = Record::decode(record).ok().and_then(|record| record.outbox);
         }
     }
 
@@ -225,7 +232,8 @@ impl Load {
 
     /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
     fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
-        let exceeds = |it: Self, most: Self| it.messages > most.messages || it.bytes > most.bytes;
+        let exceeds =
+            |load: Self, most: Self| load.messages > most.messages || load.bytes > most.bytes;
         if exceeds(one, MAX_LOAD_OF_ONE) {
             return Err(OutboxError::FullFor(to.clone()));
         }

@@ -58,7 +58,7 @@ impl<T> Stored<T> {
         let returns_as = self
             .entry
             .species()
-            .and_then(|it| (it.message_of_type)(TypeId::of::<Undelivered<M>>()));
+            .and_then(|species| (species.message_of_type)(TypeId::of::<Undelivered<M>>()));
         let returns_as = returns_as.ok_or(OutboxError::NoReturnHandler(type_name::<M>()))?;
         self.put(to, &message, Some(returns_as))
     }

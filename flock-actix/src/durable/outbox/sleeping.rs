@@ -76,7 +76,7 @@ pub(crate) async fn deliver(
         // All attempts that have ended share one commit, and none waits for a slower one.
         let mut ended = vec![attempts.join_next().await?.ok()?];
         ended.extend(std::iter::from_fn(|| attempts.try_join_next()).flatten());
-        ended.retain(|it| !matches!(it.round, Round::Failed(_)));
+        ended.retain(|attempt| !matches!(attempt.round, Round::Failed(_)));
         if ended.is_empty() {
             continue;
         }
@@ -106,7 +106,7 @@ async fn commit(
     attempts: &[Attempt],
     rollbacks: u64,
 ) -> Option<Box<Outbox>> {
-    let gives_up = attempts.iter().any(|it| matches!(it.round, Round::GivenUp(_)));
+    let gives_up = attempts.iter().any(|attempt| matches!(attempt.round, Round::GivenUp(_)));
     // The stamp and the status of the row that was written.
     let mut written = None;
     loop {
@@ -120,16 +120,17 @@ async fn commit(
             return Some(Outbox::new(id));
         }
         let Some(version) = settle(&row, id, attempts, storage.clocks.earliest_time()) else {
-            let rest = outbox_of(&row).filter(|it| it.id == id);
+            let rest = outbox_of(&row).filter(|outbox| outbox.id == id);
             return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
         };
         // A user's store may skip a write that keeps the stamp, because it looks like a repeat.
         let was_skipped = written == Some((row.stamp, row.status));
         // No instance may overwrite the reminder that returns a message.
         let adds_return = gives_up && row.status != Status::Deleted;
-        let gate = match was_skipped || adds_return {
-            true => Gate::replacing(storage.clone(), &row),
-            false => Gate::in_place(storage.clone(), &row),
+        let gate = if was_skipped || adds_return {
+            Gate::replacing(storage.clone(), &row)
+        } else {
+            Gate::in_place(storage.clone(), &row)
         };
         if gate.commit_alone(version).await.is_ok() {
             written = Some((row.stamp, row.status));
@@ -144,12 +145,12 @@ async fn commit(
 /// The row without the messages whose fate is known. `None` if it has none of them any more.
 fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
     let mut record = Record::decode(&row.record).ok()?;
-    let outbox = record.outbox.as_mut().filter(|it| it.id == id)?;
+    let outbox = record.outbox.as_mut().filter(|outbox| outbox.id == id)?;
     let mut has_changed = false;
     for Attempt { to, sent, round } in attempts {
         // The row's own message counts, because its sender may have been deleted meanwhile.
         let first = outbox.messages_to(to).next().cloned();
-        let first = first.filter(|it| sent.number == it.number);
+        let first = first.filter(|message| sent.number == message.number);
         has_changed |= match (round, first) {
             (Round::Delivered(number), _) => outbox.remove_through(to, *number),
             (Round::GivenUp(failure), Some(message)) => {

@@ -117,7 +117,7 @@ impl Outbox {
         &self,
         to: &BirdName,
     ) -> impl Iterator<Item = &Arc<OutboxMessage>> + use<'_> {
-        self.messages.get(to).into_iter().flat_map(|it| &it.0)
+        self.messages.get(to).into_iter().flat_map(|queue| &queue.0)
     }
 
     /// Returns up to `most` messages, or `None` if the receiver has none.
@@ -128,12 +128,12 @@ impl Outbox {
             first: all.front()?.clone(),
             others: all.iter().take(most).skip(1).cloned().collect(),
             waiting: all.len(),
-            any_never_gives_up: all.iter().any(|it| it.never_gives_up),
+            any_never_gives_up: all.iter().any(|message| message.never_gives_up),
         })
     }
 
     pub(crate) fn messages(&self) -> impl Iterator<Item = &Arc<OutboxMessage>> {
-        self.messages.values().flat_map(|it| &it.0)
+        self.messages.values().flat_map(|queue| &queue.0)
     }
 
     /// Skips the numbers that an earlier instance may have used in commits that the store has lost. A
@@ -159,7 +159,7 @@ impl Outbox {
     /// Removes the messages to one receiver up to this number. Returns whether there were any.
     pub(crate) fn remove_through(&mut self, to: &BirdName, number: u64) -> bool {
         let Some(Line(messages)) = self.messages.get_mut(to) else { return false };
-        let count = messages.partition_point(|it| it.number <= number);
+        let count = messages.partition_point(|message| message.number <= number);
         messages.drain(..count);
         if messages.is_empty() {
             self.messages.remove(to);
@@ -169,9 +169,9 @@ impl Outbox {
 
     /// Marks the messages to one receiver up to this number. Returns whether any has changed.
     pub(super) fn mark(&mut self, to: &BirdName, Mark { through, suspicion }: Mark) -> bool {
-        let messages = self.messages.get_mut(to).into_iter().flat_map(|it| &mut it.0);
+        let messages = self.messages.get_mut(to).into_iter().flat_map(|queue| &mut queue.0);
         let mut has_changed = false;
-        for message in messages.take_while(|it| it.number <= through) {
+        for message in messages.take_while(|message| message.number <= through) {
             has_changed |= Arc::make_mut(message).suspicion.replace(suspicion) != Some(suspicion);
         }
         has_changed
@@ -191,8 +191,8 @@ impl Outbox {
     pub(crate) fn without_sender(mut self: Box<Self>) -> Box<Self> {
         self.messages
             .values_mut()
-            .flat_map(|it| &mut it.0)
-            .for_each(|it| Arc::make_mut(it).returns_as = None);
+            .flat_map(|queue| &mut queue.0)
+            .for_each(|message| Arc::make_mut(message).returns_as = None);
         self
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct TestAttempt<'a> {
 
 impl<'a> TestAttempt<'a> {
     pub(super) fn begin(route: &'a Route<'a>) -> Self {
-        let began = route.storage.clocks.test_time().map(|it| it.shared.calendar());
+        let began = route.storage.clocks.test_time().map(|time| time.shared.calendar());
         Self { route, began: began.unwrap_or_default() }
     }
 
@@ -53,6 +53,6 @@ impl<'a> TestAttempt<'a> {
     fn note(&self, why: String, retry_at: Time, is_slow: bool) {
         let Route { storage, outbox, to, .. } = *self.route;
         let refusal = Refusal { why, step: self.began.step, retry_at, is_slow };
-        storage.clocks.test_time().inspect(|it| it.shared.note_refusal(outbox, to, refusal));
+        storage.clocks.test_time().inspect(|time| time.shared.note_refusal(outbox, to, refusal));
     }
 }

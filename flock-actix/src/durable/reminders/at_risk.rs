@@ -20,28 +20,33 @@ struct Handler {
 
 impl AtRisk {
     pub(super) fn begin(&mut self, gate: &Gate, reminder: BirdName, first: u64) {
-        self.0.retain(|it| !it.is_complete(gate));
+        self.0.retain(|handler| !handler.is_complete(gate));
         self.0.push(Handler { reminder, first, last: None });
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.0.last().is_some_and(|it| it.last.is_none())
+        self.0.last().is_some_and(|handler| handler.last.is_none())
     }
 
     /// Notes the last turn of the running handler, if that is at risk.
     pub(super) fn finish(&mut self, last: u64) {
-        self.0.last_mut().map(|it| it.last.get_or_insert(last));
+        self.0.last_mut().map(|handler| handler.last.get_or_insert(last));
     }
 
     /// Reports the running handler, if that is at risk, although its instance goes on.
     pub(super) fn give_up(&mut self, gate: &Gate) {
-        self.0.pop_if(|it| it.last.is_none()).into_iter().for_each(|it| it.report(gate));
+        self.0
+            .pop_if(|handler| handler.last.is_none())
+            .into_iter()
+            .for_each(|handler| handler.report(gate));
     }
 
     /// Call this when the instance has ended, and its gate commits nothing more.
     pub(super) fn report(&mut self, gate: &Gate) {
-        let is_cut = |it: &Handler| !it.is_complete(gate) && gate.may_have_committed(it.first);
-        self.0.drain(..).filter(is_cut).for_each(|it| it.report(gate));
+        let is_cut = |handler: &Handler| {
+            !handler.is_complete(gate) && gate.may_have_committed(handler.first)
+        };
+        self.0.drain(..).filter(is_cut).for_each(|handler| handler.report(gate));
     }
 }
 

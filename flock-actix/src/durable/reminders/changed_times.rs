@@ -25,12 +25,12 @@ impl Change<'_> {
         // A method that has never run may be younger than any time in the past.
         let served_until = fired_at.unwrap_or(if due <= now { 0 } else { now });
         let mut next = self.new.after(now.min(due).max(served_until))?;
-        let last_run = fired_at.and_then(|it| self.time_of_run(it, due));
-        if last_run.and_then(|it| self.moved(it)) == Some(next) {
+        let last_run = fired_at.and_then(|fired_at| self.time_of_run(fired_at, due));
+        if last_run.and_then(|time| self.moved(time)) == Some(next) {
             next = self.new.after(next)?;
         }
-        let owed = self.moved(due).filter(|it| *it > served_until);
-        Ok(owed.map_or(next, |it| it.min(next)))
+        let owed = self.moved(due).filter(|time| *time > served_until);
+        Ok(owed.map_or(next, |time| time.min(next)))
     }
 
     /// The old time for which the last firing stands. After an earlier change, the firing can be before it.
@@ -41,7 +41,7 @@ impl Change<'_> {
 
     /// The new time for an old one. `None` if that is removed.
     fn moved(&self, time: i64) -> Option<i64> {
-        nearest(self.new, time).filter(|it| nearest(self.old, *it) == Some(time))
+        nearest(self.new, time).filter(|new_time| nearest(self.old, *new_time) == Some(time))
     }
 }
 
@@ -83,8 +83,9 @@ mod tests {
     /// The first schedule has last fired at the hour `fired` of a week. The others are deployed at `now`, one
     /// after the other. Returns the hour of the next firing.
     fn next(schedules: &[&str], fired: i64, now: i64) -> i64 {
-        let [fired, now] = [fired, now].map(|it| MONDAY + it * HOUR);
-        let crons: Vec<_> = schedules.iter().map(|it| Cron::unchecked(it, "UTC")).collect();
+        let [fired, now] = [fired, now].map(|hour| MONDAY + hour * HOUR);
+        let crons: Vec<_> =
+            schedules.iter().map(|expression| Cron::unchecked(expression, "UTC")).collect();
         let due = crons.windows(2).fold(crons[0].after(fired).unwrap(), |due, pair| {
             Change { old: &pair[0], new: &pair[1] }.next_firing(due, Some(fired), now).unwrap()
         });

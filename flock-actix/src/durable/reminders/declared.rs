@@ -49,7 +49,7 @@ struct WithTime {
 /// The error says which schedule this nest can't follow, and why.
 pub(crate) fn check(schedules: &[&'static DeclaredSchedule]) -> Result<(), String> {
     schedules.iter().try_for_each(|declared| {
-        let first = Schedule::new(declared).and_then(|it| it.cron.after(0));
+        let first = Schedule::new(declared).and_then(|schedule| schedule.cron.after(0));
         first.map(drop).map_err(|why| format!("in the method `{}`: {why}", declared.method))
     })
 }
@@ -60,11 +60,12 @@ pub(super) fn message_of(
     wire_name: &str,
     due: SystemTime,
 ) -> Result<(&'static Accepted, Vec<u8>), String> {
-    let found = handlers.named(wire_name).and_then(|it| Some((it, it.schedule?)));
+    let found = handlers.named(wire_name).and_then(|handler| Some((handler, handler.schedule?)));
     let (handler, declared) = found.ok_or("this build doesn't declare the schedule")?;
-    let body = match declared.takes_time {
-        true => codec::encode_args(wire_name, Format::Extended, &WithTime { due })?,
-        false => codec::encode_args(wire_name, Format::Extended, &())?,
+    let body = if declared.takes_time {
+        codec::encode_args(wire_name, Format::Extended, &WithTime { due })?
+    } else {
+        codec::encode_args(wire_name, Format::Extended, &())?
     };
     Ok((handler, body.into()))
 }
@@ -72,11 +73,12 @@ pub(super) fn message_of(
 impl Schedules {
     /// `None` if the bird needs no look at its schedules.
     pub(super) fn of(entry: &BirdEntry, list: &ReminderList) -> Option<Box<Self>> {
-        let species = entry.species().filter(|it| it.name == entry.name.as_str());
-        let declared = species.iter().flat_map(|it| &it.schedules);
+        let species = entry.species().filter(|species| species.name == entry.name.as_str());
+        let declared = species.iter().flat_map(|species| &species.schedules);
         // The nest has checked them at its start.
-        let own: Vec<_> = declared.filter_map(|it| Schedule::new(it).ok()).collect();
-        let is_needed = !own.is_empty() || list.own().any(|it| it.declared_by().is_some());
+        let own: Vec<_> = declared.filter_map(|declared| Schedule::new(declared).ok()).collect();
+        let is_needed =
+            !own.is_empty() || list.own().any(|reminder| reminder.declared_by().is_some());
         is_needed.then(|| Self(own).into())
     }
 
@@ -95,7 +97,7 @@ impl Schedules {
         if !changes.is_empty() {
             turns.change(|parts, turn| {
                 for (name, new) in changes {
-                    parts.reminders.set(&name, new.map(|it| it.set_in(turn.version)));
+                    parts.reminders.set(&name, new.map(|reminder| reminder.set_in(turn.version)));
                 }
             });
             turns.end(End::Keep);
@@ -104,20 +106,26 @@ impl Schedules {
 
     /// Each name whose reminders must change, with the one that replaces them. Removals come first.
     fn changes(&self, list: &ReminderList, now: i64) -> Vec<(BirdName, Option<StoredReminder>)> {
-        let declared = || list.own().filter(|it| it.declared_by().is_some());
-        let removed = || declared().filter(|it| !self.0.iter().any(|own| own.continues(it)));
+        let declared = || list.own().filter(|reminder| reminder.declared_by().is_some());
+        let removed =
+            || declared().filter(|reminder| !self.0.iter().any(|own| own.continues(reminder)));
         let mut changes = Vec::new();
-        for old in declared().filter(|it| !self.0.iter().any(|own| own.name == it.name)) {
-            let other = list.named(&old.name).find(|it| it.declared_by().is_none());
+        for old in declared().filter(|reminder| !self.0.iter().any(|own| own.name == reminder.name))
+        {
+            let other = list.named(&old.name).find(|reminder| reminder.declared_by().is_none());
             changes.push((old.name.clone(), other.cloned()));
         }
         for own in &self.0 {
-            let next = match list.own().filter(|it| own.continues(it)).min_by_key(|it| it.due) {
+            let next = match list
+                .own()
+                .filter(|reminder| own.continues(reminder))
+                .min_by_key(|reminder| reminder.due)
+            {
                 Some(old) if own.has_times_of(old) => Ok(own.relabelled(old)),
                 Some(old) => own.with_new_times(old, now),
                 None => {
-                    let renamed = removed().filter(|it| own.has_times_of(it));
-                    own.first(renamed.max_by_key(|it| it.due), now)
+                    let renamed = removed().filter(|reminder| own.has_times_of(reminder));
+                    own.first(renamed.max_by_key(|reminder| reminder.due), now)
                 }
             };
             // A schedule without a further time has no reminder.
@@ -161,9 +169,10 @@ impl Schedule {
     fn with_new_times(&self, old: &StoredReminder, now: i64) -> Result<StoredReminder, String> {
         let change = Change { old: old.cron.as_deref().unwrap_or(&self.cron), new: &self.cron };
         let due = change.next_firing(old.due, old.fired_at, now)?;
-        Ok(match due == old.due {
-            true => StoredReminder { cron: Some(self.cron.clone().into()), ..self.relabelled(old) },
-            false => StoredReminder { due, fired_at: old.fired_at, ..self.after(now)? },
+        Ok(if due == old.due {
+            StoredReminder { cron: Some(self.cron.clone().into()), ..self.relabelled(old) }
+        } else {
+            StoredReminder { due, fired_at: old.fired_at, ..self.after(now)? }
         })
     }
 

@@ -14,7 +14,7 @@ use crate::reminders::reminder::Reminder;
 
 /// The reminders that the bird has set, without its returning messages.
 pub(crate) fn list(record: &Record) -> impl Iterator<Item = Reminder> {
-    record.reminders.own().map(|it| it.message())
+    record.reminders.own().map(|reminder| reminder.message())
 }
 
 /// Carries out an order without the bird. Returns how many reminders have changed.
@@ -28,12 +28,12 @@ pub(crate) fn mend(record: &mut Record, order: &Order, cannot_wake: bool, now: i
 
 /// Adds the objects of a plain export to `all`.
 pub(crate) fn export(name: &BirdName, record: &Record, all: &mut Vec<Value>) -> Result<(), String> {
-    for it in record.reminders.all() {
+    for reminder in record.reminders.all() {
         all.push(json!({
-            "type": "reminder", "bird": name, "name": it.name, "due": rfc3339(it.due),
-            "every_seconds": it.every.map(|micros| span(micros).as_secs_f64()), "cron": it.cron,
-            "message": it.value.as_ref().map(|it| compact(&it.message)),
-            "value": it.value.as_ref().filter(|it| !it.bytes.is_empty()).map(|it| whole(&it.bytes)).transpose()?,
+            "type": "reminder", "bird": name, "name": reminder.name, "due": rfc3339(reminder.due),
+            "every_seconds": reminder.every.map(|micros| span(micros).as_secs_f64()), "cron": reminder.cron,
+            "message": reminder.value.as_ref().map(|value| compact(&value.message)),
+            "value": reminder.value.as_ref().filter(|value| !value.bytes.is_empty()).map(|value| whole(&value.bytes)).transpose()?,
         }));
     }
     Ok(())

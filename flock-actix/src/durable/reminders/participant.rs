@@ -49,7 +49,7 @@ impl Reminders {
 
     /// The reminder with this name, or what follows it if it is being handled.
     pub(crate) fn upcoming(&self, name: &BirdName) -> Option<StoredReminder> {
-        match self.firing.as_ref().filter(|it| it.reminder.name == *name) {
+        match self.firing.as_ref().filter(|firing| firing.reminder.name == *name) {
             Some(firing) if firing.overruled == Overruled::No => firing.next(firing.began),
             _ => self.list().named(name).next().cloned(),
         }
@@ -85,7 +85,7 @@ impl Reminders {
         spares: fn(&StoredReminder) -> bool,
     ) -> Result<(), RequestError> {
         if turn.is_first {
-            self.not_set_again.retain(|it| it != name);
+            self.not_set_again.retain(|other| other != name);
         }
         if let Some(new) = &mut new {
             new.from_hatch = turn.is_first && (new.cron.is_some() || new.every.is_some());
@@ -95,10 +95,10 @@ impl Reminders {
             self.list().check_room(name)?;
             new.setting.version = turn.version;
         }
-        let old = self.list().named(name).min_by_key(|it| it.due).cloned();
+        let old = self.list().named(name).min_by_key(|reminder| reminder.due).cloned();
         let mut old =
-            old.filter(|it| if turn.is_first { it.setting.version == 0 } else { spares(it) });
-        if let Some(firing) = self.firing.as_mut().filter(|it| it.reminder.name == *name) {
+            old.filter(|old| if turn.is_first { old.setting.version == 0 } else { spares(old) });
+        if let Some(firing) = self.firing.as_mut().filter(|firing| firing.reminder.name == *name) {
             firing.overruled = firing.overruled.max(Overruled::InOpenTurn);
             old = None;
         }
@@ -126,7 +126,7 @@ impl Reminders {
     /// Returns whether the bird has this cron schedule already. It then keeps its next time.
     fn keeps_times(&mut self, new: &StoredReminder) -> bool {
         let mut named: Vec<_> = self.list().named(&new.name).cloned().collect();
-        let Some(old) = named.last_mut().filter(|it| it.cron.is_some() && it.cron == new.cron)
+        let Some(old) = named.last_mut().filter(|old| old.cron.is_some() && old.cron == new.cron)
         else {
             return false;
         };
@@ -147,7 +147,9 @@ impl Reminders {
 
     /// The repeating reminders that `hatch` once set, and no longer sets.
     pub(crate) fn leftovers(&self) -> impl Iterator<Item = &BirdName> {
-        self.not_set_again.iter().filter(|name| self.sealed.named(name).any(|it| it.from_hatch))
+        self.not_set_again
+            .iter()
+            .filter(|name| self.sealed.named(name).any(|reminder| reminder.from_hatch))
     }
 
     pub(super) fn set(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
@@ -161,7 +163,7 @@ impl Reminders {
 
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
-        if self.list().all().iter().any(|it| it.stands_for(reminder)) {
+        if self.list().all().iter().any(|stored| stored.stands_for(reminder)) {
             let mut again = reminder.again(turn.gate.storage().clocks.system_time(), INTERRUPTED);
             // This instance has loaded the reminder, and has versions of its own.
             again.setting.version = 0;
@@ -171,7 +173,8 @@ impl Reminders {
 
     /// Retries or drops a firing that has failed, unless its handler runs. Returns whether it has.
     pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
-        let is_firing = self.firing.as_ref().is_some_and(|it| it.reminder.name.as_str() == name);
+        let is_firing =
+            self.firing.as_ref().is_some_and(|firing| firing.reminder.name.as_str() == name);
         let mut list = self.list().clone();
         let has_changed = !is_firing && list.mend(name, remedy, now);
         if has_changed {
@@ -200,14 +203,16 @@ impl Reminders {
 
     /// The earliest reminder, if it is due and no other is being handled.
     fn next_due(&self, now: i64) -> Option<&StoredReminder> {
-        self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing())
+        self.list().all().first().filter(|reminder| reminder.fires_at() <= now && !self.is_firing())
     }
 
     /// The reminder that fires next, if it may have killed a nest and so needs a mark first.
     pub(crate) fn suspect(&mut self, gate: &Gate) -> Option<StoredReminder> {
         let list = self.open.as_ref().unwrap_or(&self.sealed);
         // The bird has replaced or cancelled the reminder since.
-        self.marked.take_if(|marked| !list.all().iter().any(|it| it.stands_for(&marked.original)));
+        self.marked.take_if(|marked| {
+            !list.all().iter().any(|reminder| reminder.stands_for(&marked.original))
+        });
         let storage = gate.storage();
         let due = self.next_due(storage.clocks.system_time()).filter(|_| self.marked.is_none())?;
         // What this instance has set can't have run on another nest.
@@ -242,9 +247,10 @@ impl Reminders {
 
     /// Puts the reminder back as it was before this instance has marked it.
     pub(crate) fn withdraw_mark(&mut self) {
-        let Some(original) = self.marked.take().map(|it| it.original) else { return };
+        let Some(original) = self.marked.take().map(|marked| marked.original) else { return };
         let named = self.list().named(&original.name);
-        let restored = named.map(|it| if it.stands_for(&original) { &original } else { it });
+        let restored =
+            named.map(|reminder| if reminder.stands_for(&original) { &original } else { reminder });
         let restored: Vec<_> = restored.cloned().collect();
         self.set(&original.name, restored);
     }
@@ -345,16 +351,17 @@ impl Reminders {
     }
 
     fn settle_overruling(&mut self, to: Overruled) {
-        let firing = self.firing.iter_mut().filter(|it| it.overruled == Overruled::InOpenTurn);
-        firing.for_each(|it| it.overruled = to);
+        let firing =
+            self.firing.iter_mut().filter(|firing| firing.overruled == Overruled::InOpenTurn);
+        firing.for_each(|firing| firing.overruled = to);
     }
 }
 
 impl Participant for Reminders {
     fn load(bird: &mut Committed) -> Self {
         let sealed = std::mem::take(&mut bird.record.reminders);
-        let from_hatch = sealed.own().filter(|it| it.from_hatch);
-        let not_set_again = from_hatch.map(|it| it.name.clone()).collect();
+        let from_hatch = sealed.own().filter(|reminder| reminder.from_hatch);
+        let not_set_again = from_hatch.map(|reminder| reminder.name.clone()).collect();
         Self { sealed, not_set_again, ..Self::default() }
     }
 

@@ -42,7 +42,10 @@ impl<T> Stored<T> {
     /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
     /// - [`OldNests`](RequestError::OldNests): a nest on the store is too old for a `Cron`.
     pub fn remind(&mut self, name: &str, when: impl When) -> Result<(), RequestError> {
-        self.entry.species().and_then(|it| it.reminder).ok_or(RequestError::NoReminderHandler)?;
+        self.entry
+            .species()
+            .and_then(|species| species.reminder)
+            .ok_or(RequestError::NoReminderHandler)?;
         self.set_reminder(name, when.times(), None)
     }
 
@@ -69,7 +72,11 @@ impl<T> Stored<T> {
         when: Times,
         value: Option<Value>,
     ) -> Result<(), RequestError> {
-        if self.entry.species().is_some_and(|it| it.schedules.iter().any(|it| it.method == name)) {
+        if self
+            .entry
+            .species()
+            .is_some_and(|species| species.schedules.iter().any(|schedule| schedule.method == name))
+        {
             let why =
                 format!("the `#[schedule]` of the method `{name}` has this name; choose another");
             return Err(RequestError::BadReminderValue(why));
@@ -130,5 +137,8 @@ pub(in crate::durable) fn note_lack_of_room(turns: &Turns) {
 
 /// Leaves out the expected users, or a bird that cancels all its reminders would forget them.
 fn listed(list: &ReminderList) -> Vec<Reminder> {
-    list.own().filter(|it| !Expectation::is_in(it)).map(StoredReminder::message).collect()
+    list.own()
+        .filter(|reminder| !Expectation::is_in(reminder))
+        .map(StoredReminder::message)
+        .collect()
 }

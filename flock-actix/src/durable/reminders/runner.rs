@@ -37,7 +37,12 @@ pub(crate) struct ReminderRunner {
 impl ReminderRunner {
     pub(crate) fn new(handlers: &'static Handlers, entry: &BirdEntry, turns: &Turns) -> Self {
         let schedules = Schedules::of(entry, turns.parts().reminders.list());
-        Self { handlers, schedules, absences: AbsenceTracker::of(entry), alarm: Alarm::new(&entry.home) }
+        Self {
+            handlers,
+            schedules,
+            absences: AbsenceTracker::of(entry),
+            alarm: Alarm::new(&entry.home),
+        }
     }
 
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
@@ -47,8 +52,9 @@ impl ReminderRunner {
             schedules.apply(turns);
         }
         let due_at = turns.parts().reminders.due_at();
-        let is_due = self.absences.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
-            || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
+        let is_due =
+            self.absences.as_ref().is_some_and(|absences| absences.has_news(turns, task.waker()))
+                || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
         is_due && !turns.gate().storage().is_work_paused
     }
 
@@ -62,7 +68,7 @@ impl ReminderRunner {
         in_flight: &Rc<InFlight>,
         task: &Waker,
     ) -> Poll<()> {
-        if self.absences.as_ref().is_some_and(|it| !it.review(turns)) {
+        if self.absences.as_ref().is_some_and(|absences| !absences.review(turns)) {
             return Poll::Ready(());
         }
         let suspect = turns.parts().reminders.suspect(turns.gate());
@@ -146,7 +152,7 @@ pub(crate) fn message_of(
         return declared::message_of(handlers, wire_name, reminder.due_time());
     }
     if let Some(expectation) = Expectation::of(reminder) {
-        let value = Some(expectation.notice(|it| handlers.name_of_type(it))?);
+        let value = Some(expectation.notice(|type_id| handlers.name_of_type(type_id))?);
         return message_of(handlers, &StoredReminder { value, ..reminder.clone() });
     }
     let handler = handlers.all().find(|handler| match &reminder.value {

@@ -66,10 +66,10 @@ impl From<Duration> for Schedule {
 /// Converts the times of other crates, given their nanoseconds since 1970. Their own conversions to
 /// `SystemTime` need their feature `std`.
 macro_rules! foreign_times {
-    ($($feature:literal $(<$zone:ident: $bound:path>)?, $time:ty, |$it:ident| $nanos:expr;)*) => {$(
+    ($($feature:literal $(<$zone:ident: $bound:path>)?, $time:ty, |$value:ident| $nanos:expr;)*) => {$(
         #[cfg(feature = $feature)]
         impl$(<$zone: $bound>)? From<$time> for Schedule {
-            fn from($it: $time) -> Self {
+            fn from($value: $time) -> Self {
                 Self::at(SystemTime::UNIX_EPOCH + Duration::from_nanos_u128($nanos.try_into().unwrap_or(0)))
             }
         }

@@ -163,8 +163,8 @@ impl StoredReminder {
         every: u64,
         value: Option<ReminderValue>,
     ) -> Self {
-        let [due, every] = [due, every].map(|it| micros(Duration::from_micros(it)));
-        let value = value.map(|it| Value { message: it.message, bytes: it.bytes });
+        let [due, every] = [due, every].map(|time| micros(Duration::from_micros(time)));
+        let value = value.map(|value| Value { message: value.message, bytes: value.bytes });
         Self::plain(name, due, Some(every).filter(|every| *every > 0), value)
     }
 
@@ -251,11 +251,11 @@ impl ReminderList {
 
     /// The reminders that the bird has set.
     pub(crate) fn own(&self) -> impl Iterator<Item = &StoredReminder> {
-        self.0.iter().filter(|it| !it.is_return)
+        self.0.iter().filter(|reminder| !reminder.is_return)
     }
 
     pub(crate) fn returns(&self) -> impl Iterator<Item = &StoredReminder> {
-        self.0.iter().filter(|it| it.is_return)
+        self.0.iter().filter(|reminder| reminder.is_return)
     }
 
     #[cfg(feature = "http")]
@@ -264,7 +264,7 @@ impl ReminderList {
     }
 
     pub(crate) fn only_returns(mut self) -> Self {
-        self.0.retain(|it| it.is_return);
+        self.0.retain(|reminder| reminder.is_return);
         self
     }
 
@@ -273,16 +273,17 @@ impl ReminderList {
     }
 
     pub(crate) fn has_failing(&self) -> bool {
-        self.0.iter().any(|it| it.retry.is_some())
+        self.0.iter().any(|reminder| reminder.retry.is_some())
     }
 
     /// Retries or drops the failing firing with this name. Returns whether there is one.
     pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
-        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.retry.is_some();
+        let is_meant =
+            |reminder: &&StoredReminder| reminder.name.as_str() == name && reminder.retry.is_some();
         let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
         let name = old.name.clone();
         let successor = self.successor_of(&old);
-        let retry = old.retry.map(|it| Backoff { at: it.at.min(now), ..it });
+        let retry = old.retry.map(|retry| Backoff { at: retry.at.min(now), ..retry });
         match remedy {
             Remedy::Retry => {
                 self.put(&name, successor.into_iter().chain([StoredReminder { retry, ..old }]))
@@ -294,7 +295,8 @@ impl ReminderList {
 
     /// Drops the firing with this name, which is due but whose bird can't wake. Returns whether there is one.
     pub(super) fn drop_overdue(&mut self, name: &str, now: i64) -> bool {
-        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.due <= now;
+        let is_meant =
+            |reminder: &&StoredReminder| reminder.name.as_str() == name && reminder.due <= now;
         let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
         self.put(&old.name, self.successor_of(&old).or_else(|| old.next(now)));
         true
@@ -307,22 +309,22 @@ impl ReminderList {
 
     /// How many reminders count towards the bird's limit.
     pub(super) fn count(&self) -> usize {
-        self.own().map(|it| &it.name).collect::<SortedSet<_>>().len()
+        self.own().map(|reminder| &reminder.name).collect::<SortedSet<_>>().len()
     }
 
     pub(super) fn named(&self, name: &BirdName) -> impl Iterator<Item = &StoredReminder> {
-        self.0.iter().filter(move |it| it.name == *name)
+        self.0.iter().filter(move |reminder| reminder.name == *name)
     }
 
     /// The reminder that has replaced this one while it was due.
     pub(super) fn successor_of(&self, old: &StoredReminder) -> Option<StoredReminder> {
-        self.named(&old.name).find(|it| it.due > old.due).cloned()
+        self.named(&old.name).find(|reminder| reminder.due > old.due).cloned()
     }
 
     pub(crate) fn put(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
-        self.0.retain(|it| it.name != *name);
+        self.0.retain(|reminder| reminder.name != *name);
         for reminder in new {
-            let place = self.0.partition_point(|it| it.fires_at() <= reminder.fires_at());
+            let place = self.0.partition_point(|other| other.fires_at() <= reminder.fires_at());
             self.0.insert(place, reminder);
         }
     }
@@ -341,8 +343,8 @@ mod tests {
     #[test]
     fn a_periodic_reminder_skips_the_periods_that_it_missed_and_keeps_its_rhythm() {
         let weekly = reminder(Schedule::after(Duration::ZERO).every(Duration::from_secs(7)));
-        assert_eq!(weekly.next(100 * SECOND).map(|it| it.due), Some(107 * SECOND));
-        assert_eq!(weekly.next(130 * SECOND).map(|it| it.due), Some(135 * SECOND));
+        assert_eq!(weekly.next(100 * SECOND).map(|next| next.due), Some(107 * SECOND));
+        assert_eq!(weekly.next(130 * SECOND).map(|next| next.due), Some(135 * SECOND));
         assert_eq!(reminder(Duration::ZERO.into()).next(130 * SECOND), None);
     }
 
@@ -360,7 +362,7 @@ mod tests {
     #[test]
     fn the_longest_times_do_not_overflow() {
         let never = reminder(Schedule::after(Duration::MAX).every(Duration::MAX));
-        assert_eq!(never.next(SECOND).map(|it| it.due), Some(i64::MAX));
+        assert_eq!(never.next(SECOND).map(|next| next.due), Some(i64::MAX));
         assert!(never.due_time() > SystemTime::now());
     }
 }

@@ -30,8 +30,8 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
     let decoder = call.reply.plane.decoder(handlers.fields);
     // Whether the bird has a method for the result of a job, and can read the job that comes with it.
     let is_known = |job: &StoredJob| {
-        let job_type = handlers.named(&job.message).and_then(|it| it.job);
-        job_type.is_some_and(|it| (it.can_read)(&decoder, &job.input))
+        let job_type = handlers.named(&job.message).and_then(|handler| handler.job);
+        job_type.is_some_and(|job_type| (job_type.can_read)(&decoder, &job.input))
     };
     let since = turns.version();
     let now = turns.gate().storage().clocks.system_time();

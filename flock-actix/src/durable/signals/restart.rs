@@ -21,12 +21,13 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
     let since = turns.version();
     let wanted: Result<Option<String>, _> = call.reply.plane.decode(&call.body);
     let is_meant = |job: &&StoredJob| {
-        let is_named = wanted.iter().flatten().any(|it| *it == job.key || *it == job.name.as_str());
+        let is_named =
+            wanted.iter().flatten().any(|name| *name == job.key || *name == job.name.as_str());
         // A job with one attempt must never run twice.
         let may_repeat = handlers
             .named(&job.message)
-            .and_then(|it| it.job)
-            .is_some_and(|it| it.policy.attempts > 1);
+            .and_then(|handler| handler.job)
+            .is_some_and(|job_type| job_type.policy.attempts > 1);
         is_named && may_repeat && matches!(job.stage, Stage::Running { .. })
     };
     let jobs: Vec<_> = turns.parts().jobs.all().list.iter().filter(is_meant).cloned().collect();

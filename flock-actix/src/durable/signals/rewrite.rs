@@ -63,7 +63,7 @@ impl<'a> Rewrite<'a> {
             return Err(RequestError::TimedOut);
         }
         let body = codec::encode_for("", Format::Extended, &(backoff.next.as_millis() as u64));
-        if let Ok(body) = body.map(|it| it.0.to_vec())
+        if let Ok(body) = body.map(|encoded| encoded.0.to_vec())
             && plane.now() >= self.paused_until
         {
             let info = CallInfo::new(plane.me(), species, PAUSE);
@@ -78,7 +78,7 @@ impl<'a> Rewrite<'a> {
 #[cold]
 pub(crate) fn grant_pause(call: BoxedCall) -> Duration {
     let asked = call.reply.plane.decode(&call.body).map(Duration::from_millis);
-    let pause = asked.as_ref().map_or(Duration::ZERO, |it| BACKOFF.longest.min(*it));
+    let pause = asked.as_ref().map_or(Duration::ZERO, |asked| BACKOFF.longest.min(*asked));
     call.into_reply().send(asked.map(|_| Bytes::from_static(NIL)));
     pause
 }

@@ -62,7 +62,9 @@ pub(crate) fn knock(
     let info = CallInfo { made, ..CallInfo::new(plane.me(), species, KNOCK) };
     let answer = plane.call_encoded(name.as_str(), info, NIL, within);
     // A bird of version 0.1.5 is awake when it says that it doesn't know this message.
-    async { answer.await.or_else(|it| if it == CallError::NotHeard { Ok(()) } else { Err(it) }) }
+    async {
+        answer.await.or_else(|error| if error == CallError::NotHeard { Ok(()) } else { Err(error) })
+    }
 }
 
 /// Sends a plain `Chirp`. It wakes or starts the bird as any call that was `made` then.

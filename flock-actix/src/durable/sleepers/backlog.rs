@@ -47,7 +47,7 @@ impl Waiting {
         let own = self.0.entry(group).or_default();
         own.sample.add(name.clone());
         if let Some(since) = JobList::waits_since(wake_at)
-            .filter(|it| own.first.as_ref().is_none_or(|(first, _)| it < first))
+            .filter(|since| own.first.as_ref().is_none_or(|(first, _)| since < first))
         {
             own.first = Some((since, name.clone()));
         }
@@ -63,23 +63,24 @@ impl Waiting {
         for Rows { sample, first } in self.0.into_values() {
             let names: Vec<_> = sample.names().into_iter().take(READ).cloned().collect();
             let rows =
-                read_all(storage, names.iter().cloned().chain(first.map(|(_, it)| it))).await?;
-            for (name, row) in rows.iter().filter(|(_, it)| it.status == Status::Live) {
-                let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) else {
+                read_all(storage, names.iter().cloned().chain(first.map(|(_, name)| name))).await?;
+            for (name, row) in rows.iter().filter(|(_, row)| row.status == Status::Live) {
+                let Some(jobs) = Record::decode(&row.record).ok().and_then(|record| record.jobs)
+                else {
                     continue;
                 };
                 // The weights of all rows add up to the number of birds.
                 let estimate = |hits| sample.estimate(hits, names.len());
                 let weight = names
                     .iter()
-                    .position(|it| it == name)
+                    .position(|sampled| sampled == name)
                     .map_or(0, |at| estimate(at + 1) - estimate(at));
                 backlog::add_bird(&mut backlogs, name, &jobs, weight);
-                waits.extend(LongWait::of(name, &jobs, now).map(|it| (it, weight)));
+                waits.extend(LongWait::of(name, &jobs, now).map(|wait| (wait, weight)));
             }
         }
         let birds = waits.iter().map(|(_, weight)| weight).sum::<usize>().max(1);
-        let longest = waits.into_iter().map(|(it, _)| it).min_by_key(|it| it.since);
+        let longest = waits.into_iter().map(|(wait, _)| wait).min_by_key(|wait| wait.since);
         Ok((backlogs, longest.map(|example| LongWaits { birds, example })))
     }
 }

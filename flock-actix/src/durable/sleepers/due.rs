@@ -159,7 +159,7 @@ impl Woken {
     /// Whether to wake this bird now. If so, counts the attempt.
     fn may_wake(&mut self, WakeUp { at, name }: &WakeUp, now: Time) -> bool {
         let is_full = self.birds.len() >= MAX_REMEMBERED;
-        let count = match self.birds.get_mut(name).filter(|it| it.due == *at) {
+        let count = match self.birds.get_mut(name).filter(|attempts| attempts.due == *at) {
             Some(attempts) if now < attempts.next => {
                 attempts.pass = self.pass;
                 return false;
@@ -178,8 +178,9 @@ impl Woken {
         let left_out = std::mem::take(&mut self.left_out);
         let is_left_out =
             |due: i64| left_out.get(&WakeAt::decode(due).queue).is_some_and(|first| due >= *first);
-        self.birds.retain(|_, it| {
-            it.pass == self.pass || (is_left_out(it.due) && now < it.next + LAST_PAUSE)
+        self.birds.retain(|_, attempts| {
+            attempts.pass == self.pass
+                || (is_left_out(attempts.due) && now < attempts.next + LAST_PAUSE)
         });
         self.birds.shrink_to(PAGE);
         self.pass += 1;

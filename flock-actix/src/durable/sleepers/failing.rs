@@ -95,7 +95,7 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
 /// Most parts of the index are empty, and one read tells that for all species. After an error each scan
 /// reads its own, so that one damaged row can't stop the others.
 async fn skip_empty_parts(storage: &Storage, scans: &mut [Scan<'_>]) {
-    let queries: Vec<_> = scans.iter().flat_map(|it| it.queries.clone()).collect();
+    let queries: Vec<_> = scans.iter().flat_map(|scan| scan.queries.clone()).collect();
     if queries.is_empty() {
         return;
     }
@@ -115,7 +115,7 @@ async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Fo
     let mut waiting = Waiting::default();
     unwoken.keys().for_each(|name| stuck.add(name.clone()));
     while let Some(page) = scan.next_page().await? {
-        for row in page.into_iter().filter(|it| !unwoken.contains_key(&it.name)) {
+        for row in page.into_iter().filter(|row| !unwoken.contains_key(&row.name)) {
             let wake_at = WakeAt::decode(row.at);
             waiting.add(&row.name, wake_at);
             match wake_at {
@@ -134,7 +134,7 @@ async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Fo
         all.work.extend(work);
     }
     let now = storage.clocks.system_time();
-    sort_by_key(&mut all.work, |it| (!it.is_lasting(now), it.since_ms));
+    sort_by_key(&mut all.work, |work| (!work.is_lasting(now), work.since_ms));
     all.work.truncate(MAX_LISTED);
     Ok(all)
 }
@@ -154,7 +154,7 @@ async fn examine(
             let work = FailingWork::in_row(&row, &record, unwoken.get(&name));
             let now = storage.clocks.system_time();
             found.birds += usize::from(!work.is_empty());
-            found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
+            found.lasting += usize::from(work.iter().any(|work| work.is_lasting(now)));
             found.work.extend(work);
         }
         read += names.len();
@@ -170,11 +170,13 @@ async fn examine(
 async fn forget_ended_stalls(storage: &Arc<Storage>) -> Result<(), StoreError> {
     let mut stalls = storage.outboxes.stalls(storage.clocks.now());
     stalls.truncate(MAX_LISTED);
-    let rows = read_all(storage, stalls.iter().map(|it| it.from.clone())).await?;
+    let rows = read_all(storage, stalls.iter().map(|stall| stall.from.clone())).await?;
     for stall in stalls {
         let record = rows.get(&stall.from).and_then(|row| Record::decode(&row.record).ok());
-        let outbox = record.and_then(|it| it.outbox);
-        if !outbox.is_some_and(|it| it.messages_to(&stall.to).any(|it| it.number == stall.number)) {
+        let outbox = record.and_then(|record| record.outbox);
+        if !outbox.is_some_and(|outbox| {
+            outbox.messages_to(&stall.to).any(|message| message.number == stall.number)
+        }) {
             storage.outboxes.forget_stall(&stall.from, &stall.to);
         }
     }

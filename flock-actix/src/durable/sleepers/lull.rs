@@ -69,7 +69,7 @@ impl Lull {
         let horizon =
             storage.clocks.system_time().saturating_add(micros(POLL_EVERY * SKIPPED_POLLS));
         let queries: Vec<_> =
-            searches.iter().map(|it| it.first_page_at(horizon, &self.pace)).collect();
+            searches.iter().map(|search| search.first_page_at(horizon, &self.pace)).collect();
         let found = storage.client.read(|store, flock| store.any_due(flock, &queries)).await;
         if found != Ok(vec![false; queries.len()]) {
             return false;
@@ -79,7 +79,7 @@ impl Lull {
             let has_same_share = searches
                 .iter()
                 .zip(&queries)
-                .all(|(it, asked)| it.slots(&self.pace) == asked.slots);
+                .all(|(search, asked)| search.slots(&self.pace) == asked.slots);
             if !has_same_share || self.read_signs().as_ref() != Some(signs) {
                 return false;
             }

@@ -71,7 +71,7 @@ mod tests {
                 sample.add(BirdName::new(&format!("{kind}-{n}")).expect("a name"));
             }
             let names = sample.names();
-            let hits = names.iter().filter(|it| it.as_str().starts_with("failing")).count();
+            let hits = names.iter().filter(|name| name.as_str().starts_with("failing")).count();
             sample.estimate(hits, names.len())
         };
         assert_eq!([estimate(0, 0), estimate(393, 7), estimate(5000, 0)], [0, 7, 0]);

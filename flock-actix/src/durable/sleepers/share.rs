@@ -25,7 +25,7 @@ pub(super) fn slots_unless_drained(view: &View, species: SpeciesId) -> Range<u16
 fn hosts(view: &View, species: SpeciesId) -> Vec<NestId> {
     let hosts = view.members().iter().filter(|member| {
         member.state == NestState::Up
-            && member.profile.as_ref().is_some_and(|it| it.is_durable(species))
+            && member.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
     });
     hosts.map(|member| member.id).collect()
 }

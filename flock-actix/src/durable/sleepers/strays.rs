@@ -60,19 +60,19 @@ impl Look<'_> {
     /// Returns whether nothing is left to mend.
     async fn at_all_species(&self) -> Result<bool, StoreError> {
         let Self { plane, storage } = *self;
-        let own = || plane.all_species().filter(|it| it.rules.durable);
+        let own = || plane.all_species().filter(|species| species.rules.durable);
         let listed = storage.store.species(&storage.flock).await?;
         let mut found = Vec::new();
         let mut is_settled = true;
         for species in own() {
             for name in species.also_stored_as {
-                if listed.as_ref().is_none_or(|all| all.iter().any(|it| it == name)) {
+                if listed.as_ref().is_none_or(|all| all.iter().any(|stored| stored == name)) {
                     is_settled &= self.take_over(name, species).await?;
                 }
             }
         }
         for name in listed.into_iter().flatten() {
-            found.extend(match own().find(|it| it.name == name) {
+            found.extend(match own().find(|species| species.name == name) {
                 Some(species) => self.find_without_id(species).await?,
                 None if plane.view().is_durable(SpeciesId::of(&name)) => None,
                 None => self.find_of_unknown(name).await?,
@@ -103,12 +103,12 @@ impl Look<'_> {
         let Some(args_of_name) = species.args_of_name else { return Ok(None) };
         let mut names = self.listed(species.name, None, SAMPLE).await?;
         let beyond =
-            species.prefix.and_then(|it| BirdName::new(&format!("{it}{}", char::MAX)).ok());
+            species.prefix.and_then(|prefix| BirdName::new(&format!("{prefix}{}", char::MAX)).ok());
         if beyond.is_some() {
             names.extend(self.listed(species.name, beyond.as_ref(), SAMPLE).await?);
         }
-        names.retain(|it| {
-            matches!(caught(|| args_of_name(it.as_str(), Format::Extended)), Ok(None))
+        names.retain(|name| {
+            matches!(caught(|| args_of_name(name.as_str(), Format::Extended)), Ok(None))
         });
         for example in names {
             let record =
@@ -151,13 +151,13 @@ impl Look<'_> {
         limit: usize,
     ) -> Result<Vec<BirdName>, StoreError> {
         let page = self.storage.store.list(&self.storage.flock, species, after, limit).await?;
-        Ok(page.into_iter().map(|it| it.name).collect())
+        Ok(page.into_iter().map(|bird| bird.name).collect())
     }
 
     async fn with_wake_ups(&self, species: &str) -> Result<Vec<BirdName>, StoreError> {
         let query = Rows::All.query(species, 0..SLOTS, PAGE);
         let page = self.storage.store.due(&self.storage.flock, &query).await?;
-        Ok(page.into_iter().map(|it| it.name).collect())
+        Ok(page.into_iter().map(|bird| bird.name).collect())
     }
 }
 
@@ -168,7 +168,7 @@ async fn relabel(
     from: String,
     to: &'static str,
 ) -> Option<()> {
-    let row = storage.reads.load(&bird).await.ok()?.filter(|it| it.species == from)?;
+    let row = storage.reads.load(&bird).await.ok()?.filter(|row| row.species == from)?;
     let gate = Gate::new(storage, bird, to.into(), Base::of(Some(&row)));
     gate.commit_alone(Version::unchanged(Some(&row)).keeping(Kept::None)).await.ok()
 }

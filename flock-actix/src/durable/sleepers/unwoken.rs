@@ -32,7 +32,7 @@ struct Entry {
 impl Unwoken {
     pub(super) fn note(&self, storage: &Storage, bird: &BirdName, species: SpeciesId, why: &str) {
         let mut all = lock(&self.0);
-        let count = all.remove(bird).map_or(1, |it| it.wake_ups.count.saturating_add(1));
+        let count = all.remove(bird).map_or(1, |entry| entry.wake_ups.count.saturating_add(1));
         if all.len() < MAX_BIRDS {
             let last_at = storage.clocks.system_time();
             let why = shortened(why.into()).into();
@@ -47,10 +47,10 @@ impl Unwoken {
 
     pub(super) fn of(&self, species: SpeciesId, now: Time) -> SortedMap<BirdName, FailedWakeUps> {
         let mut all = lock(&self.0);
-        all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
+        all.retain(|_, entry| now.since(entry.noted) < FORGET_AFTER);
         all.iter()
-            .filter(|(_, it)| it.species == species && it.wake_ups.count >= MIN_FAILURES)
-            .map(|(bird, it)| (bird.clone(), it.wake_ups.clone()))
+            .filter(|(_, entry)| entry.species == species && entry.wake_ups.count >= MIN_FAILURES)
+            .map(|(bird, entry)| (bird.clone(), entry.wake_ups.clone()))
             .collect()
     }
 }

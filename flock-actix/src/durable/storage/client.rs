@@ -173,7 +173,7 @@ impl Client {
             outage.end(operation, now);
         }
         // Such a commit is reported with its bird, unless a smaller batch succeeds.
-        let has_culprits = error.is_some_and(|it| it.culprits().is_some());
+        let has_culprits = error.is_some_and(|error| error.culprits().is_some());
         match (effort, operation) {
             (Effort::Apart(_), _) => None,
             (_, Operation::Commit) if has_culprits => None,
@@ -208,7 +208,8 @@ impl Client {
     /// its row, which another nest may have written. Until then, birds answer reads from memory.
     fn note_era(&self, era: u64, error: Option<&StoreError>) {
         match error {
-            Some(it) if it.kind() == StoreErrorKind::Corrupt || it.culprits().is_some() => {}
+            Some(error)
+                if error.kind() == StoreErrorKind::Corrupt || error.culprits().is_some() => {}
             Some(_) => self.begin_era(),
             None if self.reached.fetch_max(era, Ordering::SeqCst) < era => self.trust.begin_epoch(),
             None => {}

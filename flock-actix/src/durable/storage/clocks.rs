@@ -36,7 +36,7 @@ impl Clocks {
     #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "no time jumps"))]
     pub(crate) fn now_after(&self, then: Time) -> Time {
         #[cfg(feature = "testing")]
-        if self.test_time().is_some_and(|it| it.has_jumped_since(then)) {
+        if self.test_time().is_some_and(|time| time.has_jumped_since(then)) {
             return Time::NEVER;
         }
         self.now()
@@ -79,7 +79,7 @@ impl Clocks {
     /// again and again.
     pub(crate) fn not_within_advance(&self, due: i64) -> i64 {
         #[cfg(feature = "testing")]
-        if let Some(end) = self.test_time().and_then(|it| it.shared.calendar().advances_to) {
+        if let Some(end) = self.test_time().and_then(|time| time.shared.calendar().advances_to) {
             return due.max(since_1970(end));
         }
         due
@@ -88,7 +88,7 @@ impl Clocks {
     /// Whether a test is moving the time, so that nothing may wait for real time to pass.
     pub(crate) fn is_time_simulated(&self) -> bool {
         #[cfg(feature = "testing")]
-        return self.test_time().is_some_and(|it| it.shared.calendar().stands_at.is_some());
+        return self.test_time().is_some_and(|time| time.shared.calendar().stands_at.is_some());
         #[cfg(not(feature = "testing"))]
         false
     }

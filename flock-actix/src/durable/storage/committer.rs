@@ -173,7 +173,7 @@ impl Committer {
             // A name has two entrants if a request stops a bird while an instance still writes.
             if batch.bytes >= MAX_BYTES
                 || batch.writes.len() >= MAX_ROWS
-                || !entrant.names().iter().all(|it| names.insert(it.clone()))
+                || !entrant.names().iter().all(|name| names.insert(name.clone()))
             {
                 later.push(entrant);
                 continue;
@@ -206,7 +206,8 @@ impl Committer {
         let begun = client.clocks.now();
         // One bird that is slow by itself says nothing about the others.
         let is_shared = lane.is_small() || (lane == Lane::Large && writes.len() > 1);
-        let since = entrants.0.first().filter(|_| is_shared).and_then(|it| it.waits_since());
+        let since =
+            entrants.0.first().filter(|_| is_shared).and_then(|entrant| entrant.waits_since());
         let timing = since.map(|since| self.gauge.begin(since));
         let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
         let effort = match lane {
@@ -218,7 +219,7 @@ impl Committer {
             .run_with(Operation::Commit, effort, |store, flock| {
                 Box::pin(async move {
                     if history.is_in_question() {
-                        history.look().await.map_err(|it| unwritten(it.to_string()))?;
+                        history.look().await.map_err(|error| unwritten(error.to_string()))?;
                         // The next batch leaves out the entrants that may no longer commit.
                         if let Some(why) = entrants.0.iter().find_map(|entrant| entrant.obstacle())
                         {
@@ -232,7 +233,7 @@ impl Committer {
                 })
             })
             .await?;
-        timing.into_iter().for_each(|it| it.succeed(client.clocks.now()));
+        timing.into_iter().for_each(|timing| timing.succeed(client.clocks.now()));
         let rows = accepted.iter().filter(|is_accepted| **is_accepted).count();
         client.counters.rows_written.fetch_add(rows as u64, Ordering::Relaxed);
         lock(&client.counters.commit_times).add(client.clocks.now().since(begun), 1);
@@ -250,9 +251,9 @@ impl Committer {
         }
         let named = error.culprits().unwrap_or_default();
         let rows = entrants.len();
-        let (culprits, others): (Vec<_>, Vec<_>) = entrants
-            .into_iter()
-            .partition(|entrant| rows == 1 || entrant.names().iter().any(|it| named.contains(it)));
+        let (culprits, others): (Vec<_>, Vec<_>) = entrants.into_iter().partition(|entrant| {
+            rows == 1 || entrant.names().iter().any(|name| named.contains(name))
+        });
         if culprits.is_empty() || (rows == 1 && error.culprits().is_none()) {
             lock(&self.queues).narrow(lane, rows / 2);
         } else if lane == Lane::Apart && !others.is_empty() {
@@ -266,12 +267,10 @@ impl Committer {
         let successes = self.successes.load(Ordering::Relaxed);
         for entrant in culprits {
             // Unless the store says so, only the success of others shows that it works.
-            match error.culprits().is_some()
-                || lane == Lane::Apart
-                || entrant.fails_alone(successes)
-            {
-                true => entrant.set_apart(Cause::Error(error.clone())),
-                false => entrant.requeue(Some(error), Place::Last(lane)),
+            if error.culprits().is_some() || lane == Lane::Apart || entrant.fails_alone(successes) {
+                entrant.set_apart(Cause::Error(error.clone()));
+            } else {
+                entrant.requeue(Some(error), Place::Last(lane));
             }
         }
     }

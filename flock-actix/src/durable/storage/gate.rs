@@ -225,8 +225,8 @@ impl Gate {
 
     pub(crate) fn may_have_committed(&self, version: u64) -> bool {
         let state = lock(&self.state);
-        let landed = state.flight.as_ref().filter(|it| it.may_have_landed);
-        version <= landed.map_or(self.last_committed(), |it| it.number)
+        let landed = state.flight.as_ref().filter(|flight| flight.may_have_landed);
+        version <= landed.map_or(self.last_committed(), |flight| flight.number)
     }
 
     pub(crate) fn species(&self) -> String {
@@ -279,10 +279,10 @@ impl Gate {
         let oldest = self.last_committed();
         storage.client.patiently(|| storage.history.verify()).await?;
         let row = match storage.client.patiently(|| storage.reads.preview(&self.name)).await? {
-            Some(it) if it.omitted > 0 && is_needed() => {
+            Some(preview) if preview.omitted > 0 && is_needed() => {
                 storage.reads.load_patiently(&self.name).await?
             }
-            preview => preview.map(|it| it.row),
+            preview => preview.map(|preview| preview.row),
         };
         let stamp = row.as_ref().map(|row| row.stamp);
         let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
@@ -301,7 +301,7 @@ impl Gate {
         let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
         stamp == self.stamp_of(*versions.start())
             || (stamp.is_none() && self.may_have_no_row(*versions.start()))
-            || version.is_some_and(|it| versions.contains(&it))
+            || version.is_some_and(|version| versions.contains(&version))
     }
 
     /// Hands over a new version, if there is one, and answers that need no later version.
@@ -476,8 +476,10 @@ impl Gate {
 
     /// Stops trying to commit, and fails the answers that are held.
     pub(crate) fn abandon(self: &Arc<Self>) {
-        let why =
-            self.lasting_error().map(|it| it.to_string()).or_else(|| self.storage.client.problem());
+        let why = self
+            .lasting_error()
+            .map(|error| error.to_string())
+            .or_else(|| self.storage.client.problem());
         let why = why.unwrap_or_else(|| "it was too slow".into());
         self.close(format!("the bird ended before the store took its changes: {why}"));
     }
@@ -497,13 +499,14 @@ impl Gate {
     fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, place: Place) {
         let committed = self.last_committed();
         let is_closed = state.closed.is_some();
-        let ready = match is_closed {
-            true => state.held.len(),
-            false => state.held.partition_point(|held| held.needs <= committed),
+        let ready = if is_closed {
+            state.held.len()
+        } else {
+            state.held.partition_point(|held| held.needs <= committed)
         };
         let ready: Vec<_> = state.held.drain(..ready).collect();
         let ready: Vec<_> =
-            ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
+            ready.into_iter().map(|held| (state.verdict(&held, committed), held)).collect();
         if state.is_held_up && (is_closed || state.flight.is_none()) {
             state.is_held_up = false;
             self.storage.committer.held_up.forget(&self.full_id(), self.now());
@@ -545,16 +548,20 @@ impl State {
             && !self.is_stalled
             && self.next.as_deref().is_some_and(|(version, _)| version.weight < MAX_WEIGHT)
             && self.held.len() < MAX_UNHURRIED
-            && self.held.iter().all(|it| it.haste == Haste::CanWait)
+            && self.held.iter().all(|held| held.haste == Haste::CanWait)
     }
 
     /// What the caller gets if the gate releases this answer now.
     fn verdict(&self, held: &HeldAnswer, committed: u64) -> Result<(), CallError> {
         let has_written = held.needs > held.since;
-        let landed = self.flight.as_ref().filter(|it| it.may_have_landed).map(|it| it.number);
+        let landed = self
+            .flight
+            .as_ref()
+            .filter(|flight| flight.may_have_landed)
+            .map(|flight| flight.number);
         match &self.closed {
             _ if held.needs <= committed => Ok(()),
-            _ if has_written && landed.is_some_and(|it| held.since < it) => {
+            _ if has_written && landed.is_some_and(|landed| held.since < landed) => {
                 Err(CallError::OutcomeUnknown)
             }
             _ if has_written && held.since < committed => Err(CallError::Interrupted),

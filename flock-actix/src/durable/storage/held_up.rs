@@ -82,7 +82,7 @@ impl HeldUp {
     /// The error of this gate's commit, if that has been held up for longer than calls wait.
     pub(super) fn lasting_error(&self, gate: &GateId, now: Time) -> Option<StoreError> {
         let state = lock(&self.0);
-        let bird = state.birds.get(gate).filter(|it| it.is_late(now))?;
+        let bird = state.birds.get(gate).filter(|bird| bird.is_late(now))?;
         bird.cause.error().cloned()
     }
 

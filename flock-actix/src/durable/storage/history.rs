@@ -131,7 +131,7 @@ impl History {
 
     pub(super) fn start(self: &Arc<Self>, on: &Executor) {
         on.spawn(Self::watch(Arc::downgrade(self)));
-        Loader::start(self, |it| &it.loader, on);
+        Loader::start(self, |history| &history.loader, on);
     }
 
     pub(crate) fn close(&self) {
@@ -150,7 +150,7 @@ impl History {
     pub(super) fn note_commit(&self, lineage: Lineage, bytes: usize) {
         let commits = &mut lock(&self.state).commits;
         let mut sum = 0;
-        commits.retain(|(it, _)| (it.stamps, &it.name) != (lineage.stamps, &lineage.name));
+        commits.retain(|(kept, _)| (kept.stamps, &kept.name) != (lineage.stamps, &lineage.name));
         commits.retain(|(_, bytes)| {
             sum += bytes;
             sum <= MAX_BYTES
@@ -161,7 +161,7 @@ impl History {
 
     pub(crate) fn note_delivery(&self, delivery: Delivery) {
         let deliveries = &mut lock(&self.state).deliveries;
-        deliveries.retain(|it| (it.outbox, &it.to) != (delivery.outbox, &delivery.to));
+        deliveries.retain(|kept| (kept.outbox, &kept.to) != (delivery.outbox, &delivery.to));
         deliveries.push_front(delivery);
         deliveries.truncate(MAX_WITNESSES);
     }
@@ -170,7 +170,8 @@ impl History {
     /// still keeps that delivery as a witness.
     pub(crate) fn last_delivered(&self, outbox: u64, to: &BirdName) -> Option<u64> {
         let deliveries = &lock(&self.state).deliveries;
-        let last = deliveries.iter().find(|it| (it.outbox, &it.to) == (outbox, to))?;
+        let last =
+            deliveries.iter().find(|delivery| (delivery.outbox, &delivery.to) == (outbox, to))?;
         last.is_remembered(&self.client.clocks).then_some(last.number)
     }
 
@@ -200,9 +201,10 @@ impl History {
 
     /// Looks for the witnesses if the store was interrupted.
     pub(crate) async fn verify(&self) -> Result<(), StoreError> {
-        match self.is_in_question() && self.newest_witness().is_some() {
-            true => self.loader.load(Witnesses).await.map(drop),
-            false => Ok(()),
+        if self.is_in_question() && self.newest_witness().is_some() {
+            self.loader.load(Witnesses).await.map(drop)
+        } else {
+            Ok(())
         }
     }
 
@@ -216,7 +218,11 @@ impl History {
 
     fn newest_witness(&self) -> Option<Time> {
         let state = lock(&self.state);
-        state.commits.front().map(|(it, _)| it.at).max(state.deliveries.front().map(|it| it.at))
+        state
+            .commits
+            .front()
+            .map(|(lineage, _)| lineage.at)
+            .max(state.deliveries.front().map(|delivery| delivery.at))
     }
 
     /// Looks for the witnesses. Call this within [`Client::run_with`].
@@ -238,23 +244,27 @@ impl History {
         let Client { store, flock, .. } = &*self.client;
         let known = self.rollbacks();
         let State { commits, mut deliveries, anchor, .. } = lock(&self.state).clone();
-        let commits: Vec<_> = commits.into_iter().map(|(it, _)| it).chain(anchor).collect();
+        let commits: Vec<_> =
+            commits.into_iter().map(|(lineage, _)| lineage).chain(anchor).collect();
         if !commits.is_empty() {
-            let names: SortedSet<_> = commits.iter().map(|it| it.name.clone()).collect();
+            let names: SortedSet<_> = commits.iter().map(|lineage| lineage.name.clone()).collect();
             let rows = store.preview(flock, &Vec::from_iter(names), Bounds::new(0, 0)).await?;
             lock(&self.state).anchor = commits.first().cloned();
             for lineage in &commits {
-                let row = rows.iter().map(|it| &it.row).find(|row| row.name == lineage.name);
+                let row =
+                    rows.iter().map(|preview| &preview.row).find(|row| row.name == lineage.name);
                 self.compare(lineage, row.map(|row| row.stamp));
             }
         }
-        deliveries.retain(|it| it.is_remembered(&self.client.clocks));
+        deliveries.retain(|delivery| delivery.is_remembered(&self.client.clocks));
         if !deliveries.is_empty() {
-            let keys = deliveries.iter().map(|it| (it.to.clone(), OutboxReceipt::key(it.outbox)));
+            let keys = deliveries
+                .iter()
+                .map(|delivery| (delivery.to.clone(), OutboxReceipt::key(delivery.outbox)));
             let receipts = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
             for (delivery, receipt) in deliveries.iter().zip(receipts) {
                 if OutboxReceipt::decode(receipt.as_ref())
-                    .is_ok_and(|it| it.number < delivery.number)
+                    .is_ok_and(|receipt| receipt.number < delivery.number)
                     && delivery.is_remembered(&self.client.clocks)
                 {
                     self.note_rollback(&delivery.to, known);
@@ -268,7 +278,8 @@ impl History {
     async fn watch(history: Weak<Self>) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let Some(history) = history.upgrade().filter(|it| !it.loader.is_closed()) else {
+            let Some(history) = history.upgrade().filter(|history| !history.loader.is_closed())
+            else {
                 return;
             };
             let now = history.client.clocks.now();

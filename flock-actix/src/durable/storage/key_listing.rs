@@ -55,11 +55,11 @@ impl KeyListing {
 
     /// Call this for each receipt that the instance writes.
     pub(crate) fn add(&mut self, key: &[u8]) {
-        self.progress.iter_mut().for_each(|it| it.filter.add(key));
+        self.progress.iter_mut().for_each(|progress| progress.filter.add(key));
     }
 
     pub(crate) fn weight(&self) -> usize {
-        self.progress.as_ref().map_or(0, |it| it.filter.weight())
+        self.progress.as_ref().map_or(0, |progress| progress.filter.weight())
     }
 
     /// Goes on after this many look-ups have found nothing. Returns the filter once it has all keys.
@@ -70,7 +70,7 @@ impl KeyListing {
         gate: &Arc<Gate>,
     ) -> Option<KeyFilter> {
         if self.take_page() {
-            return self.progress.take().map(|it| it.filter);
+            return self.progress.take().map(|progress| progress.filter);
         }
         self.price = self.price.saturating_sub(in_vain);
         let storage = gate.storage();

@@ -100,7 +100,7 @@ impl<I: Id> Loader<I> {
         let mut max_ids = MAX_IDS;
         while let Some(batch) = self.next_batch(max_ids).await {
             let ids: Vec<_> = batch.keys().cloned().collect();
-            let since = batch.values().flatten().map(|it| it.since).min();
+            let since = batch.values().flatten().map(|reader| reader.since).min();
             let timing = since.map(|since| self.gauge.begin(since));
             let mut all = I::read(owner, &ids).await;
             if let Some(timing) = timing.filter(|_| all.is_ok()) {
@@ -120,7 +120,7 @@ impl<I: Id> Loader<I> {
                 Ok(_) => max_ids = (max_ids + max_ids / 4 + 1).min(MAX_IDS),
             }
             for (id, readers) in batch {
-                let found = all.as_mut().map(|all| all.remove(&id)).map_err(|it| it.clone());
+                let found = all.as_mut().map(|all| all.remove(&id)).map_err(|error| error.clone());
                 for (found, reader) in std::iter::repeat_n(found, readers.len()).zip(readers) {
                     // The send fails if the reader has stopped waiting.
                     let _ = reader.answer.send(found);

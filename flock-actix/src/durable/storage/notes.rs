@@ -57,7 +57,7 @@ pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), St
 pub(super) fn write(stored: Option<Row>, notes: Vec<Note>) -> Write {
     let marker = stored.filter(|row| row.status == Status::Deleted);
     let row = Row::new(owner(), OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
-    let mut write = Write::new(marker.map(|it| it.stamp), row);
+    let mut write = Write::new(marker.map(|marker| marker.stamp), row);
     for Note { key, value, life } in notes {
         write.changes.receipts.insert(key, Receipt { value, life });
     }

@@ -69,7 +69,7 @@ impl Outage {
     }
 
     pub(super) fn last_trouble(&self) -> Option<Time> {
-        self.0.iter().filter_map(|it| it.trouble).max()
+        self.0.iter().filter_map(|condition| condition.trouble).max()
     }
 
     pub(super) fn error_of(&self, operation: Operation) -> Option<&(StoreError, Time)> {

@@ -157,8 +157,9 @@ impl<G> Queues<G> {
 
     /// An idle lane that shares its queue with this one, and may begin a commit.
     fn ready_beside(&self, lane: Lane) -> Option<Lane> {
-        let is_idle = |it: &Lane| it.queue() == lane.queue() && self.under_way[*it as usize] == 0;
-        Lane::ALL.into_iter().find(is_idle).filter(|it| self.is_ready(*it))
+        let is_idle =
+            |other: &Lane| other.queue() == lane.queue() && self.under_way[*other as usize] == 0;
+        Lane::ALL.into_iter().find(is_idle).filter(|idle| self.is_ready(*idle))
     }
 
     /// If the lane should wait for an urgent write, counts it as idle, and returns the end of that wait.
@@ -222,7 +223,7 @@ impl<G> Queues<G> {
 
     pub(super) fn close(&mut self) -> Vec<G> {
         self.is_closed = true;
-        self.queues.iter_mut().flat_map(|it| std::mem::take(&mut it.gates)).collect()
+        self.queues.iter_mut().flat_map(|queue| std::mem::take(&mut queue.gates)).collect()
     }
 }
 
@@ -233,8 +234,8 @@ mod tests {
     /// Queues gates until a lane is ready, and returns the size of its batch.
     fn next_batch(queues: &mut Queues<()>) -> Option<usize> {
         let mut pushes = (0..MAX_ROWS).map(|_| queues.push((), Place::Last(Lane::Small)));
-        let lane = pushes.find_map(|it| it.ok().flatten())?;
-        queues.take(lane, false).map(|it| it.len())
+        let lane = pushes.find_map(|pushed| pushed.ok().flatten())?;
+        queues.take(lane, false).map(|batch| batch.len())
     }
 
     #[test]
@@ -242,7 +243,7 @@ mod tests {
         for (first, second) in [(1, MIN_ROWS_TO_OVERLAP), (40, 40), (MAX_ROWS, MAX_ROWS)] {
             let mut queues = Queues::new();
             (0..first).for_each(|_| _ = queues.push((), Place::Last(Lane::Small)));
-            assert_eq!(queues.take(Lane::Small, false).map(|it| it.len()), Some(first));
+            assert_eq!(queues.take(Lane::Small, false).map(|batch| batch.len()), Some(first));
             assert_eq!(next_batch(&mut queues), Some(second));
             assert_eq!(next_batch(&mut queues), None);
         }

@@ -93,17 +93,17 @@ impl Reads {
     }
 
     pub(super) fn start(self: &Arc<Self>, near_birds: &Executor, on: &Executor) {
-        Loader::start(self, |it| &it.rows, on);
-        Loader::start(self, |it| &it.birds, near_birds);
-        Loader::start(self, |it| &it.large_rows, on);
-        Loader::start(self, |it| &it.receipts, on);
+        Loader::start(self, |reads| &reads.rows, on);
+        Loader::start(self, |reads| &reads.birds, near_birds);
+        Loader::start(self, |reads| &reads.large_rows, on);
+        Loader::start(self, |reads| &reads.receipts, on);
     }
 
     /// How long the slowest kind of read takes, with its wait for a batch or a turn.
     pub(crate) fn wait(&self, now: Time) -> Wait {
         let Self { rows, birds, large_rows, receipts, maps, .. } = self;
         let gauges = [&rows.gauge, &birds.gauge, &large_rows.gauge, &receipts.gauge, maps];
-        gauges.into_iter().map(|it| it.read(now)).max().unwrap_or_default()
+        gauges.into_iter().map(|gauge| gauge.read(now)).max().unwrap_or_default()
     }
 
     pub(crate) fn close(&self) {
@@ -214,23 +214,27 @@ impl Reads {
     ) -> Result<FirstRead, StoreError> {
         let read_at = self.client.clocks.now();
         let (preview, keys) = self.birds.load(Waking(name.clone())).await?.unwrap_or_default();
-        let stamp = preview.as_ref().map(|it| it.row.stamp);
+        let stamp = preview.as_ref().map(|preview| preview.row.stamp);
         let (row, entries) = match preview {
             None => (None, None),
             Some(Preview { row, omitted: 0, entries }) => (Some(row), entries),
-            Some(large) => match earlier.filter(|it| it.stamp == large.row.stamp) {
+            Some(large) => match earlier.filter(|row| row.stamp == large.row.stamp) {
                 Some(row) => (Some(row), None),
                 None => (self.complete(large).await?, None),
             },
         };
-        let has_row = row.as_ref().is_some_and(|it| it.status != Status::Deleted);
+        let has_row = row.as_ref().is_some_and(|row| row.status != Status::Deleted);
         // A large row may be newer than the keys.
-        let keys = keys.filter(|_| row.as_ref().map(|it| it.stamp) == stamp);
-        Ok(FirstRead { row, entries, keys: keys.map(|it| KeyFilter::new(&it, read_at, has_row)) })
+        let keys = keys.filter(|_| row.as_ref().map(|row| row.stamp) == stamp);
+        Ok(FirstRead {
+            row,
+            entries,
+            keys: keys.map(|keys| KeyFilter::new(&keys, read_at, has_row)),
+        })
     }
 
     fn count(&self, found: &[Preview]) {
-        let whole = found.iter().filter(|it| it.omitted == 0).count();
+        let whole = found.iter().filter(|preview| preview.omitted == 0).count();
         self.client.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
     }
 
@@ -250,7 +254,8 @@ impl Reads {
             return Ok(Some(known));
         }
         let entries = self.pages(&row.name).await?;
-        let is_same = self.preview(&row.name).await?.is_some_and(|it| it.row.stamp == row.stamp);
+        let is_same =
+            self.preview(&row.name).await?.is_some_and(|preview| preview.row.stamp == row.stamp);
         Ok(is_same.then_some(entries))
     }
 
@@ -277,7 +282,7 @@ impl Reads {
                 Err(error) => return Err(error),
                 Ok(page) => {
                     let is_last = !bounds.are_reached_by(&page)
-                        || page.last().is_some_and(|it| is_item(&it.0));
+                        || page.last().is_some_and(|entry| is_item(&entry.0));
                     entries.extend(page.into_iter().filter(|(key, _)| !is_item(key)));
                     if is_last {
                         return Ok(entries);
@@ -293,11 +298,11 @@ impl Id for Small {
     type Owner = Reads;
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Preview>, StoreError> {
-        let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
+        let names: Vec<_> = ids.iter().map(|id| id.0.clone()).collect();
         let bounds = Bounds::new(0, SMALL.bytes);
         let found = reads.client.read(|store, flock| store.preview(flock, &names, bounds)).await?;
         reads.count(&found);
-        Ok(found.into_iter().map(|it| (Self(it.row.name.clone()), it)).collect())
+        Ok(found.into_iter().map(|preview| (Self(preview.row.name.clone()), preview)).collect())
     }
 }
 
@@ -306,7 +311,7 @@ impl Id for Waking {
     type Owner = Reads;
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Self::Found>, StoreError> {
-        let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
+        let names: Vec<_> = ids.iter().map(|id| id.0.clone()).collect();
         let read = reads
             .client
             .read(|store, flock| store.preview_with_keys(flock, &names, SMALL, MOST_KEYS));
@@ -327,12 +332,12 @@ impl Id for Large {
     type Owner = Reads;
 
     fn is_enough<'a>(ids: impl Iterator<Item = &'a Self>) -> bool {
-        ids.map(|it| it.1).sum::<usize>() >= BATCH_BYTES
+        ids.map(|id| id.1).sum::<usize>() >= BATCH_BYTES
     }
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Row>, StoreError> {
-        let names = Vec::from_iter(ids.iter().map(|it| it.0.clone()).collect::<SortedSet<_>>());
-        let effort = Effort::Large(ids.iter().map(|it| it.1).sum());
+        let names = Vec::from_iter(ids.iter().map(|id| id.0.clone()).collect::<SortedSet<_>>());
+        let effort = Effort::Large(ids.iter().map(|id| id.1).sum());
         let _permit = reads.large.acquire().await;
         let rows = reads
             .client
@@ -362,6 +367,6 @@ impl Id for (BirdName, Bytes) {
             }
             values.extend(first);
         }
-        Ok(ids.iter().zip(values).filter_map(|(id, it)| Some((id.clone(), it?))).collect())
+        Ok(ids.iter().zip(values).filter_map(|(id, value)| Some((id.clone(), value?))).collect())
     }
 }

@@ -86,13 +86,14 @@ pub(crate) async fn keep_checking(storage: Arc<Storage>) {
 }
 
 async fn any_differs(storage: Arc<Storage>, birds: Vec<Bird>) -> bool {
-    let committed: Vec<_> = birds.iter().map(|it| it.gate.last_committed()).collect();
-    let names: SortedSet<_> = birds.iter().map(|it| it.gate.name().clone()).collect();
+    let committed: Vec<_> = birds.iter().map(|bird| bird.gate.last_committed()).collect();
+    let names: SortedSet<_> = birds.iter().map(|bird| bird.gate.name().clone()).collect();
     let names = Vec::from_iter(names);
     let read = storage.store.preview(&storage.flock, &names, Bounds::new(0, 0));
     // Other reads notice an outage, after which all instances check their rows anyway.
     let Ok(rows) = within(CHECK_EVERY, read).await else { return false };
-    let stamps: SortedMap<_, _> = rows.iter().map(|it| (&it.row.name, it.row.stamp)).collect();
+    let stamps: SortedMap<_, _> =
+        rows.iter().map(|preview| (&preview.row.name, preview.row.stamp)).collect();
     birds.iter().zip(committed).any(|(Bird { gate, .. }, version)| {
         // The bird may have gone on committing. Stamps are random, so no other instance has one this near.
         !gate.is_own(stamps.get(&gate.name()).copied(), version..=version + u64::from(u32::MAX))

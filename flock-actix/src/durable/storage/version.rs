@@ -92,7 +92,9 @@ impl Version {
     /// An empty receipt erases a piece of one.
     pub(super) fn into_changes(mut self) -> Changes {
         if self.status == Status::Deleted {
-            self.changes.receipts.retain(|key, it| !is_part_of_copy(key) || it.value.is_empty());
+            self.changes
+                .receipts
+                .retain(|key, receipt| !is_part_of_copy(key) || receipt.value.is_empty());
         }
         self.changes
     }

@@ -7,8 +7,8 @@ use flock_proto::Time;
 
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose, all};
-use crate::durable::transactions::limits::{LEASE, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN};
 use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::limits::{LEASE, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::CallError;
 
@@ -62,7 +62,10 @@ pub(super) async fn acquire_all(
 
 /// Waits until all birds but the first answer a ping. Otherwise the first would be held while another loads its
 /// state, or is stuck.
-pub(super) async fn wait_until_later_birds_are_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
+pub(super) async fn wait_until_later_birds_are_free(
+    plan: &Plan,
+    birds: &[BirdTarget],
+) -> Result<(), CallError> {
     if let [first, _, ..] = birds {
         // This only wakes the bird, because nests remember a `delete` only if its bird was awake.
         drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
@@ -72,8 +75,9 @@ pub(super) async fn wait_until_later_birds_are_free(plan: &Plan, birds: &[BirdTa
 
 /// Waits until each of these birds has been free.
 pub(super) async fn wait_until_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
-    let chirp =
-        |bird: &BirdTarget| wake::chirp(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+    let chirp = |bird: &BirdTarget| {
+        wake::chirp(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN)
+    };
     all(birds.iter().map(chirp).collect()).await.map(drop)
 }
 

@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use crate::delivery::DataPlane;
 use crate::durable::transactions::hold::{self, Granted, Hold};
+use crate::durable::transactions::lease_timer::{LeaseTimer, Leases};
 use crate::durable::transactions::limits::{LOOK_UP_WITHIN, ROUND_WITHIN, STUCK_AFTER};
-use crate::durable::transactions::wait_queues::{Reply, Waiter};
-use crate::durable::transactions::lease_timer::{Leases, LeaseTimer};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::wait_queues::{Reply, Waiter};
 use crate::durable::transactions::wire::{KeyState, Step};
 use crate::error::CallError;
 
@@ -88,7 +88,8 @@ impl Admission<'_> {
 
     /// The keys that this bird keeps, in the order of the members.
     fn keys_at(&self, bird: &BirdTarget) -> Vec<Bytes> {
-        let plans = self.members.iter().map(|member| &member.plan).filter(|plan| plan.home == *bird);
+        let plans =
+            self.members.iter().map(|member| &member.plan).filter(|plan| plan.home == *bird);
         plans.filter_map(|plan| Some(plan.key.as_ref()?.bytes.clone())).collect()
     }
 
@@ -102,8 +103,9 @@ impl Admission<'_> {
             }
         }
         if self.members.len() < before {
-            self.holds
-                .retain(|hold| self.members.iter().any(|member| member.plan.birds.contains(&hold.bird)));
+            self.holds.retain(|hold| {
+                self.members.iter().any(|member| member.plan.birds.contains(&hold.bird))
+            });
         }
     }
 }

@@ -3,14 +3,14 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use crate::durable::transactions::body::{Calls, Transaction};
-use crate::durable::transactions::unnamed_birds::UnnamedBirds;
-use crate::durable::transactions::limits::RUN_WITHIN;
-use crate::durable::transactions::lease_timer::LeaseTimer;
-use crate::durable::transactions::round_state::Returned;
-use crate::durable::transactions::round::Membership;
-use crate::durable::transactions::scope;
 use crate::durable::transactions::attempt_error::AttemptError;
+use crate::durable::transactions::body::{Calls, Transaction};
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::limits::RUN_WITHIN;
+use crate::durable::transactions::round::Membership;
+use crate::durable::transactions::round_state::Returned;
+use crate::durable::transactions::scope;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::error::CallError;
 use crate::overload::origin::Origin;
 
@@ -20,7 +20,8 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     unnamed_birds: Arc<UnnamedBirds>,
     body: impl FnOnce(Transaction) -> F,
 ) -> Result<Returned, AttemptError> {
-    let (calls, mut interrupted) = Calls::new(membership.round_state.clone(), membership.member, unnamed_birds);
+    let (calls, mut interrupted) =
+        Calls::new(membership.round_state.clone(), membership.member, unnamed_birds);
     if let Some(leases) = membership.leases() {
         timer.leases = leases;
     }

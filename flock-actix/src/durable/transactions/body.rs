@@ -21,14 +21,14 @@ use crate::delivery::DataPlane;
 use crate::delivery::builds::names;
 use crate::delivery::send::Target;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::unnamed_birds::UnnamedBirds;
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::scope;
 use crate::durable::transactions::stopwatch::Stopwatch;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::wire::{self, MethodAnswer, MethodCall, not_stored};
-use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::BoxFuture;
@@ -180,7 +180,8 @@ impl Calls {
             self.check_share()?;
             lock(&self.state).begin(call.payload.len())?;
             lock(&self.stopwatch).on_call(plane.now());
-            let take = || self.unnamed_birds.clone().take(bird.clone(), self.round_state.is_shared());
+            let take =
+                || self.unnamed_birds.clone().take(bird.clone(), self.round_state.is_shared());
             let answered = self.round_state.call(self.member, bird, call, take);
             let MethodAnswer { answer, is_err, micros } = answered.await?;
             if is_err {

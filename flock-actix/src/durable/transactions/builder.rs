@@ -15,7 +15,7 @@ use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::durable::calls::claims::Encode as _;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::coordinator::Coordinator;
-use crate::durable::transactions::plan::{Key, BirdTarget, Plan};
+use crate::durable::transactions::plan::{BirdTarget, Key, Plan};
 use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::stats::Ending;
 use crate::error::CallError;

@@ -8,17 +8,17 @@ use bytes::Bytes;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
+use crate::durable::transactions::acquire::Acquired;
 use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::body::Transaction;
-use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::joining::Joining;
-use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
-use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::round::{Membership, make_check_rows};
+use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::stats::Ending;
-use crate::durable::transactions::acquire::Acquired;
+use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::wire::not_stored;
 use crate::durable::transactions::{attempt, orphans, part_receipts, scope};
 use crate::error::amounts::check_size;
@@ -96,7 +96,8 @@ impl Coordinator {
             Err(error) => return self.on_not_begun(error).map(|()| None),
         };
         let unnamed_birds = Arc::new(UnnamedBirds::new(self.plan.clone(), self.joining.misses));
-        let returned = attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), body).await;
+        let returned =
+            attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), body).await;
         match self.finish(&mut membership, returned).await {
             Ok(finished) => Ok(Some(finished)),
             Err(error) => self.on_failed(&membership, &unnamed_birds, error).map(|()| None),
@@ -169,8 +170,9 @@ impl Coordinator {
     /// without it.
     fn on_not_begun(&mut self, error: AttemptError) -> Result<(), CallError> {
         let error = self.refine(error, &[]);
-        let may_be_due_to_bird =
-            error.cause().is_some_and(|cause| !matches!(cause, CallError::Busy | CallError::Overloaded));
+        let may_be_due_to_bird = error
+            .cause()
+            .is_some_and(|cause| !matches!(cause, CallError::Busy | CallError::Overloaded));
         if may_be_due_to_bird && let Some(plan) = self.plan.forget() {
             self.change_plan(plan);
             if !error.is_transient() {

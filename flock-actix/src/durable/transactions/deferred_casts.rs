@@ -128,5 +128,9 @@ fn send(to: &Target, message: Envelope) {
 }
 
 fn discard(_: &Target, message: Envelope) {
-    if message.info().is_call { message.fail(CallError::NotStored { reason: "its transaction was undone".into() }) } else { message.disarm() }
+    if message.info().is_call {
+        message.fail(CallError::NotStored { reason: "its transaction was undone".into() })
+    } else {
+        message.disarm()
+    }
 }

@@ -20,7 +20,7 @@ use crate::delivery::reply::ReplyTo;
 use crate::delivery::tries::{Occupancy, Occupied};
 use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::transactions::held_birds::{StepRequest, StepReceiver};
+use crate::durable::transactions::held_birds::{StepReceiver, StepRequest};
 use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::MAX_BYTES;
@@ -28,8 +28,8 @@ use crate::durable::transactions::members::MemberOutcomes;
 use crate::durable::transactions::pending_write::PendingWrite;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, Form, STEP_REFUSED, Handed, KeyedAnswer, MethodAnswer, MethodCall, SentWrite,
-    Step, PendingReply, Verdict, not_stored,
+    self, Checked, Dialect, Form, Handed, KeyedAnswer, MethodAnswer, MethodCall, PendingReply,
+    STEP_REFUSED, SentWrite, Step, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::Halt;
@@ -81,14 +81,18 @@ impl HeldBird {
     /// Carries out the next step, and returns the rest of the script.
     pub(super) fn serve(mut self: Box<Self>) -> Script {
         Script::after(async move {
-            let Some(StepRequest { step, reply }) = self.next_request().await else { return self.abort() };
+            let Some(StepRequest { step, reply }) = self.next_request().await else {
+                return self.abort();
+            };
             match step {
                 Step::LookUp(keys) => {
                     let mut reply = PendingReply(Some(reply));
                     reply.send(Ok(Box::pin(keys::look_up(&self.turns, &keys)).await));
                     self.serve()
                 }
-                Step::Call { member, outcomes, call, .. } => self.call(member, outcomes, call, reply),
+                Step::Call { member, outcomes, call, .. } => {
+                    self.call(member, outcomes, call, reply)
+                }
                 Step::HandOver { outcomes, receipts, form } => {
                     Box::pin(self.hand_over(outcomes, receipts, form, reply)).await
                 }
@@ -233,7 +237,13 @@ impl HeldBird {
         })
     }
 
-    async fn hand_over(mut self: Box<Self>, outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>, form: Form, reply: ReplyTo) -> Script {
+    async fn hand_over(
+        mut self: Box<Self>,
+        outcomes: MemberOutcomes,
+        receipts: Vec<KeyedAnswer>,
+        form: Form,
+        reply: ReplyTo,
+    ) -> Script {
         let turns = self.turns.clone();
         let mut reply = PendingReply(Some(reply));
         let write = match self.seal(outcomes, receipts).await {
@@ -259,7 +269,11 @@ impl HeldBird {
         go_on(&turns)
     }
 
-    async fn seal(&mut self, outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>) -> Result<Write, CallError> {
+    async fn seal(
+        &mut self,
+        outcomes: MemberOutcomes,
+        receipts: Vec<KeyedAnswer>,
+    ) -> Result<Write, CallError> {
         if !planted(Bug::NoWitness) {
             self.turns.gate().storage().history.verify().await.map_err(not_stored)?;
         }

@@ -102,7 +102,8 @@ impl HeldTurns {
 
     fn end_turn_for_next(&mut self, outcomes: MemberOutcomes) {
         // An error sets `failed_member`, which the coordinator learns at the hand-over or the check.
-        let _ = if self.only_reads { self.end_reading(outcomes) } else { self.end_writing(outcomes) };
+        let _ =
+            if self.only_reads { self.end_reading(outcomes) } else { self.end_writing(outcomes) };
         if !self.turns.is_halted() {
             self.turns.keep_open();
         }
@@ -160,7 +161,9 @@ impl HeldTurns {
         if let Some(turn) = self.open.take_if(|turn| !spared.has(turn.member)) {
             self.has_side_effects |= turn.has_side_effects;
             self.tainted_from = turn.has_side_effects.then_some(turn.number);
-            self.turns.end_call(End::Undo).inspect_err(|_| self.failed_member = Some(turn.member))?;
+            self.turns
+                .end_call(End::Undo)
+                .inspect_err(|_| self.failed_member = Some(turn.member))?;
         }
         Ok(self.open.as_ref().map(|turn| turn.member))
     }
@@ -212,7 +215,10 @@ impl HeldTurns {
     pub(super) fn abort(self) {
         self.turns.release();
         self.turns.end(End::Undo);
-        if self.loan.is_some() || self.has_side_effects || self.open.is_some_and(|turn| turn.has_side_effects) {
+        if self.loan.is_some()
+            || self.has_side_effects
+            || self.open.is_some_and(|turn| turn.has_side_effects)
+        {
             self.turns.restart_without(self.first_turn);
         }
     }

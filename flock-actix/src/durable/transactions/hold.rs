@@ -19,11 +19,11 @@ use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
     ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
 };
+use crate::durable::transactions::members::MemberOutcomes;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{
     self, Address, Dialect, Form, Handed, KeyedAnswer, RoundRequest, Sharing, Step, Taken, Verdict,
 };
-use crate::durable::transactions::members::MemberOutcomes;
 use crate::error::CallError;
 
 /// Dropping this frees the bird.
@@ -96,8 +96,8 @@ fn ask(
     };
     let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, message) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
-    let taken =
-        plane.call_decoding(name.as_str(), info, &body, within, |_, answer| wire::read_answer(answer));
+    let taken = plane
+        .call_decoding(name.as_str(), info, &body, within, |_, answer| wire::read_answer(answer));
     let plane = plane.clone();
     let bird = bird.clone();
     RunToCompletion::new(plane.clone(), async move {

@@ -18,7 +18,7 @@ use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::ANSWER_MARGIN;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, RoundRequest, STEP_REFUSED, Sharing, Taken, PendingReply,
+    self, Address, Dialect, PendingReply, RoundRequest, STEP_REFUSED, Sharing, Taken,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;

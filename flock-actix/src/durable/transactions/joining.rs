@@ -8,18 +8,20 @@ use tokio::sync::oneshot;
 
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
-use crate::durable::transactions::unnamed_birds::Misses;
+use crate::durable::transactions::acquire::{
+    Acquired, acquire_all, wait_until_free, wait_until_later_birds_are_free,
+};
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::hold::{Hold, Purpose};
-use crate::durable::transactions::limits::TAKE_WITHIN;
-use crate::durable::transactions::wait_queues::{LONG_WAIT, WaitQueues, Reply, Waiter, QueueKey};
 use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::limits::TAKE_WITHIN;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
-use crate::durable::transactions::round::{Round, Membership};
+use crate::durable::transactions::round::{Membership, Round};
 use crate::durable::transactions::siblings::Sibling;
-use crate::durable::transactions::acquire::{Acquired, wait_until_free, wait_until_later_birds_are_free, acquire_all};
+use crate::durable::transactions::unnamed_birds::Misses;
+use crate::durable::transactions::wait_queues::{LONG_WAIT, QueueKey, Reply, WaitQueues, Waiter};
 use crate::durable::transactions::{optimistic, round_scheduler};
 use crate::durable::turns::Turns;
-use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::runtime::bugs::{Bug, planted};
@@ -84,7 +86,10 @@ impl Joining {
         }
     }
 
-    pub(super) async fn join(&mut self, timer: &mut LeaseTimer) -> Result<Acquired<Membership>, AttemptError> {
+    pub(super) async fn join(
+        &mut self,
+        timer: &mut LeaseTimer,
+    ) -> Result<Acquired<Membership>, AttemptError> {
         let plan = self.plan.clone();
         if self.may_try() {
             let sibling = Sibling::of(&plan);
@@ -191,8 +196,9 @@ impl Joining {
             round_scheduler::start(&self.plan, self.queues_for.clone());
         }
         let entry = QueueEntry { wait_queues, queue_key, ticket: self.ticket };
-        let shed_anyway_at =
-            self.shed_after.map(|after| since + after.saturating_mul(SHED_ANYWAY_FACTOR).max(LONG_WAIT));
+        let shed_anyway_at = self
+            .shed_after
+            .map(|after| since + after.saturating_mul(SHED_ANYWAY_FACTOR).max(LONG_WAIT));
         let until = || shed_anyway_at.unwrap_or(Time::NEVER);
         let reply = match timer.wait_while(until, &mut replied).await.transpose() {
             Some(reply) => reply,
@@ -213,7 +219,9 @@ impl Joining {
         let now = plan.plane.now();
         let is_first = self.mode == Mode::FIRST;
         let mut pings = Vec::new();
-        for bird in plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now))) {
+        for bird in
+            plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now)))
+        {
             let ping =
                 wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
             // The bird that it queues for needn't answer. That one is woken only because nests don't remember the
@@ -254,7 +262,11 @@ impl Mode {
     }
 }
 
-fn begin_lone_round(plan: &Arc<Plan>, acquired: Acquired<Vec<Hold>>, sibling: Option<Sibling>) -> Acquired<Membership> {
+fn begin_lone_round(
+    plan: &Arc<Plan>,
+    acquired: Acquired<Vec<Hold>>,
+    sibling: Option<Sibling>,
+) -> Acquired<Membership> {
     match acquired {
         Acquired::Holds(holds) => {
             Acquired::Holds(Membership::alone(Round::new(vec![plan.clone()], holds, sibling)))

@@ -1,8 +1,8 @@
 //! What one nest keeps for all its transactions.
 
 use std::collections::HashSet;
-use std::sync::atomic::AtomicUsize;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicUsize;
 
 use flock_proto::Time;
 

@@ -1,10 +1,10 @@
 //! What health, the metrics, the inspector and repairs need of transactions.
 
 use crate::durable::storage::Storage;
-use crate::durable::transactions::wait_queues::Crowded;
 pub(crate) use crate::durable::transactions::scope::refuse_request;
 #[cfg(feature = "metrics")]
 use crate::durable::transactions::stats::Stats;
+use crate::durable::transactions::wait_queues::Crowded;
 
 pub(crate) fn most_crowded(storage: &Storage) -> Option<Crowded> {
     storage.transactions.wait_queues.most_crowded(storage.clocks.now())

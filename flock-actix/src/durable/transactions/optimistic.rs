@@ -9,10 +9,10 @@ use std::task::Poll;
 
 use smallvec::SmallVec;
 
+use crate::durable::transactions::acquire::Acquired;
 use crate::durable::transactions::hold::{self, Granted, Hold};
 use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::Plan;
-use crate::durable::transactions::acquire::Acquired;
 use crate::error::CallError;
 
 /// `None` if a bird has refused, failed or stayed silent. No bird is held then.

@@ -72,8 +72,10 @@ pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, Store
     if matches!(why, Why::Move | Why::NestLost) {
         return has_note(storage).await;
     }
-    let lost =
-        storage.directory.as_ref().map_or_else(Vec::new, |directory| directory.lost_nests(ORPHANS_LIVE_FOR));
+    let lost = storage
+        .directory
+        .as_ref()
+        .map_or_else(Vec::new, |directory| directory.lost_nests(ORPHANS_LIVE_FOR));
     Ok(!lost.is_empty() && has_note(storage).await? && !have_left_cleanly(storage, &lost).await?)
 }
 

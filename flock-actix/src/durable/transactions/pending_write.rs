@@ -80,7 +80,11 @@ impl PendingWrite {
         let old = self.turns.gate();
         let storage = old.storage().clone();
         // The store would take the transaction for a repeat of a fence with the same stamp.
-        let stamps = if planted(Bug::EqualFence) { self.stamp.wrapping_sub(1) } else { storage.random().cast_signed() };
+        let stamps = if planted(Bug::EqualFence) {
+            self.stamp.wrapping_sub(1)
+        } else {
+            storage.random().cast_signed()
+        };
         // The old gate would release the transaction's jobs and events.
         let gate =
             Gate::with_stamps(stamps, storage, old.name().clone(), old.species(), Base::of(row));

@@ -123,7 +123,8 @@ impl Plan {
 
     /// Fails if the actor of one of these birds polls the transaction. Once held, it would stop doing so.
     pub(super) fn refuse_own_bird(&self, birds: &[BirdName]) -> Result<(), TransactionRefusal> {
-        let turns = Turns::current().filter(|turns| Arc::ptr_eq(turns.gate().storage(), &self.storage));
+        let turns =
+            Turns::current().filter(|turns| Arc::ptr_eq(turns.gate().storage(), &self.storage));
         let own = turns.and_then(|turns| birds.iter().find(|bird| *bird == turns.gate().name()));
         own.map_or(Ok(()), |bird| Err(TransactionRefusal::OwnBird(bird.as_str().into())))
     }
@@ -183,7 +184,9 @@ impl Key {
     pub(super) fn outcome(&self, receipt: &Bytes) -> Result<Bytes, CallError> {
         let first = CallReceipt::decode(receipt)?;
         let is_repeat = first.digest == self.digest
-            || codec::had_digest(&self.request, &[], |earlier| earlier ^ id_of(self.name) == first.digest);
+            || codec::had_digest(&self.request, &[], |earlier| {
+                earlier ^ id_of(self.name) == first.digest
+            });
         match first.outcome {
             Some(Err(gone @ (CallError::Erased | CallError::Discarded))) => Err(gone),
             Some(outcome) if is_repeat => outcome,

@@ -6,10 +6,10 @@
 
 use std::rc::Rc;
 
-use crate::durable::transactions::held_birds::StepReceiver;
 use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
+use crate::durable::transactions::held_birds::StepReceiver;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, STEP_REFUSED, Step, PendingReply, Verdict, not_stored,
+    self, Checked, Dialect, PendingReply, STEP_REFUSED, Step, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::error::CallError;

@@ -8,17 +8,17 @@ use tokio::sync::oneshot;
 
 use crate::durable::signals::wake;
 use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::hold::{Hold, Purpose, RunToCompletion, all};
+use crate::durable::transactions::lease_timer::{LeaseTimer, Leases};
 use crate::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
 use crate::durable::transactions::members::{MemberOutcomes, Members};
-use crate::durable::transactions::lease_timer::{Leases, LeaseTimer};
-use crate::durable::transactions::round_birds::BirdUsage;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round_birds::BirdUsage;
 use crate::durable::transactions::round_state::{Returned, RoundState};
 use crate::durable::transactions::siblings::Sibling;
 use crate::durable::transactions::wire::{Checked, Handed, SentWrite, Step, Verdict};
 use crate::durable::transactions::{group, part_receipts};
-use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Write;
@@ -108,7 +108,8 @@ impl Membership {
             }
             Role::Shared(outcome) => {
                 let told = timer.wait_until(Time::NEVER, outcome).await;
-                told.inspect_err(|_| self.role = Role::Detached)?.unwrap_or(Err(AttemptError::Evicted))
+                told.inspect_err(|_| self.role = Role::Detached)?
+                    .unwrap_or(Err(AttemptError::Evicted))
             }
             Role::Detached | Role::Left => Err(AttemptError::Evicted),
         }
@@ -137,7 +138,10 @@ impl Round {
     }
 
     /// Call this when all members have ended. They may be answered once the returned future has resolved.
-    pub(super) async fn finish(self, timer: &mut LeaseTimer) -> Result<RunToCompletion<()>, AttemptError> {
+    pub(super) async fn finish(
+        self,
+        timer: &mut LeaseTimer,
+    ) -> Result<RunToCompletion<()>, AttemptError> {
         let closing = self.free_unused_birds();
         let plane = closing.plan().plane.clone();
         if closing.plan().key.is_none() || closing.needed.is_empty() {
@@ -167,7 +171,13 @@ impl Round {
                 idle.push(hold);
             }
         }
-        Closing { round_state: self.round_state.clone(), outcomes, needed, idle, sibling: self.sibling.take() }
+        Closing {
+            round_state: self.round_state.clone(),
+            outcomes,
+            needed,
+            idle,
+            sibling: self.sibling.take(),
+        }
     }
 }
 

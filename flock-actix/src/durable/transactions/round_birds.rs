@@ -77,7 +77,8 @@ impl BirdUsage {
 
 impl RoundBirds {
     pub(super) fn new(plans: &[Arc<Plan>], holds: Vec<Hold>) -> Self {
-        let held = holds.into_iter().map(|hold| RoundBird::new(hold.bird.clone(), HoldState::Held(hold)));
+        let held =
+            holds.into_iter().map(|hold| RoundBird::new(hold.bird.clone(), HoldState::Held(hold)));
         let mut places = Self(held.collect());
         for (member, plan) in plans.iter().enumerate() {
             for bird in &plan.birds {
@@ -109,7 +110,13 @@ impl RoundBirds {
         }
         used.users.add(member);
         let call_order = Semaphore::new(1);
-        accesses.push(Arc::new(MemberAccess { member, index, is_found, call_order, changed: Notify::new() }));
+        accesses.push(Arc::new(MemberAccess {
+            member,
+            index,
+            is_found,
+            call_order,
+            changed: Notify::new(),
+        }));
         accesses.last().cloned()
     }
 
@@ -143,13 +150,18 @@ impl RoundBirds {
     }
 
     pub(super) fn rely_on_all(&mut self, member: usize) {
-        for RoundBird { used, .. } in self.0.iter_mut().filter(|entry| entry.used.users.has(member)) {
+        for RoundBird { used, .. } in self.0.iter_mut().filter(|entry| entry.used.users.has(member))
+        {
             used.guards_query_of.add(member);
         }
     }
 
     /// Returns those to wake. If the round has ended meanwhile, this frees the bird.
-    pub(super) fn on_taken(&mut self, access: &MemberAccess, hold: Option<Hold>) -> Vec<Arc<MemberAccess>> {
+    pub(super) fn on_taken(
+        &mut self,
+        access: &MemberAccess,
+        hold: Option<Hold>,
+    ) -> Vec<Arc<MemberAccess>> {
         let Some(index) = self.0.get_mut(access.index) else { return Vec::new() };
         entry.hold_state = hold.map_or(HoldState::Missed, HoldState::Held);
         entry.accesses.clone()
@@ -172,7 +184,9 @@ impl RoundBirds {
     }
 
     fn position(&self, bird: &BirdTarget) -> Option<usize> {
-        self.0.iter().position(|entry| entry.bird.hash() == bird.hash() && entry.bird.name() == bird.name())
+        self.0
+            .iter()
+            .position(|entry| entry.bird.hash() == bird.hash() && entry.bird.name() == bird.name())
     }
 
     fn add(&mut self, bird: &BirdTarget) -> Option<usize> {

@@ -12,16 +12,18 @@ use tokio::time::timeout;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::hold::{self, Hold, Purpose};
-use crate::durable::transactions::limits::ROUND_WITHIN;
-use crate::durable::transactions::wait_queues::{Reply, Waiter, QueueKey};
-use crate::durable::transactions::lease_timer::LeaseTimer;
-use crate::durable::transactions::plan::{BirdTarget, Plan};
-use crate::durable::transactions::round::{Round, Membership};
-use crate::durable::transactions::round_size::RoundReport;
+use crate::durable::transactions::acquire::{
+    Acquired, acquire_all, wait_until_later_birds_are_free,
+};
 use crate::durable::transactions::admission;
-use crate::durable::transactions::acquire::{Acquired, wait_until_later_birds_are_free, acquire_all};
 use crate::durable::transactions::attempt_error::AttemptError;
+use crate::durable::transactions::hold::{self, Hold, Purpose};
+use crate::durable::transactions::lease_timer::LeaseTimer;
+use crate::durable::transactions::limits::ROUND_WITHIN;
+use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round::{Membership, Round};
+use crate::durable::transactions::round_size::RoundReport;
+use crate::durable::transactions::wait_queues::{QueueKey, Reply, Waiter};
 use crate::durable::transactions::wire::STEP_REFUSED;
 use crate::error::CallError;
 
@@ -40,7 +42,12 @@ type OutcomeSender = oneshot::Sender<Result<(), AttemptError>>;
 
 pub(super) fn start(first: &Plan, birds: Vec<BirdTarget>) {
     let queue_key = QueueKey::new(first, &birds);
-    let scheduler = RoundScheduler { plane: first.plane.clone(), storage: first.storage.clone(), queue_key, birds };
+    let scheduler = RoundScheduler {
+        plane: first.plane.clone(),
+        storage: first.storage.clone(),
+        queue_key,
+        birds,
+    };
     first.plane.spawn(scheduler.run());
 }
 
@@ -99,7 +106,8 @@ impl RoundScheduler {
             return;
         }
         wait_queues.note_held(holds.iter().map(|hold| &hold.bird), self.plane.now());
-        let round = Round::new(members.iter().map(|member| member.plan.clone()).collect(), holds, None);
+        let round =
+            Round::new(members.iter().map(|member| member.plan.clone()).collect(), holds, None);
         let report = match <[_; 1]>::try_from(members) {
             Ok([only]) => {
                 only.tell(Reply::Membership(Membership::alone(round)));
@@ -110,7 +118,12 @@ impl RoundScheduler {
         wait_queues.note_round(&self.queue_key, &report);
     }
 
-    async fn lead(&self, round: Round, members: Vec<Waiter>, timer: &mut LeaseTimer) -> RoundReport {
+    async fn lead(
+        &self,
+        round: Round,
+        members: Vec<Waiter>,
+        timer: &mut LeaseTimer,
+    ) -> RoundReport {
         let round_state = round.round_state.clone();
         timer.leases = round_state.leases.clone();
         let member_count = members.len();
@@ -148,7 +161,11 @@ impl RoundScheduler {
 }
 
 /// Returns those whose closures have returned in time. The others are evicted.
-async fn run_closures(round: &Round, members: Vec<Waiter>, timer: &mut LeaseTimer) -> Vec<OutcomeSender> {
+async fn run_closures(
+    round: &Round,
+    members: Vec<Waiter>,
+    timer: &mut LeaseTimer,
+) -> Vec<OutcomeSender> {
     let round_state = &round.round_state;
     let mut senders = Vec::with_capacity(members.len());
     for (number, member) in members.into_iter().enumerate() {

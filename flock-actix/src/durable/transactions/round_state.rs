@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio::sync::Notify;
 
+use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::hold::{self, Hold, RunToCompletion};
+use crate::durable::transactions::lease_timer::Leases;
 use crate::durable::transactions::limits::RUN_WITHIN;
 use crate::durable::transactions::members::{MemberOutcomes, Members};
-use crate::durable::transactions::lease_timer::Leases;
-use crate::durable::transactions::round_birds::{MemberAccess, Next, RoundBirds, BirdUsage};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
+use crate::durable::transactions::round_birds::{BirdUsage, MemberAccess, Next, RoundBirds};
 use crate::durable::transactions::wire::{Form, KeyedAnswer, MethodAnswer, MethodCall, Step};
-use crate::durable::transactions::attempt_error::AttemptError;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -244,18 +244,31 @@ impl RoundState {
 }
 
 impl State {
-    fn access(&mut self, member: usize, bird: &BirdTarget) -> Result<Arc<MemberAccess>, AttemptError> {
+    fn access(
+        &mut self,
+        member: usize,
+        bird: &BirdTarget,
+    ) -> Result<Arc<MemberAccess>, AttemptError> {
         self.check_running(member)?;
         self.birds.access(member, bird).ok_or_else(|| missed(bird))
     }
 
-    fn next(&mut self, access: &MemberAccess, plan: &Plan, bird: &BirdTarget) -> Result<Next, AttemptError> {
+    fn next(
+        &mut self,
+        access: &MemberAccess,
+        plan: &Plan,
+        bird: &BirdTarget,
+    ) -> Result<Next, AttemptError> {
         self.check_running(access.member)?;
         Ok(self.birds.next(access, plan, bird, self.running)?)
     }
 
     fn check_running(&self, member: usize) -> Result<(), AttemptError> {
-        if self.running.has(member) { Ok(()) } else { Err(self.error_for(member, AttemptError::Evicted)) }
+        if self.running.has(member) {
+            Ok(())
+        } else {
+            Err(self.error_for(member, AttemptError::Evicted))
+        }
     }
 
     fn error_for(&self, member: usize, error: AttemptError) -> AttemptError {

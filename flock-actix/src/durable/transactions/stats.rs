@@ -149,7 +149,8 @@ impl Stats {
     #[cfg(feature = "http")]
     pub(crate) fn waited_for(&self, now: Time) -> Vec<WaitedFor> {
         let waits = lock(&self.waits);
-        let recent = waits.periods.iter().filter(|period| period.number + 1 >= Period::number_at(now));
+        let recent =
+            waits.periods.iter().filter(|period| period.number + 1 >= Period::number_at(now));
         recent.flat_map(|period| &period.top_birds).map(|top| top.bird.clone()).collect()
     }
 }

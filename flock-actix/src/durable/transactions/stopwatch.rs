@@ -60,7 +60,11 @@ impl Stopwatch {
 
     /// When the birds must be freed if nothing else happens.
     pub(super) fn deadline(&self, budget: Duration) -> Time {
-        let next = if self.has_open_calls() { self.progress + ANSWER_WITHIN } else { self.read_at + budget.saturating_sub(self.used) };
+        let next = if self.has_open_calls() {
+            self.progress + ANSWER_WITHIN
+        } else {
+            self.read_at + budget.saturating_sub(self.used)
+        };
         next.min(self.began + RUN_WITHIN)
     }
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
+use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::limits::{
     FIND_WITHIN, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN,
 };
-use crate::durable::transactions::lease_timer::LeaseTimer;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;

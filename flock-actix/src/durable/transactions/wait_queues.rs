@@ -10,9 +10,9 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Hlc, SpeciesId, Time};
 use tokio::sync::oneshot;
 
+use crate::durable::transactions::fairness::Fairness;
 use crate::durable::transactions::limits::{MAX_BIRDS_IN_ROUND, MAX_MEMBERS, STUCK_AFTER};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
-use crate::durable::transactions::fairness::Fairness;
 use crate::durable::transactions::round::Membership;
 use crate::durable::transactions::round_size::{RoundReport, RoundSize};
 use crate::error::CallError;
@@ -142,7 +142,9 @@ impl WaitQueues {
         let shared = plan.birds.iter().rev().filter_map(|bird| {
             Some((bird, demands.get(&bird.hash()).filter(|demand| demand.transactions > 1)?))
         });
-        shared.max_by_key(|(_, demand)| (demand.transactions, demand.has_queue)).map(|(bird, _)| bird.clone())
+        shared
+            .max_by_key(|(_, demand)| (demand.transactions, demand.has_queue))
+            .map(|(bird, _)| bird.clone())
     }
 
     pub(super) fn is_named(&self, bird: &BirdTarget) -> bool {
@@ -162,7 +164,12 @@ impl WaitQueues {
     }
 
     /// Refuses a newcomer before it wakes any bird, if a whole round waits and is already late.
-    pub(super) fn admit(&self, queue_key: &QueueKey, aim: Duration, now: Time) -> Result<(), CallError> {
+    pub(super) fn admit(
+        &self,
+        queue_key: &QueueKey,
+        aim: Duration,
+        now: Time,
+    ) -> Result<(), CallError> {
         let mut state = lock(&self.0);
         let full = state.queues.get(queue_key).filter(|queue| queue.waiters.len() >= MAX_MEMBERS);
         if full.and_then(Queue::oldest).is_some_and(|oldest| now.since(oldest.since) > aim) {
@@ -175,7 +182,10 @@ impl WaitQueues {
     /// Returns whether the queue is new, and so needs a scheduler.
     pub(super) fn push(&self, queue_key: &QueueKey, ticket: u64, waiter: Waiter) -> bool {
         let mut state = lock(&self.0);
-        state.demands.entry(queue_key.first().hash64()).and_modify(|demand| demand.has_queue = true);
+        state
+            .demands
+            .entry(queue_key.first().hash64())
+            .and_modify(|demand| demand.has_queue = true);
         let is_new = !state.queues.contains_key(queue_key);
         state.queues.entry(queue_key.clone()).or_default().insert(ticket, waiter);
         is_new
@@ -204,7 +214,8 @@ impl WaitQueues {
     /// The newest transaction in a queue. Removes the queue if it is empty.
     pub(super) fn newest_or_close(&self, queue_key: &QueueKey) -> Option<Arc<Plan>> {
         let queues = &mut lock(&self.0).queues;
-        let newest = queues.get(queue_key)?.waiters.values().next_back().map(|waiter| waiter.plan.clone());
+        let newest =
+            queues.get(queue_key)?.waiters.values().next_back().map(|waiter| waiter.plan.clone());
         if newest.is_none() {
             queues.remove(queue_key);
         }
@@ -223,7 +234,8 @@ impl WaitQueues {
     pub(super) fn take_members(&self, queue_key: &QueueKey, now: Time) -> Vec<Waiter> {
         let mut state = lock(&self.0);
         let size = state.demands.get(&queue_key.first().hash64()).map(|demand| demand.size);
-        let mut selection = Selection { free_slots: size.unwrap_or_default().members, ..Selection::default() };
+        let mut selection =
+            Selection { free_slots: size.unwrap_or_default().members, ..Selection::default() };
         let Some(queue) = state.queues.get_mut(queue_key) else { return Vec::new() };
         selection.is_for_sharers = queue.fairness.favours_sharers(now);
         let mut members = selection.fill_from(queue);
@@ -253,7 +265,9 @@ impl WaitQueues {
         let shed = refusal.as_ref().filter(|(_, at)| now.since(*at) < SHOWN_FOR);
         let oldest = queues
             .iter()
-            .filter_map(|(queue_key, queue)| Some((queue.oldest()?.since, state.busiest_of(queue_key))))
+            .filter_map(|(queue_key, queue)| {
+                Some((queue.oldest()?.since, state.busiest_of(queue_key)))
+            })
             .filter(|(since, _)| now.since(*since) >= LONG_WAIT)
             .min();
         let bird = shed.map(|(bird, _)| bird).or(oldest.map(|(_, bird)| bird))?;
@@ -265,7 +279,8 @@ impl WaitQueues {
 
 impl State {
     fn busiest_of<'a>(&self, queue_key: &'a QueueKey) -> &'a BirdName {
-        let demand = |bird: &&BirdName| self.demands.get(&bird.hash64()).map(|demand| demand.transactions);
+        let demand =
+            |bird: &&BirdName| self.demands.get(&bird.hash64()).map(|demand| demand.transactions);
         queue_key.birds.iter().map(|(bird, _)| bird).max_by_key(demand).unwrap_or(queue_key.first())
     }
 

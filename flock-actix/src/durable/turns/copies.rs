@@ -54,17 +54,19 @@ struct Watched {
 impl Copies {
     /// Keeps the state, and all entries that the turn of `hatch` changes along with it.
     pub(crate) fn before_upgrade(&mut self) {
-        self.watch(|it| it.is_upgrading = true);
+        self.watch(|watched| watched.is_upgrading = true);
     }
 
     /// Keeps the stored state when a turn first writes it.
     pub(crate) fn watch_state(&mut self) {
-        self.watch(|it| it.lossy.state.clone_from(&it.loaded.state));
+        self.watch(|watched| watched.lossy.state.clone_from(&watched.loaded.state));
     }
 
     /// Keeps the entry with this key of the store when a turn first changes or removes it.
     pub(crate) fn watch_entry(&mut self, key: Bytes) {
-        self.watch(|it| it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned()));
+        self.watch(|watched| {
+            watched.lossy.set_entry(key.clone(), watched.loaded.entries.get(&key).cloned())
+        });
     }
 
     /// Keeps the value that a patch replaces in the open turn.
@@ -111,7 +113,7 @@ impl Copies {
 
     /// Whether the open turn keeps all that it overwrites anyway.
     pub(super) fn is_upgrading(&self) -> bool {
-        self.watched.as_ref().is_some_and(|it| it.is_upgrading)
+        self.watched.as_ref().is_some_and(|watched| watched.is_upgrading)
     }
 
     /// Keeps the last values that fit their way back. `effects` are those of the bird before this turn.
@@ -148,10 +150,10 @@ impl Copies {
     }
 
     pub(super) fn on_hatched(&mut self) {
-        if let Some(watched) = self.watched.as_mut().filter(|it| !it.is_upgrading) {
+        if let Some(watched) = self.watched.as_mut().filter(|watched| !watched.is_upgrading) {
             watched.loaded = Content::default();
         }
-        self.watched.take_if(|it| it.is_done());
+        self.watched.take_if(|watched| watched.is_done());
     }
 
     /// Takes the place of [`Participant::seal`], after all others have sealed `state` and `changes`.
@@ -182,7 +184,7 @@ impl Copies {
         let Some(watched) = &mut self.watched else { return };
         let overwritten = watched.overwritten(state, changes);
         watched.keep(turn, &mut self.mark, overwritten, changes);
-        self.watched.take_if(|it| it.is_done());
+        self.watched.take_if(|watched| watched.is_done());
     }
 }
 
@@ -221,15 +223,17 @@ impl Watched {
         let lost_state = self.lossy.state.take_if(|old| Some(&*old) != state);
         let lost_entries = take_touched(&mut self.lossy.entries, changes);
         if !std::mem::take(&mut self.is_upgrading) {
-            let entries = lost_entries.into_iter().map(|(key, it)| Part::Entry(key, Some(it)));
-            let state = lost_state.map(|it| Part::State(Some(it)));
+            let entries =
+                lost_entries.into_iter().map(|(key, value)| Part::Entry(key, Some(value)));
+            let state = lost_state.map(|state| Part::State(Some(state)));
             return (Reason::ChangedType, state.into_iter().chain(entries).collect());
         }
         let before = std::mem::take(&mut self.loaded);
         let mut after = Content { state: state.cloned(), entries: before.entries.clone() };
         take_touched(&mut after.entries, changes);
-        changes.entries.iter().for_each(|(key, it)| after.set_entry(key.clone(), it.clone()));
-        let [from, to] = [&before, &after].map(|it| it.state.as_ref().map_or(0, |it| it.version));
+        changes.entries.iter().for_each(|(key, value)| after.set_entry(key.clone(), value.clone()));
+        let [from, to] = [&before, &after]
+            .map(|content| content.state.as_ref().map_or(0, |state| state.version));
         (Reason::Upgrade { from, to, left: after.digest() }, before.parts_unlike(&after))
     }
 
@@ -263,7 +267,7 @@ fn take_touched(entries: &mut BTreeMap<Bytes, Bytes>, changes: &Changes) -> Vec<
         return std::mem::take(entries).into_iter().collect();
     }
     let mut taken: Vec<_> =
-        changes.entries.keys().filter_map(|it| entries.remove_entry(it)).collect();
+        changes.entries.keys().filter_map(|key| entries.remove_entry(key)).collect();
     for range in &changes.cleared_ranges {
         taken.extend(entries.extract_if(range.clone(), |_, _| true));
     }

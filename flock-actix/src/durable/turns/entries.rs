@@ -184,8 +184,9 @@ where
             let merged = unknown.and_then(|unknown| unknown.write_entry(&key, value, &changes));
             let value =
                 merged.map_or_else(|| way_back::encode("a value", Format::Extended, value), Ok);
-            let value =
-                value.and_then(|it| within(map.max_value, it, "a value")).map_err(unstorable)?;
+            let value = value
+                .and_then(|bytes| within(map.max_value, bytes, "a value"))
+                .map_err(unstorable)?;
             Limit::ValueBytes.watch(gate, value.len(), map.max_value);
             changes.entries.insert(key, Some(value));
         }
@@ -203,7 +204,7 @@ where
         let map = RefCell::borrow(self);
         let Some(undo) = &map.undo else { return Vec::new() };
         let before = undo.before.iter().filter_map(|(key, value)| {
-            let key = encode_key(key).ok().filter(|it| keys.contains(it))?;
+            let key = encode_key(key).ok().filter(|key| keys.contains(key))?;
             let value = (undo.decode)(value.as_ref()?.as_ref().ok()?).ok()?;
             Some((key, way_back::encode("a value", Format::Extended, &value).ok()?))
         });
@@ -238,7 +239,8 @@ where
         for (key, before) in std::mem::take(&mut undo.before) {
             let before = before.map(|bytes| (undo.decode)(&bytes?)).transpose();
             map.all.remove(&key);
-            map.all.extend(before.map_err(|error| error.text().to_owned())?.map(|it| (key, it)));
+            map.all
+                .extend(before.map_err(|error| error.text().to_owned())?.map(|value| (key, value)));
         }
         map.forget_turn();
         Ok(())

@@ -40,7 +40,7 @@ impl Turns {
     pub(super) fn resume_others(&self) {
         if let Some(waiting) = self.waiting.take() {
             waiting.tasks.into_iter().for_each(Waker::wake);
-            waiting.changes.into_iter().for_each(|it| self.gate.add_change(it));
+            waiting.changes.into_iter().for_each(|change| self.gate.add_change(change));
         }
     }
 

@@ -198,9 +198,10 @@ impl Machine {
 
     /// Holds the answer of a turn that has ended, or that only a guard keeps open.
     pub(super) fn hold(&mut self, answer: HeldAnswer) {
-        match self.is_guarded() {
-            true => self.waiters.push(answer),
-            false => self.unpublished.get_or_insert_default().held.push(answer),
+        if self.is_guarded() {
+            self.waiters.push(answer);
+        } else {
+            self.unpublished.get_or_insert_default().held.push(answer);
         }
     }
 
@@ -279,7 +280,9 @@ impl Machine {
         out.has_version |= makes_version;
         out.weight += changes.weight();
         out.changes.absorb(changes);
-        out.held.extend(take(&mut self.waiters).into_iter().map(|it| HeldAnswer { needs, ..it }));
+        out.held.extend(
+            take(&mut self.waiters).into_iter().map(|waiter| HeldAnswer { needs, ..waiter }),
+        );
         // While a reminder fires, the end of each turn must look whether its handler has finished.
         self.is_dirty = self.parts.reminders.is_firing();
         let was_guarded = self.is_guarded();
@@ -442,7 +445,7 @@ impl Machine {
     /// too large.
     #[inline]
     pub(crate) fn must_yield(&self) -> bool {
-        self.is_guarded() || self.unpublished.as_ref().is_some_and(|it| it.weight >= MAX_WEIGHT)
+        self.is_guarded() || self.unpublished.as_ref().is_some_and(|out| out.weight >= MAX_WEIGHT)
     }
 
     /// Whether this turn may have seen changes that were discarded.

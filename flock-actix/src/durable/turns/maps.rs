@@ -73,7 +73,7 @@ struct Usage {
 impl Maps {
     /// The entries of a map as they were loaded.
     pub(crate) fn loaded(&self, space: &KeySpace) -> Result<Vec<(Bytes, Bytes)>, String> {
-        if self.open.iter().any(|it| it.space == *space) {
+        if self.open.iter().any(|map| map.space == *space) {
             return Err(format!("the bird has {space} already; give each map a name of its own"));
         }
         if self.open.len() == MAX_MAPS {
@@ -90,8 +90,9 @@ impl Maps {
         unknown: Option<Box<UnknownFields>>,
     ) -> MapId {
         let loaded = self.loaded.remove(&space).unwrap_or_default();
-        let sizes = loaded.iter().map(|(key, it)| (xxh3_64(key), key.len() + it.len())).collect();
-        let stranded = way_back.map(|it| StrandedEntries::new(it, &loaded));
+        let sizes =
+            loaded.iter().map(|(key, value)| (xxh3_64(key), key.len() + value.len())).collect();
+        let stranded = way_back.map(|way_back| StrandedEntries::new(way_back, &loaded));
         // Most birds have one map, and a nest has many birds.
         self.open.reserve_exact(1);
         self.open.push(Map {
@@ -147,7 +148,7 @@ impl Maps {
         space: &KeySpace,
         visit: &mut Visit<'_>,
     ) -> Result<bool, String> {
-        let map = self.open.iter().find(|it| it.space == *space);
+        let map = self.open.iter().find(|map| map.space == *space);
         let map =
             map.ok_or_else(|| format!("the bird doesn't have {space}; check the option `map`"))?;
         let clears_all = self.is_changed && !self.has_map;
@@ -160,7 +161,7 @@ impl Maps {
 
     /// The ways back that sealed entries don't fit.
     pub(crate) fn stranded(&self) -> impl Iterator<Item = WayBack> {
-        self.open.iter().filter_map(|it| it.stranded.as_ref()?.any())
+        self.open.iter().filter_map(|map| map.stranded.as_ref()?.any())
     }
 
     /// Adds the last values of the entries that stop fitting their way back with the prepared changes.
@@ -169,8 +170,9 @@ impl Maps {
             let (Some(stranded), Some(changes)) = (&map.stranded, &map.prepared) else { continue };
             let before = map.entries.before_turn(&stranded.added_by(changes)).into_iter();
             let fitting = before.filter(|(_, value)| !stranded.strands(value));
-            parts
-                .extend(fitting.map(|(key, it)| Part::Entry(map.space.stored_key(&key), Some(it))));
+            parts.extend(
+                fitting.map(|(key, value)| Part::Entry(map.space.stored_key(&key), Some(value))),
+            );
         }
     }
 
@@ -187,12 +189,12 @@ impl Maps {
 
     /// The number of entries in this map before the open turn.
     pub(crate) fn sealed_len(&self, space: &KeySpace) -> usize {
-        self.open.iter().find(|it| it.space == *space).map_or(0, |it| it.sizes.len())
+        self.open.iter().find(|map| map.space == *space).map_or(0, |map| map.sizes.len())
     }
 
     /// Whether the bird has a named map in the store once the open turn is sealed.
     fn will_have_named(&self) -> bool {
-        self.has_named || self.open.iter().any(|it| it.is_changed && it.space.name().is_some())
+        self.has_named || self.open.iter().any(|map| map.is_changed && map.space.name().is_some())
     }
 
     fn check_format(&self, gate: &Gate) -> Result<(), String> {
@@ -234,7 +236,7 @@ impl Participant for Maps {
         self.check_format(turn.gate).map_err(unstorable)?;
         let mut usage = self.usage;
         let mut written = Usage::default();
-        for map in self.open.iter_mut().filter(|it| it.is_changed) {
+        for map in self.open.iter_mut().filter(|map| map.is_changed) {
             map.unknown.iter_mut().for_each(|unknown| unknown.discard());
             let changes = map.entries.changes(turn.gate, map.unknown.as_deref_mut())?;
             map.count(&changes, &mut usage, &mut written);
@@ -262,7 +264,7 @@ impl Participant for Maps {
 
     fn discard(&mut self) -> Result<(), String> {
         self.is_changed = false;
-        self.open.iter_mut().filter(|it| it.is_changed).try_for_each(|map| {
+        self.open.iter_mut().filter(|map| map.is_changed).try_for_each(|map| {
             map.is_changed = false;
             map.prepared = None;
             if planted(Bug::KeptEntries) { Ok(()) } else { map.entries.restore() }
@@ -298,7 +300,7 @@ impl Map {
         self.is_changed = false;
         self.entries.keep();
         self.unknown.iter_mut().for_each(|unknown| unknown.seal());
-        self.stranded.iter_mut().for_each(|it| it.keep(changes));
+        self.stranded.iter_mut().for_each(|stranded| stranded.keep(changes));
         if changes.clears_entries {
             self.sizes = HashMap::new();
         }

@@ -52,7 +52,7 @@ impl Participants {
     pub(super) fn left_behind(&self) -> Vec<Part> {
         let mut parts = Vec::new();
         if !self.copies.is_upgrading() {
-            parts.extend(self.state.left_behind().map(|it| Part::State(Some(it.clone()))));
+            parts.extend(self.state.left_behind().map(|state| Part::State(Some(state.clone()))));
             self.maps.add_left_behind(&mut parts);
         }
         parts
@@ -66,9 +66,10 @@ impl Participants {
 
     /// Whether the open turn changes the bird. A receipt alone doesn't create one.
     pub(crate) fn change_bird(&self) -> bool {
-        match self.row.exists() {
-            true => self.has_changes(),
-            false => self.changed() > usize::from(self.receipts.has_changes()),
+        if self.row.exists() {
+            self.has_changes()
+        } else {
+            self.changed() > usize::from(self.receipts.has_changes())
         }
     }
 }

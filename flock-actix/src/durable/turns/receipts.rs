@@ -97,9 +97,9 @@ impl Receipts {
 
     /// Takes the results of a look-up.
     pub(crate) fn learn(&mut self, keys: Vec<Bytes>, values: Vec<Option<Bytes>>, gate: &Arc<Gate>) {
-        self.filter.take_if(|it| it.is_spent(|| gate.storage().clocks.now()));
+        self.filter.take_if(|filter| filter.is_spent(|| gate.storage().clocks.now()));
         if self.filter.is_none() {
-            let in_vain = values.iter().filter(|it| it.is_none()).count();
+            let in_vain = values.iter().filter(|value| value.is_none()).count();
             let mut listing = self.listing.take().unwrap_or_default();
             self.filter = listing.advance(in_vain, self.recent().written.keys(), gate);
             self.listing = self.filter.is_none().then_some(listing);
@@ -198,8 +198,8 @@ impl Participant for Receipts {
         for (key, receipt) in std::mem::take(&mut recent.open) {
             turn.gate.rely_on_look_up(self.looked_up);
             recent.found.remove(&key);
-            self.filter.iter_mut().for_each(|it| it.add(&key));
-            self.listing.iter_mut().for_each(|it| it.add(&key));
+            self.filter.iter_mut().for_each(|filter| filter.add(&key));
+            self.listing.iter_mut().for_each(|listing| listing.add(&key));
             recent.written.insert(key.clone(), (receipt.value.clone(), turn.version));
             recent.by_version.push_back((turn.version, key.clone()));
             changes.receipts.insert(key, receipt);

@@ -40,10 +40,10 @@ impl RowPart {
 
     /// Takes the record that the earlier bird's row has now. `sleepers` removes its delivered messages.
     pub(crate) fn follow_remains(&mut self, record: Bytes, now: i64) {
-        let remains = self.unborn.as_mut().and_then(|it| it.remains.as_mut());
-        if let Some(row) = remains.filter(|it| it.record != record) {
+        let remains = self.unborn.as_mut().and_then(|unborn| unborn.remains.as_mut());
+        if let Some(row) = remains.filter(|row| row.record != record) {
             let wake_at =
-                Record::decode(&record).ok().and_then(|it| it.wake_at(row.status, || now));
+                Record::decode(&record).ok().and_then(|record| record.wake_at(row.status, || now));
             row.wake_at = wake_at.map(WakeAt::encode);
             row.record = record;
         }
@@ -53,12 +53,12 @@ impl RowPart {
     pub(crate) fn is_blank(&self) -> bool {
         self.unborn
             .as_ref()
-            .is_some_and(|it| it.remains.iter().all(|row| row.status == Status::Deleted))
+            .is_some_and(|unborn| unborn.remains.iter().all(|row| row.status == Status::Deleted))
     }
 
     /// Makes the turn that creates the row note that the name has had its first bird.
     pub(crate) fn note_take_over(&mut self, asked_at: Time) {
-        self.unborn.iter_mut().for_each(|it| it.took_over_at = Some(asked_at));
+        self.unborn.iter_mut().for_each(|unborn| unborn.took_over_at = Some(asked_at));
     }
 
     pub(crate) const fn delete(&mut self) {

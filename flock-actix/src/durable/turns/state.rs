@@ -96,14 +96,14 @@ impl StatePart {
     /// The way back, if the sealed state doesn't fit it.
     pub(crate) fn stranded(&self) -> Option<WayBack> {
         let stored = self.sealed.as_ref()?.version;
-        self.value.as_ref()?.way_back().filter(|it| it.strands(stored))
+        self.value.as_ref()?.way_back().filter(|way_back| way_back.strands(stored))
     }
 
     /// The sealed state, if the prepared one is the first that doesn't fit the way back.
     pub(super) fn left_behind(&self) -> Option<&State> {
         let next = self.prepared.as_ref()?.version;
-        let last = self.sealed.as_ref().filter(|it| it.version < next)?;
-        self.value.as_ref()?.way_back().filter(|it| it.strands(next)).map(|_| last)
+        let last = self.sealed.as_ref().filter(|sealed| sealed.version < next)?;
+        self.value.as_ref()?.way_back().filter(|way_back| way_back.strands(next)).map(|_| last)
     }
 
     /// The sealed state, if the prepared one loses a field that this build doesn't know.
@@ -115,12 +115,12 @@ impl StatePart {
     /// The sealed bytes, if they have the value's own version.
     fn restorable(&self) -> Option<&Bytes> {
         let version = self.value.as_ref()?.version();
-        self.sealed.as_ref().filter(|it| it.version == version).map(|it| &it.value)
+        self.sealed.as_ref().filter(|sealed| sealed.version == version).map(|sealed| &sealed.value)
     }
 
     /// The length of the sealed bytes.
     pub(crate) fn length(&self) -> usize {
-        self.sealed.as_ref().map_or(0, |it| it.value.len())
+        self.sealed.as_ref().map_or(0, |sealed| sealed.value.len())
     }
 
     /// About how much memory the value and its sealed bytes take. The value is weighed again only when the
@@ -152,8 +152,9 @@ impl StatePart {
     /// Makes the open turn write the state. Call this before the value changes.
     pub(crate) fn write(&mut self, turn: Turn<'_>) {
         if !std::mem::replace(&mut self.is_written, true) && self.restorable().is_none() {
-            let value = self.value.as_ref().filter(|it| it.can_restore());
-            self.initial = value.and_then(|it| Some(it.encode(turn.gate, None).ok()?.0.value));
+            let value = self.value.as_ref().filter(|value| value.can_restore());
+            self.initial =
+                value.and_then(|value| Some(value.encode(turn.gate, None).ok()?.0.value));
         }
     }
 }

@@ -104,13 +104,13 @@ impl World {
             bird.maps[map].insert(codec::decode(&key).unwrap(), codec::decode(value).unwrap());
         }
         if let Some((_, record)) = &self.row {
-            record.state.iter().for_each(|it| bird.state = codec::decode(&it.value).unwrap());
-            bird.reminders = record.reminders.own().map(|it| it.name.clone()).collect();
+            record.state.iter().for_each(|state| bird.state = codec::decode(&state.value).unwrap());
+            bird.reminders = record.reminders.own().map(|reminder| reminder.name.clone()).collect();
             bird.outbox = record
                 .outbox
                 .iter()
-                .flat_map(|it| it.messages())
-                .map(|it| it.body.clone())
+                .flat_map(|outbox| outbox.messages())
+                .map(|message| message.body.clone())
                 .collect();
         }
         bird
@@ -247,7 +247,7 @@ impl<'a> Instance<'a> {
                 .get_mut(&key)
                 .into_iter()
                 .chain(model.get_mut(&key))
-                .for_each(|it| it.clone_from(&value)),
+                .for_each(|entry| entry.clone_from(&value)),
             _ => assert_eq!(map.insert(key, value.clone()), model.insert(key, value)),
         }
     }
@@ -297,12 +297,12 @@ impl<'a> Instance<'a> {
         (self.open, self.deletes) = (self.sealed.clone(), false);
         let needs = matches!(what, "kept" | "deleted").then_some(self.machine.version());
         self.fates.extend(self.waiting.drain(..).map(|id| (id, needs)));
-        assert!(self.event.take().is_none_or(|it| it.load(Ordering::Acquire) == is_undone));
+        assert!(self.event.take().is_none_or(|flag| flag.load(Ordering::Acquire) == is_undone));
         assert_eq!(self.machine.is_halted(), !is_undone && what != "kept", "{what}");
         if !self.machine.is_halted() {
             assert_eq!(*self.state.borrow(), self.open.state);
             assert_eq!(
-                self.maps.each_ref().map(|(_, it)| it.borrow().all().clone()),
+                self.maps.each_ref().map(|(_, map)| map.borrow().all().clone()),
                 self.open.maps
             );
         }
@@ -312,22 +312,23 @@ impl<'a> Instance<'a> {
     fn commit(&mut self) {
         let (world, mut fates) = (&mut *self.world, BTreeMap::new());
         if let Some(output) = self.machine.take_output() {
-            fates.extend(output.held.iter().map(|it| (it.since, Some(it.needs))));
-            fates.extend(output.failed.iter().map(|(it, _)| (it.since, None)));
+            fates.extend(output.held.iter().map(|held| (held.since, Some(held.needs))));
+            fates.extend(output.failed.iter().map(|(held, _)| (held.since, None)));
             if let Some(version) = output.version {
-                world.row =
-                    Record::decode(&version.columns(|| 0).1).ok().map(|it| (version.status, it));
+                world.row = Record::decode(&version.columns(|| 0).1)
+                    .ok()
+                    .map(|record| (version.status, record));
                 let changes = version.changes;
                 let is_in_range =
-                    |key: &Bytes| changes.cleared_ranges.iter().any(|it| it.contains(key));
+                    |key: &Bytes| changes.cleared_ranges.iter().any(|range| range.contains(key));
                 world.entries.retain(|key, _| {
                     !changes.clears_entries
                         && !is_in_range(key)
                         && !changes.entries.contains_key(key)
                 });
-                world
-                    .entries
-                    .extend(changes.entries.into_iter().filter_map(|(key, it)| Some((key, it?))));
+                world.entries.extend(
+                    changes.entries.into_iter().filter_map(|(key, value)| Some((key, value?))),
+                );
                 world.receipts.extend(changes.receipts.into_keys().filter(|key| key[0] == b'k'));
             }
         }

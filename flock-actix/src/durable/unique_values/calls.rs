@@ -248,8 +248,9 @@ fn bird_of(
 
 // With no host at all, the transaction waits for one as usual.
 fn has_only_older_hosts(view: &View) -> bool {
-    let mut profiles = view.members().iter().flat_map(|it| &it.profile);
-    !view.is_durable(SpeciesId::of(Claim::SPECIES)) && profiles.any(|it| !it.durable.is_empty())
+    let mut profiles = view.members().iter().flat_map(|member| &member.profile);
+    !view.is_durable(SpeciesId::of(Claim::SPECIES))
+        && profiles.any(|profile| !profile.durable.is_empty())
 }
 
 // This only warns, because the old value may have been stored before the program began to use claims.

@@ -19,7 +19,8 @@ pub(super) fn of(
         return Err(TransactionRefusal::BadClaimKind);
     }
     let hash = hash::of(kind, value).or(Err(TransactionRefusal::BadClaimValue))?;
-    let name = hash.map(|it| BirdName::new(&format!("{PREFIX}{kind}.{}", HEXLOWER.encode(&it))));
+    let name =
+        hash.map(|hash| BirdName::new(&format!("{PREFIX}{kind}.{}", HEXLOWER.encode(&hash))));
     name.transpose().or(Err(TransactionRefusal::BadClaimKind))
 }
 

@@ -41,8 +41,8 @@ pub(super) fn of(table: &OwnView) -> Option<OwnView> {
 /// Whether this is the backfill of a table that has never had an optional column.
 pub(super) fn is_needless(view: &OwnView, all: &[ListedView]) -> bool {
     view.backfilled.is_some()
-        && view.kept.backfill.is_some_and(|it| !it.has_optional_columns)
-        && all.iter().all(|it| it.name != view.kept.declaration.name)
+        && view.kept.backfill.is_some_and(|backfill| !backfill.has_optional_columns)
+        && all.iter().all(|listed| listed.name != view.kept.declaration.name)
 }
 
 /// A fill leaves no gaps in other views. So a backfill waits while another build's fill could undo its work,
@@ -50,10 +50,10 @@ pub(super) fn is_needless(view: &OwnView, all: &[ListedView]) -> bool {
 pub(super) fn must_wait(view: &OwnView, all: &[ListedView]) -> bool {
     let Some(table) = &view.backfilled else { return false };
     let own = &view.kept.declaration;
-    let active = || all.iter().filter(|it| it.is_active);
-    let has_rival = active().any(|it| it.name == own.name && it.id != own.id);
+    let active = || all.iter().filter(|listed| listed.is_active);
+    let has_rival = active().any(|listed| listed.name == own.name && listed.id != own.id);
     has_rival && !planted(Bug::RivalBackfills)
-        || !active().any(|it| it.id == table.id && it.scanned_to.is_none())
+        || !active().any(|listed| listed.id == table.id && listed.scanned_to.is_none())
 }
 
 /// Call this after taking a fill's basis. A later gap in the table then makes that basis fail.
@@ -67,8 +67,8 @@ pub(super) async fn may_write(source: &Recompute) -> Result<bool, StoreError> {
 
 /// Whether the table has optional columns, and the store knows of no build with just these.
 pub(crate) fn is_new(table: &OwnView, all: &[ListedView]) -> bool {
-    let backfill = table.kept.backfill.filter(|it| it.has_optional_columns);
-    backfill.is_some_and(|own| all.iter().all(|it| it.id != own.id))
+    let backfill = table.kept.backfill.filter(|backfill| backfill.has_optional_columns);
+    backfill.is_some_and(|own| all.iter().all(|listed| listed.id != own.id))
 }
 
 /// Why this build can't share the table's rows. A column with another type or name would be `NULL` in them.

@@ -52,5 +52,5 @@ impl ColumnChange {
 }
 
 fn names(keys: &BTreeSet<String>) -> impl Iterator<Item = &str> {
-    keys.iter().filter_map(|it| it.split(':').next())
+    keys.iter().filter_map(|key| key.split(':').next())
 }

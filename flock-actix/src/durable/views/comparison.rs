@@ -108,8 +108,9 @@ impl<'a> Comparison<'a> {
         &mut self,
         store: &dyn Store,
     ) -> Result<Option<String>, StoreError> {
-        let stored = self.stored_fields.as_ref().filter(|it| it.obstacle.is_none());
-        let Some(names) = stored.map(|it| &it.defaulted).filter(|it| !it.is_empty()) else {
+        let stored = self.stored_fields.as_ref().filter(|fields| fields.obstacle.is_none());
+        let Some(names) = stored.map(|fields| &fields.defaulted).filter(|names| !names.is_empty())
+        else {
             return Ok(None);
         };
         let subtract = |FoundRow { name, position, value }| {
@@ -120,7 +121,8 @@ impl<'a> Comparison<'a> {
         if !self.with.each(subtract).await? {
             return Ok(None);
         }
-        let Outcome::Differs(why) = self.judge(store, &SortedSet::new(), |it| it.defaulted).await?
+        let Outcome::Differs(why) =
+            self.judge(store, &SortedSet::new(), |balance| balance.defaulted).await?
         else {
             return Ok(None);
         };
@@ -135,7 +137,7 @@ impl<'a> Comparison<'a> {
         };
         let whole = match columns.describe() {
             Some(difference) => Outcome::Differs(difference),
-            None => self.judge(store, &with_rows, |it| it.whole).await?,
+            None => self.judge(store, &with_rows, |balance| balance.whole).await?,
         };
         let (Outcome::Differs(difference), Some(stored), None) =
             (&whole, &self.stored_fields, columns.retyped())
@@ -165,30 +167,33 @@ impl<'a> Comparison<'a> {
         with_rows: &SortedSet<BirdName>,
         sum: fn(&Balance) -> Wrapping<u64>,
     ) -> Result<Outcome, StoreError> {
-        let unequal = self.birds.iter().filter(|(_, it)| sum(it).0 != 0);
+        let unequal = self.birds.iter().filter(|(_, balance)| sum(balance).0 != 0);
         let unequal: Vec<_> = unequal.map(|(name, _)| name.clone()).collect();
         for names in unequal.chunks(STAMPS_AT_ONCE) {
             let rows = store.preview(self.with.flock, names, Bounds::new(0, 0)).await?;
-            let rows = rows.into_iter().map(|it| it.row);
-            let is_unchanged =
-                |row: &Row| self.birds.get(&row.name).is_some_and(|it| it.stamp == row.stamp);
-            if let Some(bird) = rows.filter(is_unchanged).map(|it| it.name).min() {
+            let rows = rows.into_iter().map(|preview| preview.row);
+            let is_unchanged = |row: &Row| {
+                self.birds.get(&row.name).is_some_and(|balance| balance.stamp == row.stamp)
+            };
+            if let Some(bird) = rows.filter(is_unchanged).map(|row| row.name).min() {
                 return Ok(Outcome::Differs(format!(
                     "{bird} has other rows or keys in the stored version"
                 )));
             }
         }
-        Ok(match with_rows.iter().any(|name| unequal.binary_search(name).is_err()) {
-            true => Outcome::Same { busy: unequal.len() },
-            false => Outcome::Unknown(
+        if with_rows.iter().any(|name| unequal.binary_search(name).is_err()) {
+            Ok(Outcome::Same { busy: unequal.len() })
+        } else {
+            Ok(Outcome::Unknown(
                 "no bird has rows that stood still; check again, or check a backup",
-            ),
-        })
+            ))
+        }
     }
 
     /// Returns the known birds that have stored rows. `None` if the version lacks birds.
     async fn subtract_stored_rows(&mut self) -> Result<Option<SortedSet<BirdName>>, StoreError> {
-        let shared = self.stored_fields.as_ref().map(|it| &it.in_all_rows & &self.made_fields);
+        let shared =
+            self.stored_fields.as_ref().map(|fields| &fields.in_all_rows & &self.made_fields);
         let shared = shared.unwrap_or_default();
         let mut with_rows = SortedSet::new();
         let subtract = |FoundRow { name, position, value }| {

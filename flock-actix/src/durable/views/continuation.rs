@@ -52,23 +52,26 @@ impl Continuation {
 impl Continues {
     /// `code` is the hash of the view as it is now.
     pub(super) fn of(all: &[Continuation], flock: &str, code: u64) -> Self {
-        if all.iter().any(|it| it.code != code as u32) {
+        if all.iter().any(|text| text.code != code as u32) {
             return Self::Outdated;
         }
-        let own = all.iter().find(|it| it.flock == shape(flock, &[]) as u32);
-        own.map_or(Self::Nothing, |it| Self::Version(ViewId(it.id.cast_signed())))
+        let own = all.iter().find(|text| text.flock == shape(flock, &[]) as u32);
+        own.map_or(Self::Nothing, |text| Self::Version(ViewId(text.id.cast_signed())))
     }
 }
 
 /// The versions that these texts of `extends` name, the latest first. `None` if the view has changed since the
 /// last text. That text vouches for the earlier ones, because its version has extended theirs.
 pub(super) fn extended(all: &[Continuation], flock: &str, code: u64) -> Option<Vec<ViewId>> {
-    let is_current = |it: &Continuation| it.code == code as u32;
+    let is_current = |text: &Continuation| text.code == code as u32;
     let is_vouched_for =
-        |it: &Continuation| all.iter().any(|by| by.flock == it.flock && is_current(by));
-    let own = || all.iter().rev().filter(|it| it.flock == shape(flock, &[]) as u32);
-    let ordered = own().filter(|it| is_current(it)).chain(own().filter(|it| !is_current(it)));
-    all.iter().all(is_vouched_for).then(|| ordered.map(|it| ViewId(it.id.cast_signed())).collect())
+        |text: &Continuation| all.iter().any(|by| by.flock == text.flock && is_current(by));
+    let own = || all.iter().rev().filter(|text| text.flock == shape(flock, &[]) as u32);
+    let ordered =
+        own().filter(|text| is_current(text)).chain(own().filter(|text| !is_current(text)));
+    all.iter()
+        .all(is_vouched_for)
+        .then(|| ordered.map(|text| ViewId(text.id.cast_signed())).collect())
 }
 
 impl fmt::Display for Continuation {

@@ -39,7 +39,7 @@ impl Cursor {
         }
         self.0
             .get(CHECK_BYTES..)
-            .filter(|it| Self::at::<V>(it) == *self)
+            .filter(|position| Self::at::<V>(position) == *self)
             .map(Some)
             .ok_or(ViewError::BadCursor)
     }

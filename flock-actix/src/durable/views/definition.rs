@@ -118,7 +118,7 @@ pub(crate) struct Home<'a> {
 
 impl<'a> Home<'a> {
     pub(crate) fn new(flock: &'a str, store: &dyn Store) -> Self {
-        Self { flock, backfills: store.views().is_some_and(|it| it.backfills()) }
+        Self { flock, backfills: store.views().is_some_and(|views| views.backfills()) }
     }
 
     /// The id that a view with this [hash](Definition::shape) has here.
@@ -161,8 +161,8 @@ impl Definition {
         V: Serialize + DeserializeOwned + 'static,
     {
         let space = map.map_or(Ok(KeySpace::default()), KeySpace::named);
-        let version = codec::own_version::<V>().filter(|it| *it > 1);
-        let code = version.map_or(code, |it| shape("value", &[code, it.into()]));
+        let version = codec::own_version::<V>().filter(|version| *version > 1);
+        let code = version.map_or(code, |version| shape("value", &[code, version.into()]));
         Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
     }
 
@@ -188,14 +188,15 @@ impl Definition {
         K: Serialize + DeserializeOwned + 'static,
         V: Serialize + DeserializeOwned + 'static,
     {
-        let state = |it| {
-            let state = versioned::read::<V>(it, OldState::decode_encodable);
+        let state = |stored| {
+            let state = versioned::read::<V>(stored, OldState::decode_encodable);
             Ok(Box::new(state.map_err(|why| format!("{why:#}"))?) as _)
         };
         let rules = field_rules::of::<B>();
         let version = codec::own_version::<V>().unwrap_or(1);
         // A fill upgrades in memory, so the rows of a faulty upgrade must not outlive its repair.
-        let code = versioned::code_of::<V>().map_or(code, |it| shape("upgrade", &[code, it]));
+        let code =
+            versioned::code_of::<V>().map_or(code, |upgrade| shape("upgrade", &[code, upgrade]));
         Self {
             name: R::NAME,
             species: B::SPECIES,
@@ -411,7 +412,7 @@ fn reread<R: ViewRow>(stored: &[u8]) -> Result<Bytes, String> {
         return Err("remove `deny_unknown_fields` from the row, one release earlier".into());
     }
     let row: R = codec::decode(stored)
-        .map_err(|it| format!("make each new field an `Option`: {}", it.text()))?;
+        .map_err(|error| format!("make each new field an `Option`: {}", error.text()))?;
     codec::encode_args("a row", Format::Extended, &row)
 }
 

@@ -96,18 +96,18 @@ impl<T> Field<T> {
     pub fn json(&self, field: &T, written: &impl Serialize) -> Json {
         Ok(without_nul(match (self.cell)(field) {
             Cell::Null => Value::Null,
-            Cell::Bool(it) => it.into(),
-            Cell::Integer(it) => it.into(),
+            Cell::Bool(value) => value.into(),
+            Cell::Integer(number) => number.into(),
             Cell::Float(f64::INFINITY) => "Infinity".into(),
             Cell::Float(f64::NEG_INFINITY) => "-Infinity".into(),
-            Cell::Float(it) if it.is_nan() => "NaN".into(),
-            Cell::Float(it) => it.into(),
-            Cell::Text(it) => it.into(),
+            Cell::Float(float) if float.is_nan() => "NaN".into(),
+            Cell::Float(float) => float.into(),
+            Cell::Text(text) => text.into(),
             Cell::BySerde => match serde_json::to_value(Exact(written))? {
                 written if self.kind == ColumnType::Decimal => decimals::digits(written)?,
-                it @ (Value::Null | Value::String(_)) => it,
-                it if self.kind == ColumnType::Text => it.to_string().into(),
-                it => it,
+                json @ (Value::Null | Value::String(_)) => json,
+                json if self.kind == ColumnType::Text => json.to_string().into(),
+                json => json,
             },
         }))
     }
@@ -131,7 +131,7 @@ fn without_nul(value: Value) -> Value {
         Value::String(text) => clean(text).into(),
         Value::Array(items) => items.into_iter().map(without_nul).collect(),
         Value::Object(items) => {
-            items.into_iter().map(|(key, it)| (clean(key), without_nul(it))).collect()
+            items.into_iter().map(|(key, value)| (clean(key), without_nul(value))).collect()
         }
         other => other,
     }
@@ -186,8 +186,8 @@ macro_rules! floats {
 }
 
 floats! {
-    f32 = |it| Cell::Float(widened(*it));
-    f64 = |it| Cell::Float(*it);
-    Option<f32> = |it| it.map(widened).map_or(Cell::Null, Cell::Float);
-    Option<f64> = |it| it.map_or(Cell::Null, Cell::Float);
+    f32 = |float| Cell::Float(widened(*float));
+    f64 = |float| Cell::Float(*float);
+    Option<f32> = |float| float.map(widened).map_or(Cell::Null, Cell::Float);
+    Option<f64> = |float| float.map_or(Cell::Null, Cell::Float);
 }

@@ -98,7 +98,7 @@ impl Fill {
             self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
             let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
             let advice = "it can't be filled. Remove the error's cause, and the fill goes on.";
-            self.report(Trouble::FillFails, lasting.map(|it| Advice::with_error(advice, it)));
+            self.report(Trouble::FillFails, lasting.map(|error| Advice::with_error(advice, error)));
             sleep(LOOK_EVERY).await;
         }
     }
@@ -134,7 +134,7 @@ impl Fill {
             return Ok(None);
         }
         let listed = self.source.views()?.list(self.flock()).await?;
-        Ok(listed.into_iter().find(|it| it.id == self.id()).and_then(|it| it.scanned_to))
+        Ok(listed.into_iter().find(|view| view.id == self.id()).and_then(|view| view.scanned_to))
     }
 
     /// Returns false if the store refuses a step: it has lost earlier ones, or the view has another filler.
@@ -165,11 +165,11 @@ impl Fill {
     ) -> Result<(Option<ScanStep>, bool), StoreError> {
         let names = self.names_after(&from, BIRDS_AT_ONCE * self.throttle.scale()).await?;
         let birds = self.read(names).await?;
-        let to = birds.last().map(|it| it.name.as_str().to_owned());
+        let to = birds.last().map(|bird| bird.name.as_str().to_owned());
         let step =
             ScanStep { filler: self.nest, from, to, left: left.saturating_sub(birds.len() as u64) };
         let Filled { has_stepped, .. } = self.write(&birds, Some(&step)).await?;
-        Ok((has_stepped.then_some(step), birds.iter().any(|it| it.rows.is_err())))
+        Ok((has_stepped.then_some(step), birds.iter().any(|bird| bird.rows.is_err())))
     }
 
     async fn count_after(&self, mut after: String) -> Result<u64, StoreError> {
@@ -187,7 +187,7 @@ impl Fill {
         let species = self.source.declaration().species;
         let birds =
             self.source.storage.store.browse(self.flock(), species, after.as_ref(), limit).await?;
-        Ok(birds.into_iter().map(|it| it.name).collect())
+        Ok(birds.into_iter().map(|bird| bird.name).collect())
     }
 
     /// Goes through all gaps once, and returns whether there were any. A bird that the store refuses
@@ -211,7 +211,7 @@ impl Fill {
             let Some(last) = gaps.last() else { break };
             after = last.name.as_str().into();
             let mut names = Vec::new();
-            for gap in gaps.into_iter().filter(|it| retries || !it.has_error) {
+            for gap in gaps.into_iter().filter(|gap| retries || !gap.has_error) {
                 // After an error, the usual fill reports the cause.
                 let is_left_out = gap.has_error && !has_rival && {
                     let leave_out = left_out::leave_out(&self.source, &gap.name, has_later_version);
@@ -224,18 +224,23 @@ impl Fill {
             while !names.is_empty() {
                 let batch = async { self.write(&self.read(names.clone()).await?, None).await };
                 let Filled { accepted, .. } = self.throttle.step(batch).await?;
-                for (name, _) in names.drain(..accepted.len()).zip(accepted).filter(|(_, it)| !it) {
+                for (name, _) in names
+                    .drain(..accepted.len())
+                    .zip(accepted)
+                    .filter(|(_, is_accepted)| !is_accepted)
+                {
                     let filled = self.fill_alone(&name).await;
-                    outcome = outcome.and(
-                        filled.map_err(|it| StoreError::new(it.kind(), format!("{name}: {it}"))),
-                    );
+                    outcome = outcome.and(filled.map_err(|error| {
+                        StoreError::new(error.kind(), format!("{name}: {error}"))
+                    }));
                 }
             }
         }
         if retries {
-            match self.has_failing_birds || has_left_out {
-                true => _ = self.backoff.advance(),
-                false => self.backoff = BACKOFF,
+            if self.has_failing_birds || has_left_out {
+                self.backoff.advance();
+            } else {
+                self.backoff = BACKOFF;
             }
             self.retry_at = Instant::now() + self.backoff.next;
         }
@@ -251,25 +256,29 @@ impl Fill {
         let most_weight = WEIGHT_AT_ONCE * self.throttle.scale();
         let make = move |source: &Recompute| {
             let found: SortedMap<_, _> =
-                found.into_iter().map(|it| (it.row.name.clone(), it)).collect();
+                found.into_iter().map(|preview| (preview.row.name.clone(), preview)).collect();
             let mut names = names.into_iter();
             let mut birds = Vec::new();
             let mut weight = 0;
             while weight < most_weight
                 && let Some(name) = names.next()
             {
-                let made = found
-                    .get(&name)
-                    .and_then(|it| Some((Basis::Stamp(it.row.stamp), source.bird(it)?)));
+                let made = found.get(&name).and_then(|preview| {
+                    Some((Basis::Stamp(preview.row.stamp), source.bird(preview)?))
+                });
                 let (basis, rows) = made.unwrap_or((Basis::None, Ok(Sources::new())));
-                weight += rows.iter().flatten().map(|(_, it)| StoredRow::weigh(it)).sum::<usize>();
+                weight += rows
+                    .iter()
+                    .flatten()
+                    .map(|(_, of_source)| StoredRow::weigh(of_source))
+                    .sum::<usize>();
                 birds.push(BirdFill { name, basis, rows, rows_in: source.rows_in() });
             }
             (birds, found)
         };
         let (mut birds, found) = self.source.apart(make).await?;
         let mut made = Vec::new();
-        for bird in birds.iter_mut().filter(|it| it.rows_in.is_some()) {
+        for bird in birds.iter_mut().filter(|bird| bird.rows_in.is_some()) {
             if let Some(preview) = found.get(&bird.name) {
                 made.extend(Made::of_bird(preview, &mut bird.rows));
             }
@@ -290,8 +299,10 @@ impl Fill {
         let views = self.source.views()?;
         let mut filled = match views.fill(self.flock(), self.id(), birds, scan).await {
             Err(error) if error.culprits().is_some() => {
-                let unread: Vec<_> =
-                    birds.iter().map(|it| BirdFill { basis: Basis::None, ..it.clone() }).collect();
+                let unread: Vec<_> = birds
+                    .iter()
+                    .map(|bird| BirdFill { basis: Basis::None, ..bird.clone() })
+                    .collect();
                 views.fill(self.flock(), self.id(), &unread, scan).await?
             }
             filled => filled?,

@@ -132,7 +132,7 @@ impl Indexer {
     }
 
     fn report(&self, error: Option<StoreError>) {
-        let why = error.map(|it| Advice::with_error(LACKS_INDEX, it));
+        let why = error.map(|error| Advice::with_error(LACKS_INDEX, error));
         self.storage.views.report(self.view.name, Trouble::LacksIndex, why);
     }
 

@@ -109,8 +109,9 @@ impl Backfill {
 impl KeptView {
     /// All that a commit keeps up for this view.
     fn ids(&self) -> impl Iterator<Item = ViewId> {
-        let is_kept = |it: &ViewId| *it == self.declaration.id || !planted(Bug::ForsakenVersions);
-        self.declaration.versions().filter(is_kept).chain(self.backfill.map(|it| it.id))
+        let is_kept =
+            |version: &ViewId| *version == self.declaration.id || !planted(Bug::ForsakenVersions);
+        self.declaration.versions().filter(is_kept).chain(self.backfill.map(|backfill| backfill.id))
     }
 
     pub(crate) fn rows(&self, input: Input<'_>) -> Result<Vec<StoredRow>, String> {
@@ -137,7 +138,7 @@ impl<'a> Input<'a> {
 impl SpeciesViews {
     /// The map of each view of entries.
     pub(crate) fn maps(&self) -> impl Iterator<Item = &KeySpace> {
-        self.views.iter().filter_map(|it| match &it.source {
+        self.views.iter().filter_map(|view| match &view.source {
             Source::Entries(space) if !space.is_log() => Some(space),
             _ => None,
         })
@@ -150,7 +151,7 @@ impl NestViews {
         let mut lists = SortedMap::<_, Vec<_>>::new();
         views.for_each(|view| lists.entry(view.declaration.species).or_default().push(view));
         let of_species = |(species, views): (_, Vec<Arc<KeptView>>)| {
-            let kept = Kept::Only(views.iter().flat_map(|it| it.ids()).collect());
+            let kept = Kept::Only(views.iter().flat_map(|view| view.ids()).collect());
             (species, Arc::new(SpeciesViews { views, kept }))
         };
         self.species.get_or_init(|| lists.into_iter().map(of_species).collect());
@@ -162,7 +163,7 @@ impl NestViews {
 
     pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
         let species = self.species.get().into_iter().flat_map(SortedMap::values);
-        species.flat_map(|it| &it.views).map(|it| &it.declaration)
+        species.flat_map(|species| &species.views).map(|view| &view.declaration)
     }
 
     /// Notes a trouble for the nest's health, or its end. Logs a new one.

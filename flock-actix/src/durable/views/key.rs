@@ -57,7 +57,7 @@ pub const fn shape(name: &str, mut parts: &[u64]) -> u64 {
 
 /// Implements [`ViewKey`] by another key, which sorts in the same way.
 macro_rules! keys {
-    ($($(#[$when:meta])* $type:ty = $name:literal: $column:ident, |$it:ident| $key:expr, $cell:expr;)*) => {$(
+    ($($(#[$when:meta])* $type:ty = $name:literal: $column:ident, |$value:ident| $key:expr, $cell:expr;)*) => {$(
         $(#[$when])*
         #[diagnostic::do_not_recommend]
         impl $crate::durable::views::key::ViewKey for $type {
@@ -65,13 +65,13 @@ macro_rules! keys {
             const COLUMN: $crate::store::views::ColumnType = $crate::store::views::ColumnType::$column;
 
             fn write_key(&self, bytes: &mut Vec<u8>) {
-                let $it = self;
+                let $value = self;
                 $key.write_key(bytes);
             }
 
             fn cell(&self) -> $crate::durable::views::cell::Cell<'_> {
                 use $crate::durable::views::cell::Cell;
-                let $it = self;
+                let $value = self;
                 $cell
             }
         }
@@ -80,24 +80,24 @@ macro_rules! keys {
 use keys;
 
 keys! {
-    bool = "bool": Bool, |it| u8::from(*it), Cell::Bool(*it);
-    u8 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
-    u16 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
-    u32 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
-    u64 = "integer": Numeric, |it| u128::from(*it), Cell::numeric(*it);
-    usize = "integer": Numeric, |it| *it as u128, Cell::numeric(*it);
-    u128 = "integer": Numeric, |it| Integer { is_negative: false, size: *it }, Cell::numeric(*it);
-    i8 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
-    i16 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
-    i32 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
-    i64 = "integer": Integer, |it| i128::from(*it), Cell::Integer(*it);
-    isize = "integer": Integer, |it| *it as i128, Cell::numeric(*it);
-    i128 = "integer": Numeric, |it| Integer { is_negative: *it < 0, size: it.unsigned_abs() }, Cell::numeric(*it);
-    char = "char": Text, |it| u32::from(*it), Cell::Text(it.to_string().into());
-    String = "text": Text, |it| Text(it), Cell::Text(it.into());
-    BirdName = "text": Text, |it| Text(it.as_str()), Cell::Text(it.as_str().into());
-    Duration = "duration": Float, |it| it.as_nanos(), Cell::Float(it.as_secs_f64());
-    SystemTime = "system time": Time, |it| nanos_since_1970(*it), Cell::time(nanos_since_1970(*it));
+    bool = "bool": Bool, |value| u8::from(*value), Cell::Bool(*value);
+    u8 = "integer": Integer, |number| u128::from(*number), Cell::Integer((*number).into());
+    u16 = "integer": Integer, |number| u128::from(*number), Cell::Integer((*number).into());
+    u32 = "integer": Integer, |number| u128::from(*number), Cell::Integer((*number).into());
+    u64 = "integer": Numeric, |number| u128::from(*number), Cell::numeric(*number);
+    usize = "integer": Numeric, |number| *number as u128, Cell::numeric(*number);
+    u128 = "integer": Numeric, |number| Integer { is_negative: false, size: *number }, Cell::numeric(*number);
+    i8 = "integer": Integer, |number| i128::from(*number), Cell::Integer((*number).into());
+    i16 = "integer": Integer, |number| i128::from(*number), Cell::Integer((*number).into());
+    i32 = "integer": Integer, |number| i128::from(*number), Cell::Integer((*number).into());
+    i64 = "integer": Integer, |number| i128::from(*number), Cell::Integer(*number);
+    isize = "integer": Integer, |number| *number as i128, Cell::numeric(*number);
+    i128 = "integer": Numeric, |number| Integer { is_negative: *number < 0, size: number.unsigned_abs() }, Cell::numeric(*number);
+    char = "char": Text, |character| u32::from(*character), Cell::Text(character.to_string().into());
+    String = "text": Text, |text| Text(text), Cell::Text(text.into());
+    BirdName = "text": Text, |name| Text(name.as_str()), Cell::Text(name.as_str().into());
+    Duration = "duration": Float, |duration| duration.as_nanos(), Cell::Float(duration.as_secs_f64());
+    SystemTime = "system time": Time, |time| nanos_since_1970(*time), Cell::time(nanos_since_1970(*time));
 }
 
 struct Integer {
@@ -143,7 +143,7 @@ impl<T: ViewKey> ViewKey for Option<T> {
 
     fn write_key(&self, bytes: &mut Vec<u8>) {
         bytes.push(self.is_some().into());
-        self.iter().for_each(|it| it.write_key(bytes));
+        self.iter().for_each(|inner| inner.write_key(bytes));
     }
 
     fn write_somes(&self, bytes: &mut Vec<u8>) {

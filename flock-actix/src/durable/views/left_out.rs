@@ -41,7 +41,7 @@ pub(super) async fn leave_out(
 ) -> Result<bool, StoreError> {
     let is_backfill = source.rows_in().is_some();
     let least = if was_rolled_back || is_backfill { Reading::Unreadable } else { Reading::Newer };
-    let Some((bird, _)) = read(source, name).await?.filter(|(_, it)| *it >= least) else {
+    let Some((bird, _)) = read(source, name).await?.filter(|(_, reading)| *reading >= least) else {
         return Ok(false);
     };
     let view = source.declaration();
@@ -67,7 +67,7 @@ pub(super) async fn leave_out(
 pub(super) fn flagged(source: &Recompute) -> Vec<Flagged> {
     let view = Subject::of_view(source.declaration());
     let known = source.storage.flags.known().into_keys();
-    known.filter(|it| it.flag == Flag::LeftOutOfView && it.subject == view).collect()
+    known.filter(|flagged| flagged.flag == Flag::LeftOutOfView && flagged.subject == view).collect()
 }
 
 /// Gives a bird its rows and lowers its flag, if this build can read it now.
@@ -76,7 +76,7 @@ pub(super) async fn take_in(source: &Arc<Recompute>, flagged: Flagged) -> Result
     let basis = Basis::Stamp(bird.row.stamp);
     // A map may be too large for one write. An error leaves a gap, which the fill closes in parts.
     let rows = match source.map() {
-        None => source.apart(move |it| it.bird(&bird)).await?,
+        None => source.apart(move |source| source.bird(&bird)).await?,
         Some(_) => None,
     };
     let rows = rows.unwrap_or_else(|| Err("it is being taken in again".into()));
@@ -92,13 +92,13 @@ async fn read(
     name: &BirdName,
 ) -> Result<Option<(Preview, Reading)>, StoreError> {
     let reads = &source.storage.reads;
-    let Some(row) = reads.load(name).await?.filter(|it| it.status != Status::Deleted) else {
+    let Some(row) = reads.load(name).await?.filter(|row| row.status != Status::Deleted) else {
         return Ok(None);
     };
     let log = Record::decode(&row.record)
         .ok()
         .zip(source.map())
-        .and_then(|(it, space)| it.stored_log(space));
+        .and_then(|(record, space)| record.stored_log(space));
     let Some(log) = log else {
         let entries =
             if source.map().is_some() { reads.map(&row, None).await? } else { Some(Vec::new()) };
@@ -126,16 +126,20 @@ async fn judge(source: &Arc<Recompute>, bird: Preview) -> Result<(Preview, Readi
 
 fn reading_of(source: &Recompute, Preview { row, entries, .. }: &Preview) -> Reading {
     let decode = source.view.decoders;
-    let judge = |version: u32, is_readable: bool| match is_readable {
-        true => Reading::Readable,
-        false if version > decode.version => Reading::Newer,
-        false => Reading::Unreadable,
+    let judge = |version: u32, is_readable: bool| {
+        if is_readable {
+            Reading::Readable
+        } else if version > decode.version {
+            Reading::Newer
+        } else {
+            Reading::Unreadable
+        }
     };
     match (Record::decode(&row.record), source.map()) {
         (Err(_), _) if row.record.first() > Some(&FORMAT) => Reading::Newer,
         (Err(_), _) => Reading::Unreadable,
-        (Ok(record), None) => record.state.map_or(Reading::Readable, |it| {
-            judge(it.version, (decode.state)(OldState::new(it, source.decoder())).is_ok())
+        (Ok(record), None) => record.state.map_or(Reading::Readable, |state| {
+            judge(state.version, (decode.state)(OldState::new(state, source.decoder())).is_ok())
         }),
         (Ok(_), Some(map)) => {
             let own = entries.iter().flatten().filter(|(key, _)| KeySpace::split(key).0 == *map);

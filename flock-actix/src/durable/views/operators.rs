@@ -26,7 +26,10 @@ pub(crate) fn missing(plane: &DataPlane, storage: &Storage) -> Vec<(&'static str
         renew(plane, storage);
     }
     let progress = views.progress.last().unwrap_or_default();
-    views.declarations().map(|it| (it.name, progress.get(&it.id).map(|it| it.missing))).collect()
+    views
+        .declarations()
+        .map(|view| (view.name, progress.get(&view.id).map(|counted| counted.missing)))
+        .collect()
 }
 
 /// The progress of all views of the flock. Waits for a count no longer than `patience`.
@@ -48,7 +51,7 @@ fn renew(plane: &DataPlane, storage: &Storage) {
         let Some(views) = store.views() else { return Ok(all) };
         for view in within(QUERY_LIMIT, views.list(&flock)).await? {
             let progress = within(QUERY_LIMIT, views.progress(&flock, view.id)).await?;
-            all.extend(progress.map(|it| (view.id, it)));
+            all.extend(progress.map(|progress| (view.id, progress)));
         }
         Ok(all)
     };

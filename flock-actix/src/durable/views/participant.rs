@@ -52,7 +52,7 @@ struct Run<'a> {
 
 impl Views {
     pub(crate) fn kept(&self) -> Kept {
-        self.0.as_ref().map_or(Kept::None, |it| it.species.kept.clone())
+        self.0.as_ref().map_or(Kept::None, |open| open.species.kept.clone())
     }
 
     /// Takes the place of [`Participant::prepare`], after all others have prepared.
@@ -67,7 +67,7 @@ impl Views {
             return Ok(());
         };
         if turn.deletes {
-            open.prepared.erased = open.species.maps().map(|it| maps.sealed_len(it)).sum();
+            open.prepared.erased = open.species.maps().map(|space| maps.sealed_len(space)).sum();
             return Ok(());
         }
         let mut weight = 0;
@@ -88,7 +88,7 @@ impl Views {
                 Unsealed::Unstorable(format!("the view {name} fails, and {UNDONE}: {why}"))
             })?;
             if let Source::Entries(space) = &view.source
-                && rows.as_ref().is_some_and(|it| it.is_whole)
+                && rows.as_ref().is_some_and(|rows| rows.is_whole)
             {
                 erased += maps.sealed_len(space);
             }
@@ -104,7 +104,7 @@ fn add_rows(changes: &mut ViewChanges, view: &KeptView, rows: RowChanges) {
     if let Some(backfill) = view.backfill.filter(|_| rows.is_whole) {
         changes.rows.insert(backfill.id, RowChanges { is_whole: true, ..RowChanges::default() });
     }
-    changes.rows.extend(view.declaration.extends.iter().map(|it| (*it, rows.clone())));
+    changes.rows.extend(view.declaration.extends.iter().map(|version| (*version, rows.clone())));
     changes.rows.insert(view.declaration.id, rows);
 }
 
@@ -154,13 +154,13 @@ impl Run<'_> {
 
     fn weigh(&mut self, rows: &[StoredRow]) -> Result<(), String> {
         *self.weight += StoredRow::weigh(rows);
-        match *self.weight <= MAX_WEIGHT_PER_TURN {
-            true => Ok(()),
-            false => Err(format!(
+        if *self.weight > MAX_WEIGHT_PER_TURN {
+            return Err(format!(
                 "one turn can change {} of rows; change less at a time",
                 Size(MAX_WEIGHT_PER_TURN)
-            )),
+            ));
         }
+        Ok(())
     }
 }
 
@@ -178,14 +178,14 @@ impl Participant for Views {
 
     fn seal(&mut self, _: Turn<'_>, changes: &mut Changes) {
         if let Some(open) = &mut self.0 {
-            open.digests.iter_mut().for_each(|it| it.sealed = it.prepared);
+            open.digests.iter_mut().for_each(|digests| digests.sealed = digests.prepared);
             changes.views = std::mem::take(&mut open.prepared);
         }
     }
 
     fn discard(&mut self) -> Result<(), String> {
         if let Some(open) = &mut self.0 {
-            open.digests.iter_mut().for_each(|it| it.prepared = it.sealed);
+            open.digests.iter_mut().for_each(|digests| digests.prepared = digests.sealed);
             open.prepared = ViewChanges::default();
         }
         Ok(())

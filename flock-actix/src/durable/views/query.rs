@@ -245,10 +245,10 @@ impl<V: View, Keys> Query<V, Keys> {
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
         let decoder = self.selection.nest.plane().decoder(V::definition().decoders.rules);
         let decode = |FoundRow { name, value, .. }| {
-            decoder.read_row::<V>(&value).map_err(|it| ViewError::UnreadableRow {
+            decoder.read_row::<V>(&value).map_err(|error| ViewError::UnreadableRow {
                 view: V::NAME,
                 bird: name,
-                why: it.to_string(),
+                why: error.to_string(),
             })
         };
         Ok(Page {
@@ -285,7 +285,7 @@ impl<V: View, Keys> Query<V, Keys> {
         self.find_version().await?;
         let definition = self.definition()?;
         self.until_complete(definition.id(home)).await?;
-        match definition.backfill(home).filter(|it| it.has_optional_columns) {
+        match definition.backfill(home).filter(|backfill| backfill.has_optional_columns) {
             Some(backfill) => self.until_complete(backfill.id).await,
             None => Ok(()),
         }
@@ -297,7 +297,7 @@ impl<V: View, Keys> Query<V, Keys> {
         let look = |pause| async move {
             let progress =
                 ask(nest, pause, view, |views, flock, view| views.progress(flock, *view));
-            progress.await?.map(|it| it.missing).ok_or(ViewError::Unknown(V::NAME))
+            progress.await?.map(|progress| progress.missing).ok_or(ViewError::Unknown(V::NAME))
         };
         let mut last = look(Duration::ZERO).await?;
         let mut unchanged = Duration::ZERO;
@@ -324,10 +324,11 @@ impl<V: View, Keys> Query<V, Keys> {
         let all =
             ask(&self.selection.nest, Duration::ZERO, (), |views, flock, ()| views.list(flock))
                 .await?;
-        let name = all.iter().find(|it| it.id == view).map(|it| &it.name);
-        let has_rival =
-            all.iter().any(|it| Some(&it.name) == name && it.id != view && it.age < within);
-        Ok(has_rival && self.read(Take::First(1)).await.is_ok_and(|it| it.missing == 0))
+        let name = all.iter().find(|listed| listed.id == view).map(|listed| &listed.name);
+        let has_rival = all
+            .iter()
+            .any(|other| Some(&other.name) == name && other.id != view && other.age < within);
+        Ok(has_rival && self.read(Take::First(1)).await.is_ok_and(|found| found.missing == 0))
     }
 
     fn followed_by(&self, write: impl FnOnce(&mut Vec<u8>)) -> Range<Vec<u8>> {
@@ -433,7 +434,8 @@ async fn read_best(
     read: &Read,
     extended: &[ViewId],
 ) -> Result<Option<Found>, StoreError> {
-    let is_complete = |found: &Option<Found>| found.as_ref().is_some_and(|it| it.missing == 0);
+    let is_complete =
+        |found: &Option<Found>| found.as_ref().is_some_and(|found| found.missing == 0);
     let own = views.read(flock, read).await?;
     if !is_complete(&own) {
         for &view in extended {

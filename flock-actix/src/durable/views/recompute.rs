@@ -42,7 +42,7 @@ impl Recompute {
 
     /// The table that gets the rows, if this is a backfill.
     pub(super) fn rows_in(&self) -> Option<ViewId> {
-        self.view.backfilled.as_ref().map(|it| it.id)
+        self.view.backfilled.as_ref().map(|table| table.id)
     }
 
     pub(super) fn views(&self) -> Result<&dyn ViewStore, StoreError> {
@@ -89,12 +89,12 @@ impl Recompute {
         Some(match (self.map(), record.state) {
             (None, Some(state)) => {
                 let rows = self.view.rows_of_state(self.decoder(), name, state);
-                rows.map(|it| btree_map([(Bytes::new(), it)]))
+                rows.map(|rows| btree_map([(Bytes::new(), rows)]))
             }
             (Some(_), _) if !keys.is_empty() => {
                 let rows = |(key, value): &(Bytes, Bytes)| {
                     let rows = self.view.rows_of_entry(&self.decoder(), name, key, value)?;
-                    Some(rows.map(|it| (key.clone(), it)))
+                    Some(rows.map(|rows| (key.clone(), rows)))
                 };
                 let own = preview.entries.as_ref()?.iter().filter(|(key, _)| keys.contains(key));
                 own.filter_map(rows).collect::<Result<Vec<_>, _>>().map(btree_map)
@@ -107,9 +107,11 @@ impl Recompute {
     pub(super) fn keys(&self, record: &Record) -> Range<Bytes> {
         let keys = match self.map() {
             Some(log) if log.is_log() => {
-                record.stored_log(log).map(|it| it.keys(it.head.positions()))
+                record.stored_log(log).map(|log| log.keys(log.head.positions()))
             }
-            map => map.filter(|_| record.has_map).map(|it| it.stored_key(&[])..LOG_KEYS.into()),
+            map => {
+                map.filter(|_| record.has_map).map(|space| space.stored_key(&[])..LOG_KEYS.into())
+            }
         };
         keys.unwrap_or_default()
     }

@@ -108,7 +108,7 @@ impl<R: ViewRow> Rows<R> {
     pub(super) fn digest(&self) -> Result<Digest, String> {
         self.0.iter().try_fold(0, |sum: Digest, row| {
             let encoded = codec::encode_for("a row", Format::Extended, row);
-            let mut encoded = encoded.map_err(|it| it.text().to_owned())?;
+            let mut encoded = encoded.map_err(|error| error.text().to_owned())?;
             row.write_key(row, &mut encoded.0);
             Ok(sum.wrapping_add(xxh3_128_with_seed(&encoded.0, 0)))
         })
@@ -147,7 +147,8 @@ impl<R: ViewRow> Rows<R> {
 
 /// Adds the largest field to the error of a row that is too large.
 fn with_remedy<R: ViewRow>(why: &str, row: &R) -> String {
-    let sizes = row.cells(row).into_iter().map(|cell| cell.map_or(0, |it| it.to_string().len()));
+    let sizes =
+        row.cells(row).into_iter().map(|cell| cell.map_or(0, |value| value.to_string().len()));
     let largest = R::COLUMNS.iter().zip(sizes).max_by_key(|(_, size)| *size);
     let name = largest.map_or("", |(column, _)| column.name);
     format!("{why}; leave out its largest field, `{name}`: in a table, with `#[table(skip)]`")

@@ -29,10 +29,14 @@ pub(super) async fn compare(
     let storage = &source.storage;
     let species = source.declaration().species;
     let first = storage.store.list(&storage.flock, species, None, OF_EACH).await?;
-    let mut birds: SortedMap<_, _> = first.into_iter().map(|it| (it.name, Vec::new())).collect();
+    let mut birds: SortedMap<_, _> =
+        first.into_iter().map(|bird| (bird.name, Vec::new())).collect();
     for take in [Take::First(OF_EACH), Take::Last(OF_EACH)] {
         let Some(found) = read(source, &[FIRST_BYTE], take).await? else { return Ok(None) };
-        found.rows.into_iter().for_each(|it| birds.entry(it.name).or_default().push(it.position));
+        found
+            .rows
+            .into_iter()
+            .for_each(|row| birds.entry(row.name).or_default().push(row.position));
     }
     for (name, positions) in birds {
         if throttle.step(differs(source, &name, positions)).await? {
@@ -53,14 +57,22 @@ async fn differs(
     name: &BirdName,
     mut positions: Vec<Bytes>,
 ) -> Result<bool, StoreError> {
-    let preview = async || source.previews(std::slice::from_ref(name)).await.map(|mut it| it.pop());
+    let preview = async || {
+        source.previews(std::slice::from_ref(name)).await.map(|mut previews| previews.pop())
+    };
     let Some(before) = preview().await? else { return Ok(false) };
     let stamp = before.row.stamp;
-    let Some(Ok(rows)) = source.apart(move |it| it.bird(&before)).await? else { return Ok(false) };
+    let Some(Ok(rows)) = source.apart(move |source| source.bird(&before)).await? else {
+        return Ok(false);
+    };
     let rows: SortedMap<_, _> =
-        rows.into_values().flatten().map(|it| (it.position, it.value)).collect();
+        rows.into_values().flatten().map(|row| (row.position, row.value)).collect();
     positions.extend(
-        rows.keys().take(4).filter(|it| !positions.contains(it)).cloned().collect::<Vec<_>>(),
+        rows.keys()
+            .take(4)
+            .filter(|position| !positions.contains(position))
+            .cloned()
+            .collect::<Vec<_>>(),
     );
     // A build whose floats have another width may have written the stored rows.
     let has_floats = (source.view.define)().spelling.has_floats();
@@ -77,7 +89,7 @@ async fn differs(
             (stored, made) => stored.is_none() && made.is_none(),
         };
         if !fits {
-            return Ok(preview().await?.is_some_and(|it| it.row.stamp == stamp));
+            return Ok(preview().await?.is_some_and(|after| after.row.stamp == stamp));
         }
     }
     Ok(false)
@@ -91,7 +103,7 @@ async fn read(source: &Recompute, prefix: &[u8], take: Take) -> Result<Option<Fo
         positions: range.start.into()..range.end.into(),
         take,
     };
-    Ok(source.views()?.read(&source.storage.flock, &read).await?.filter(|it| it.missing == 0))
+    Ok(source.views()?.read(&source.storage.flock, &read).await?.filter(|found| found.missing == 0))
 }
 
 /// Builds with more or fewer columns can share the rows.

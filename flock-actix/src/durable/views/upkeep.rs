@@ -120,13 +120,13 @@ impl OwnViews {
     }
 
     fn with_rows(&self) -> impl Iterator<Item = &OwnView> {
-        self.views.iter().filter(|it| it.backfilled.is_none())
+        self.views.iter().filter(|view| view.backfilled.is_none())
     }
 
     /// Hands the views to the nest's birds, and starts the task that looks after them.
     pub(in crate::durable) fn start(self, tasks: Tasks<'_>) {
         let Tasks { plane, storage, .. } = tasks;
-        storage.views.set(self.with_rows().map(|it| it.kept.clone()));
+        storage.views.set(self.with_rows().map(|view| view.kept.clone()));
         if self.views.is_empty() {
             return;
         }
@@ -164,13 +164,14 @@ impl Upkeep {
         let flock = &storage.flock;
         let all = views.list(flock).await?;
         let mut pause = LEASE;
-        for view in own.iter().filter(|it| !backfill::is_needless(it, &all)) {
+        for view in own.iter().filter(|view| !backfill::is_needless(view, &all)) {
             let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
-            let listed = all.iter().find(|it| it.id == *id);
-            let is_filler = listed.is_some_and(|it| it.filler == self.nest);
-            let is_on_duty = is_filler && listed.is_some_and(|it| it.is_active);
-            let of_another = listed.filter(|it| it.is_active && !is_filler);
-            pause = pause.min(of_another.map_or(Duration::ZERO, |it| LEASE.saturating_sub(it.age)));
+            let listed = all.iter().find(|listed| listed.id == *id);
+            let is_filler = listed.is_some_and(|listed| listed.filler == self.nest);
+            let is_on_duty = is_filler && listed.is_some_and(|listed| listed.is_active);
+            let of_another = listed.filter(|listed| listed.is_active && !is_filler);
+            pause = pause
+                .min(of_another.map_or(Duration::ZERO, |listed| LEASE.saturating_sub(listed.age)));
             if !is_on_duty && self.duties.remove(id).is_some() {
                 storage.views.forget_troubles(name);
             }
@@ -179,9 +180,10 @@ impl Upkeep {
                 self.serve(view, &all).await?;
             }
             if is_filler {
-                let spent =
-                    all.iter().find(|it| it.name == *name && (!it.is_active || is_spent(it, view)));
-                spent.into_iter().for_each(|it| self.remove(it));
+                let spent = all.iter().find(|version| {
+                    version.name == *name && (!version.is_active || is_spent(version, view))
+                });
+                spent.into_iter().for_each(|version| self.remove(version));
             }
         }
         Ok(pause.max(LOOK_EVERY))
@@ -195,19 +197,20 @@ impl Upkeep {
         listed: Option<&ListedView>,
     ) {
         let is_due = match listed {
-            None if self.add_at.get(&own.id).is_some_and(|it| Instant::now() < *it) => return,
+            None if self.add_at.get(&own.id).is_some_and(|time| Instant::now() < *time) => return,
             None => true,
-            Some(it) => it.age > if it.filler == self.nest { RENEW_AFTER } else { LEASE },
+            Some(view) => view.age > if view.filler == self.nest { RENEW_AFTER } else { LEASE },
         };
-        let error = match is_due {
-            true => views.declare(&self.storage.flock, own, self.nest).await.err(),
-            false => None,
+        let error = if is_due {
+            views.declare(&self.storage.flock, own, self.nest).await.err()
+        } else {
+            None
         };
         if error.is_some() && listed.is_none() {
             self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
         }
-        let why =
-            error.map(|it| Advice::with_error(format!("it can't be declared. {TRIES_AGAIN}"), it));
+        let why = error
+            .map(|error| Advice::with_error(format!("it can't be declared. {TRIES_AGAIN}"), error));
         self.storage.views.report(own.name, Trouble::NotDeclared, why);
     }
 
@@ -249,7 +252,8 @@ impl Upkeep {
         // The table's own filler may be of a build with other columns, and such a build may change SQL.
         let shown = view.backfilled.as_ref().unwrap_or(declaration);
         duty.has_shown &= !has_waited;
-        let is_done = duty.has_shown && all.iter().any(|it| it.id == shown.id && it.is_shown);
+        let is_done =
+            duty.has_shown && all.iter().any(|listed| listed.id == shown.id && listed.is_shown);
         if !is_done
             && Instant::now() >= duty.show_at
             && should_show(views, flock, shown, all).await?
@@ -257,8 +261,8 @@ impl Upkeep {
             let error = views.show(flock, shown).await.err();
             duty.has_shown = error.is_none();
             duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
-            let why = error.map(|it| {
-                Advice::with_error(format!("SQL doesn't have it yet. {TRIES_AGAIN}"), it)
+            let why = error.map(|error| {
+                Advice::with_error(format!("SQL doesn't have it yet. {TRIES_AGAIN}"), error)
             });
             storage.views.report(declaration.name, Trouble::NotInSql, why);
         }
@@ -288,7 +292,7 @@ impl Upkeep {
 
 fn is_spent(version: &ListedView, view: &OwnView) -> bool {
     match view.backfilled {
-        _ if view.kept.declaration.versions().any(|it| it == version.id) => false,
+        _ if view.kept.declaration.versions().any(|own| own == version.id) => false,
         Some(_) => !version.is_in_use(),
         None => !version.is_shown && version.age > KEEP_OLD_VERSIONS,
     }
@@ -297,18 +301,20 @@ fn is_spent(version: &ListedView, view: &OwnView) -> bool {
 /// Only the later of two versions knows whether it keeps the other up.
 fn breaks_earlier_version(view: &OwnView, all: &[ListedView]) -> bool {
     let own = &view.kept.declaration;
-    let mut earlier = all.iter().take_while(|it| it.id != own.id);
+    let mut earlier = all.iter().take_while(|listed| listed.id != own.id);
     view.backfilled.is_none()
-        && earlier.any(|it| it.name == own.name && it.is_in_use() && !own.extends.contains(&it.id))
+        && earlier.any(|other| {
+            other.name == own.name && other.is_in_use() && !own.extends.contains(&other.id)
+        })
 }
 
 fn situation_of(view: &OwnView, all: &[ListedView]) -> Situation {
     let own = &view.kept.declaration;
-    let versions = || all.iter().filter(|it| it.name == own.name);
+    let versions = || all.iter().filter(|listed| listed.name == own.name);
     Situation {
-        has_scan: versions().any(|it| it.id == own.id && it.scanned_to.is_some()),
-        has_rival: versions().any(|it| it.id != own.id && it.is_in_use()),
-        has_later_version: versions().next_back().is_some_and(|it| it.id != own.id),
+        has_scan: versions().any(|version| version.id == own.id && version.scanned_to.is_some()),
+        has_rival: versions().any(|version| version.id != own.id && version.is_in_use()),
+        has_later_version: versions().next_back().is_some_and(|latest| latest.id != own.id),
         must_wait: backfill::must_wait(view, all),
     }
 }
@@ -320,10 +326,14 @@ async fn should_show(
     own: &Declaration,
     all: &[ListedView],
 ) -> Result<bool, StoreError> {
-    let is_rival = |it: &ListedView| {
-        it.name == own.name && own.versions().all(|id| id != it.id) && it.is_shown && it.is_in_use()
+    let is_rival = |other: &ListedView| {
+        other.name == own.name
+            && own.versions().all(|id| id != other.id)
+            && other.is_shown
+            && other.is_in_use()
     };
     let Some(rival) = all.iter().position(is_rival) else { return Ok(true) };
-    let is_newer = all[rival..].iter().any(|it| it.id == own.id && it.scanned_to.is_none());
+    let is_newer =
+        all[rival..].iter().any(|listed| listed.id == own.id && listed.scanned_to.is_none());
     Ok(is_newer && views.gaps(flock, own.id, "", 1).await?.is_empty())
 }

@@ -23,9 +23,12 @@ pub(super) struct Made<'a> {
 
 impl<'a> Made<'a> {
     pub(super) fn of_bird(bird: &Preview, rows: &'a mut Result<Sources, String>) -> Vec<Self> {
-        let value_of = |source: &Bytes| match source.is_empty() {
-            true => Some(Record::decode(&bird.row.record).ok()?.state?.value),
-            false => Some(bird.entries.as_ref()?.iter().find(|(key, _)| key == source)?.1.clone()),
+        let value_of = |source: &Bytes| {
+            if source.is_empty() {
+                Some(Record::decode(&bird.row.record).ok()?.state?.value)
+            } else {
+                Some(bird.entries.as_ref()?.iter().find(|(key, _)| key == source)?.1.clone())
+            }
         };
         let sources = rows.iter_mut().flatten();
         sources.filter_map(|(source, rows)| Some(Self { value: value_of(source)?, rows })).collect()
@@ -38,18 +41,21 @@ pub(super) async fn keep_fields(
     made: Vec<Made<'_>>,
 ) -> Result<(), StoreError> {
     let Some(table) = source.rows_in() else { return Ok(()) };
-    let values: Vec<_> = made.iter().map(|it| it.value.clone()).collect();
+    let values: Vec<_> = made.iter().map(|made| made.value.clone()).collect();
     let unknown = source.apart(move |source| {
         let decoder = source.decoder();
         let find = source.view.decoders.unknown_fields;
-        Vec::from_iter(values.iter().map(|it| caught(|| find(&decoder, it)).unwrap_or_default()))
+        Vec::from_iter(
+            values.iter().map(|value| caught(|| find(&decoder, value)).unwrap_or_default()),
+        )
     });
     for (names, Made { rows, .. }) in unknown.await?.into_iter().zip(made) {
         let Some(row) = rows.first_mut().filter(|_| !names.is_empty()) else { continue };
         let positions = row.position.clone()..[&row.position[..], &[0]].concat().into();
         let read = Read { view: table, positions, take: Take::First(1) };
         let found = source.views()?.read(&source.storage.flock, &read).await?;
-        if let Some(stored) = found.filter(|it| it.missing == 0).and_then(|mut it| it.rows.pop())
+        if let Some(stored) =
+            found.filter(|found| found.missing == 0).and_then(|mut found| found.rows.pop())
             && let Some(value) = codec::with_fields_of(&row.value, &stored.value, &names)
         {
             row.value = value;

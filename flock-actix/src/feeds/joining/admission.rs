@@ -47,7 +47,7 @@ impl Admission {
     ) -> Self {
         let FollowCall { join_id, replaces, presence, inherited, while_ok, extras, .. } = call;
         let is_on_trial = publisher.checks_followers() || while_ok == Some(true);
-        let former_name = replaces.and(presence.as_ref()).map(|it| it.name.clone());
+        let former_name = replaces.and(presence.as_ref()).map(|presence| presence.name.clone());
         let (gets_place, hold) =
             (is_on_trial && while_ok.is_none()).then(hold_for_snapshot).unzip();
         let (to, joined) = oneshot::channel();
@@ -84,7 +84,7 @@ impl Admission {
         if is_refused && let Some(name) = &self.former_name {
             publisher.give_up_on(name);
         }
-        let subscription = joined.iter().flatten().map(|it| it.subscription).next();
+        let subscription = joined.iter().flatten().map(|joined| joined.subscription).next();
         let answer = snapshot.and_then(|snapshot| match (joined, nest) {
             (None, Some(nest)) if is_refused && is_old_nest => {
                 let session = Some(publisher.turn_away(nest, join_id));

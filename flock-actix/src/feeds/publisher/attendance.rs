@@ -48,7 +48,8 @@ impl Publisher {
     /// Whether there are followers, but none of them has a name in the presence list.
     pub(crate) fn has_only_unlisted_followers(&self) -> bool {
         let state = lock(&self.state);
-        let mut followers = state.subscriptions.iter().flat_map(|it| it.followers.values());
+        let mut followers =
+            state.subscriptions.iter().flat_map(|subscription| subscription.followers.values());
         state.followers() > 0 && followers.all(Option::is_none)
     }
 

@@ -36,11 +36,12 @@ impl HeldSteps {
     /// A recheck takes the place of the events that its turn has published before it. Without turns,
     /// it takes that of all events that wait.
     pub(super) fn push(&mut self, step: Step, hold: Option<Hold>) {
-        let (turn, verdict) = hold.map(|it| (it.turn, it.verdict)).unzip();
+        let (turn, verdict) = hold.map(|hold| (hold.turn, hold.verdict)).unzip();
         let turn = turn.flatten();
         if matches!(step, Step::Recheck) {
             let own = turn.as_ref().map(Arc::as_ptr);
-            for held in self.0.iter_mut().filter(|it| it.turn.as_ref().map(Arc::as_ptr) == own) {
+            for held in self.0.iter_mut().filter(|held| held.turn.as_ref().map(Arc::as_ptr) == own)
+            {
                 if matches!(held.step, Step::Publish(_)) {
                     held.step = Step::Recheck;
                 }
@@ -50,7 +51,7 @@ impl HeldSteps {
     }
 
     pub(super) fn has_recheck(&self) -> bool {
-        self.0.iter().any(|it| matches!(it.step, Step::Recheck))
+        self.0.iter().any(|held| matches!(held.step, Step::Recheck))
     }
 
     pub(super) fn take_first_verdict(&mut self) -> Option<Verdict> {
@@ -58,6 +59,6 @@ impl HeldSteps {
     }
 
     pub(super) fn pop(&mut self) -> Option<Step> {
-        self.0.pop_front().map(|it| it.step)
+        self.0.pop_front().map(|held| held.step)
     }
 }

@@ -57,8 +57,8 @@ impl Publishers {
     /// Closes a subscription whose nest no longer pulls.
     pub(in crate::feeds) fn close_subscription(&self, subscription: u64, reason: LeaveReason) {
         if let Some(publisher) = self.of_subscription(subscription) {
-            publisher.close_subscriptions(&mut lock(&publisher.state), reason, |it| {
-                it.id == subscription
+            publisher.close_subscriptions(&mut lock(&publisher.state), reason, |candidate| {
+                candidate.id == subscription
             });
         }
     }
@@ -73,7 +73,7 @@ impl Publishers {
     pub(in crate::feeds) fn followed_durable_birds(&self) -> Vec<(BirdName, SpeciesId)> {
         let followed: Vec<_> = lock(&self.by_subscription).values().cloned().collect();
         let durable = followed.iter().filter_map(|publisher| {
-            let species = publisher.entry.species().filter(|it| it.rules.durable)?;
+            let species = publisher.entry.species().filter(|species| species.rules.durable)?;
             Some((publisher.name().clone(), SpeciesId::of(species.name)))
         });
         durable.collect::<SortedMap<_, _>>().into_iter().collect()

@@ -36,7 +36,7 @@ impl Wording {
     }
 
     pub(crate) fn quoting<'a>(self, error: impl Into<Option<&'a String>>) -> Self {
-        Self { error: error.into().map(|it| Shown(it).to_string()), ..self }
+        Self { error: error.into().map(|error| Shown(error).to_string()), ..self }
     }
 
     /// Adds the count of another nest that has the same problem.

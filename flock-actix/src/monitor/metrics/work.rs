@@ -18,20 +18,26 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     let help = "Birds in this nest's share whose jobs, reminders or returns keep failing.";
     out.gauges("failing_birds", help, ["species"], rows)?;
     let flags = flags::shown(plane, storage);
-    let count = |flag: Flag| ([flag.as_str()], flags.keys().filter(|it| it.flag == flag).count());
+    let count = |flag: Flag| ([flag.as_str()], flags.keys().filter(|key| key.flag == flag).count());
     let help = "Birds of the whole flock that need attention after a release or a restore.";
     out.gauges("flagged_birds", help, ["flag"], Flag::ALL.map(count))?;
     let types = jobs::figures(storage);
-    let types = types.iter().filter(|(_, it)| it.local.has_type).map(|(name, it)| (&**name, it));
-    let rows = types.clone().flat_map(|(name, it)| {
-        [([name, "running"], it.running.jobs), ([name, "waiting"], it.local.waiting_birds)]
+    let types = types
+        .iter()
+        .filter(|(_, figures)| figures.local.has_type)
+        .map(|(name, figures)| (&**name, figures));
+    let rows = types.clone().flat_map(|(name, figures)| {
+        [
+            ([name, "running"], figures.running.jobs),
+            ([name, "waiting"], figures.local.waiting_birds),
+        ]
     });
     let help = "Attempts that run, and birds that are awake and wait for a slot.";
     out.gauges("jobs", help, ["type", "state"], rows)?;
-    let rows = types.clone().map(|(name, it)| ([name], it.pending.waiting.jobs));
+    let rows = types.clone().map(|(name, figures)| ([name], figures.pending.waiting.jobs));
     out.gauges("waiting_jobs", "Jobs in this nest's share that wait for a slot.", ["type"], rows)?;
     let now = storage.clocks.system_time();
-    let age = |since: Option<i64>| since.map_or(0.0, |it| span(now - it).as_secs_f64());
+    let age = |since: Option<i64>| since.map_or(0.0, |since| span(now - since).as_secs_f64());
     let inbox = inbox::survey(storage);
     let rows = [(["waiting"], inbox.rows - inbox.failing), (["failing"], inbox.failing)];
     let help = "Rows in the inbox. Only the nest that reads it counts them.";
@@ -40,24 +46,27 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     out.gauges("oldest_inbox_row_seconds", help, [], [([], age(inbox.oldest))])?;
     let help = "Rows of the inbox that this nest has delivered.";
     out.counters("inbox_rows_delivered", help, [], [([], inbox::delivered(storage))])?;
-    let oldest = |it: &jobs::Backlog| age(it.oldest.as_ref().map(|(since, _)| *since));
-    let rows = types.clone().flat_map(|(name, it)| {
-        [([name, "running"], oldest(&it.running)), ([name, "waiting"], oldest(&it.pending.waiting))]
+    let oldest = |backlog: &jobs::Backlog| age(backlog.oldest.as_ref().map(|(since, _)| *since));
+    let rows = types.clone().flat_map(|(name, figures)| {
+        [
+            ([name, "running"], oldest(&figures.running)),
+            ([name, "waiting"], oldest(&figures.pending.waiting)),
+        ]
     });
     let help = "How long the oldest attempt has run, and the oldest job has waited for a slot.";
     out.gauges("oldest_job_seconds", help, ["type", "state"], rows)?;
-    let rows = types.clone().flat_map(|(name, it)| {
-        let jobs::Local { succeeded, failed, put_off, .. } = it.local;
+    let rows = types.clone().flat_map(|(name, figures)| {
+        let jobs::Local { succeeded, failed, put_off, .. } = figures.local;
         [([name, "succeeded"], succeeded), ([name, "failed"], failed), ([name, "put_off"], put_off)]
     });
     out.counters("job_attempts", "Attempts at jobs that have ended.", ["type", "outcome"], rows)?;
-    let rows = types.clone().map(|(name, it)| ([name], it.local.without_success));
+    let rows = types.clone().map(|(name, figures)| ([name], figures.local.without_success));
     let help = "Attempts that have failed or were put off since the last success on this nest.";
     out.gauges("job_attempts_without_success", help, ["type"], rows)?;
-    let rows = types.clone().map(|(name, it)| ([name], it.local.cut_off));
+    let rows = types.clone().map(|(name, figures)| ([name], figures.local.cut_off));
     let help = "Attempts that the end of a nest has cut off.";
     out.counters("job_attempts_cut_off", help, ["type"], rows)?;
-    let rows = types.map(|(name, it)| ([name], it.given_up));
+    let rows = types.map(|(name, figures)| ([name], figures.given_up));
     out.counters("jobs_given_up", "Jobs that have ended without an output.", ["type"], rows)
 }
 

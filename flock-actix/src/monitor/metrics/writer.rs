@@ -33,7 +33,9 @@ impl Writer<'_> {
         rows: impl IntoIterator<Item = ([&'a str; N], impl EncodeGaugeValue)>,
     ) -> fmt::Result {
         let rows = &mut rows.into_iter();
-        self.family((name, help, MetricType::Gauge), labels, rows, |to, it| to.encode_gauge(&it))
+        self.family((name, help, MetricType::Gauge), labels, rows, |to, value| {
+            to.encode_gauge(&value)
+        })
     }
 
     pub(super) fn counters<'a, const N: usize>(

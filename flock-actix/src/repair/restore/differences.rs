@@ -25,9 +25,15 @@ impl Differences {
         for part in target.parts_unlike(now) {
             match part {
                 Part::State(_) => {
-                    let states = [now, target].map(|it| it.state.as_ref());
-                    all.compare("version", states.map(|it| it.map(|it| it.version.into())));
-                    all.compare_encoded("state", states.map(|it| it.map(|it| &it.value)));
+                    let states = [now, target].map(|content| content.state.as_ref());
+                    all.compare(
+                        "version",
+                        states.map(|state| state.map(|state| state.version.into())),
+                    );
+                    all.compare_encoded(
+                        "state",
+                        states.map(|state| state.map(|state| &state.value)),
+                    );
                 }
                 Part::Entry(..) if all.differences.len() == LISTED => all.more_differences += 1,
                 Part::Entry(key, value) => {
@@ -45,9 +51,10 @@ impl Differences {
     fn compare_encoded(&mut self, place: &str, values: [Option<&Bytes>; 2]) {
         match self.withheld {
             Some(_) => self.more_differences += 1,
-            None => {
-                self.compare(place, values.map(|it| it.map(|it| as_json::part(it, MAX_COMPARED))))
-            }
+            None => self.compare(
+                place,
+                values.map(|value| value.map(|value| as_json::part(value, MAX_COMPARED))),
+            ),
         }
     }
 
@@ -71,8 +78,8 @@ impl Differences {
             _ if self.differences.len() == LISTED => self.more_differences += 1,
             [now, restored] => {
                 let mut difference = json!({ "place": cut(place.into()) });
-                now.into_iter().for_each(|it| difference["now"] = cut(it));
-                restored.into_iter().for_each(|it| difference["restored"] = cut(it));
+                now.into_iter().for_each(|value| difference["now"] = cut(value));
+                restored.into_iter().for_each(|value| difference["restored"] = cut(value));
                 self.differences.push(difference);
             }
         }

@@ -40,13 +40,16 @@ impl OldBuild {
     ) -> Result<(), Refusal> {
         let reader = self.0.as_deref();
         // A stopped bird has no arguments.
-        let is_live = bird.row.as_ref().is_some_and(|it| it.status == Status::Live);
+        let is_live = bird.row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(record) = bird.record.as_ref().filter(|_| is_live) {
-            let reads = reader.map(|it| it.read_args(name, record).is_none_or(|it| it.is_ok()));
+            let reads =
+                reader.map(|reader| reader.read_args(name, record).is_none_or(|read| read.is_ok()));
             judge(&record.args, reads.or(reads_unknown), || "its arguments".into())?;
         }
         bird.items.iter().try_for_each(|(key, item)| {
-            let reads = reader.and_then(|it| it.read_entry(name, key, item)).map(|it| it.is_ok());
+            let reads = reader
+                .and_then(|reader| reader.read_entry(name, key, item))
+                .map(|read| read.is_ok());
             judge(item, reads.or(reads_unknown), || {
                 format!("the item {} in {}", position_of(key), KeySpace::split(key).0)
             })

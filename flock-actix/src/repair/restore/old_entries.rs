@@ -56,8 +56,8 @@ impl OldEntries {
                     continue;
                 }
                 let key = key.clone();
-                let version = value.as_ref().map(|it| version_of(&key, it));
-                match version.map(|(map, it)| Some(&it).cmp(&new.get(&map))) {
+                let version = value.as_ref().map(|value| version_of(&key, value));
+                match version.map(|(map, version)| Some(&version).cmp(&new.get(&map))) {
                     Some(Ordering::Less) => {
                         found.parts.push(part);
                         found.head = Some(head.clone());

@@ -76,6 +76,6 @@ impl From<StoreError> for Refusal {
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let bytes = BASE64.decode(String::deserialize(from)?.as_bytes());
-        bytes.map(|it| Self(it.into())).map_err(de::Error::custom)
+        bytes.map(|bytes| Self(bytes.into())).map_err(de::Error::custom)
     }
 }

@@ -81,7 +81,7 @@ impl Bird {
         loop {
             let FirstRead { row, entries, .. } =
                 storage.client.patiently(|| storage.reads.bird(name, None)).await?;
-            let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
+            let Some(own) = row.as_ref().filter(|row| row.status != Status::Deleted) else {
                 return Ok(Self { row, ..Self::default() });
             };
             let items = logs::newest(storage, own, entries.as_ref()).await?;
@@ -94,7 +94,7 @@ impl Bird {
                 Err(_) => (None, Some(storage.reads.pages(name).await?)),
             };
             if let Some((entries, items)) = entries.zip(items) {
-                let state = record.as_ref().and_then(|it| it.state.clone());
+                let state = record.as_ref().and_then(|record| record.state.clone());
                 let content = Content { state, entries: btree_map(entries) };
                 return Ok(Self { row, record, content, items });
             }
@@ -103,7 +103,7 @@ impl Bird {
     }
 
     fn own_row(&self) -> Option<&Row> {
-        self.row.as_ref().filter(|it| it.status != Status::Deleted)
+        self.row.as_ref().filter(|row| row.status != Status::Deleted)
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -115,7 +115,9 @@ impl Bird {
     }
 
     pub(super) fn damage(&self) -> Option<Part> {
-        self.own_row().filter(|_| self.record.is_none()).map(|it| Part::Damaged(it.record.clone()))
+        self.own_row()
+            .filter(|_| self.record.is_none())
+            .map(|row| Part::Damaged(row.record.clone()))
     }
 
     fn effects_since(&self, earlier: Option<Effects>) -> Since {
@@ -153,11 +155,11 @@ impl Source {
             return Err(Refusal::Invalid("the export's species, or one of its keys".into()));
         }
         // Entries may be left from an earlier bird.
-        let entries = entries.into_iter().map(|(key, it)| (key.0, it.0));
+        let entries = entries.into_iter().map(|(key, value)| (key.0, value.0));
         let entries = entries.filter(|(key, _)| record.has_map && !is_item(key));
         let content = Content { state: record.state.clone(), entries: btree_map(entries) };
         let status = if is_stopped { Status::Stopped } else { Status::Live };
-        let receipts = receipts.into_iter().map(|it| it.0).collect();
+        let receipts = receipts.into_iter().map(|key| key.0).collect();
         Ok(Self::Export { species, status, record, content, receipts })
     }
 
@@ -196,7 +198,7 @@ impl Source {
         let (record, notes) = match &now.record {
             Some(own) => (own.clone(), notes_on_logs(own)),
             None => {
-                let marker = now.row.as_ref().and_then(|it| Record::decode(&it.record).ok());
+                let marker = now.row.as_ref().and_then(|row| Record::decode(&row.record).ok());
                 let mut revived = record.revived(marker);
                 let mut notes = vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }];
                 if now.exists() {
@@ -270,8 +272,8 @@ impl Target {
         if self.has_named_maps() {
             require(storage, Capabilities::NAMED_MAPS)?;
         }
-        let is_new =
-            format >= WITH_NAMED_MAPS && now.record.as_ref().is_none_or(|it| it.format() < format);
+        let is_new = format >= WITH_NAMED_MAPS
+            && now.record.as_ref().is_none_or(|record| record.format() < format);
         storage.nest_before_format(format).filter(|_| is_new).map_or(Ok(()), |nest| {
             Err(Refusal::Impossible(format!(
                 "the nest {nest} couldn't read the bird; upgrade all nests"

@@ -77,15 +77,16 @@ struct Undo {
 impl Request {
     /// The versions, for the log.
     pub(crate) fn versions(&self) -> String {
-        let maps = self.maps.iter().map(|(map, it)| format!("version {it} of the map {map:?}"));
-        let state = self.version.map(|it| format!("version {it}"));
+        let maps =
+            self.maps.iter().map(|(map, version)| format!("version {version} of the map {map:?}"));
+        let state = self.version.map(|version| format!("version {version}"));
         state.into_iter().chain(maps).collect::<Vec<_>>().join(" and ")
     }
 
     fn check(&self) -> Result<(), Refusal> {
         let why = match self {
             Self { version: None, maps, .. } if maps.is_empty() => "name a `version`, or `maps`",
-            Self { maps, .. } if maps.values().any(|it| *it < 2) => {
+            Self { maps, .. } if maps.values().any(|version| *version < 2) => {
                 "an upgraded map has at least version 2"
             }
             _ => return Ok(()),
@@ -98,7 +99,8 @@ impl Inspector {
     pub(crate) async fn undo_upgrade(&self, mut request: Request) -> Result<Page, Refusal> {
         request.species = wire_name(self.flock.plane(), &request.species).into();
         request.check()?;
-        let reader = self.state.readers.iter().find(|it| it.is_for(&request.species)).cloned();
+        let reader =
+            self.state.readers.iter().find(|reader| reader.is_for(&request.species)).cloned();
         let other_maps = Mutex::default();
         self.beside(|plane, storage| Undo { plane, storage, request, reader, other_maps }.page())
             .await
@@ -155,11 +157,10 @@ impl Undo {
                 is_forced: self.request.force,
                 old_build,
             };
-            let plan = match self.request.apply {
-                true => restore.apply().await?.0,
-                false => {
-                    restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?
-                }
+            let plan = if self.request.apply {
+                restore.apply().await?.0
+            } else {
+                restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?
             };
             let splits_transaction = plan.target.effects == Since::Transaction;
             Ok(Some(Undone { loses_changes: plan.loses_changes(), splits_transaction }))
@@ -169,13 +170,13 @@ impl Undo {
     /// A nest that can read one of the values to take back doesn't run the old build.
     fn old_build(&self, name: &BirdName, bird: &Content) -> OldBuild {
         let Request { version, maps, .. } = &self.request;
-        let new_state = bird.state.as_ref().filter(|it| Some(it.version) == *version);
+        let new_state = bird.state.as_ref().filter(|state| Some(state.version) == *version);
         let is_new = |reader: &Reader| {
             let read = |key| reader.read_entry(name, key, &bird.entries[key]);
-            new_state.is_some_and(|it| reader.reads_state(it))
-                || upgraded(bird, maps).filter_map(read).any(|it| it.is_ok())
+            new_state.is_some_and(|state| reader.reads_state(state))
+                || upgraded(bird, maps).filter_map(read).any(|result| result.is_ok())
         };
-        OldBuild(self.reader.clone().filter(|it| !is_new(it)))
+        OldBuild(self.reader.clone().filter(|reader| !is_new(reader)))
     }
 
     /// Reads a bird without pausing it, so the entries may be newer than the state.
@@ -183,7 +184,7 @@ impl Undo {
         let storage = &self.storage;
         let FirstRead { row, entries, .. } =
             storage.client.patiently(|| storage.reads.bird(name, None)).await?;
-        let Some(row) = row.filter(|it| !it.record.is_empty()) else {
+        let Some(row) = row.filter(|row| !row.record.is_empty()) else {
             return Ok(Bird::default());
         };
         let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
@@ -200,7 +201,7 @@ impl Undo {
     fn note_other_maps(&self, bird: &Content) {
         let mut others = lock(&self.other_maps);
         for (map, version) in bird.entries.iter().map(|(key, value)| version_of(key, value)) {
-            let is_covered = self.request.maps.get(&map).is_some_and(|it| version <= *it);
+            let is_covered = self.request.maps.get(&map).is_some_and(|named| version <= *named);
             let is_news = version > others.get(&map).copied().unwrap_or(1);
             if is_news && !is_covered && others.len() < OTHER_MAPS {
                 others.insert(map, version);
@@ -216,7 +217,8 @@ impl Undo {
         bird: &mut Content,
     ) -> Result<Option<(Source, Option<u64>)>, Refusal> {
         let Request { version, maps, changed, force, .. } = &self.request;
-        let has_new_state = bird.state.as_ref().is_some_and(|it| Some(it.version) == *version);
+        let has_new_state =
+            bird.state.as_ref().is_some_and(|state| Some(state.version) == *version);
         if !has_new_state && !OldEntries::is_needed(bird, maps) {
             return Ok(None);
         }
@@ -258,7 +260,7 @@ impl Undo {
             expects = Some(digest);
         }
         let unknown = Head { made_at: 0, reason: Reason::ChangedType, effects: None, patch: None };
-        let mut oldest = heads.into_iter().min_by_key(|it| it.made_at).unwrap_or(unknown);
+        let mut oldest = heads.into_iter().min_by_key(|head| head.made_at).unwrap_or(unknown);
         if removes_entries {
             // Nothing tells when they were added, so any keyed call may have added one.
             oldest.made_at = 0;

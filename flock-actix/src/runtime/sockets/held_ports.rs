@@ -30,9 +30,9 @@ impl HeldPorts {
     pub(super) fn of(seeds: &[String]) -> Arc<Self> {
         let ports: Vec<u16> =
             seeds.iter().filter_map(|seed| seed.rsplit_once(':')?.1.parse().ok()).collect();
-        let has_seed = |it: &Arc<Self>| ports.iter().any(|&port| it.socket(port).is_some());
+        let has_seed = |flock: &Arc<Self>| ports.iter().any(|&port| flock.socket(port).is_some());
         let mut flocks = lock(&FLOCKS);
-        flocks.retain(|it| it.strong_count() > 0);
+        flocks.retain(|flock| flock.strong_count() > 0);
         flocks.iter().filter_map(Weak::upgrade).find(has_seed).unwrap_or_else(|| {
             let new = Arc::default();
             flocks.push(Arc::downgrade(&new));

@@ -121,7 +121,7 @@ impl Socket {
     /// the move fails, the connection is closed.
     pub(crate) fn move_here(&self) {
         let mut stream = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let moved = stream.take().map(|it| it.into_std().and_then(TcpStream::from_std));
+        let moved = stream.take().map(|stream| stream.into_std().and_then(TcpStream::from_std));
         *stream = moved.and_then(|moved| {
             moved.inspect_err(|e| tracing::debug!("can't move a connection: {e}")).ok()
         });

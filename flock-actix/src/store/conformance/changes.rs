@@ -36,7 +36,11 @@ pub(super) async fn only_an_accepted_write_applies_its_changes(trial: Trial) -> 
             )?;
         }
         let found = receipts(&trial, &[("a", "k"), ("b", "k"), ("c", "k"), ("d", "k")]).await?;
-        same_list(&format!("the receipts after {what}"), found, &values.map(|it| it.map(bytes)))?;
+        same_list(
+            &format!("the receipts after {what}"),
+            found,
+            &values.map(|value| value.map(bytes)),
+        )?;
     }
     let other = trial.in_flock(format!("{}-other", trial.flock));
     same_list("the entries of another flock", entries(&other, "a").await?, &[])?;
@@ -66,7 +70,7 @@ pub(super) async fn entries_are_replaced_removed_and_cleared(trial: Trial) -> Ve
 pub(super) async fn a_store_with_named_maps_clears_ranges_and_takes_long_keys(
     trial: Trial,
 ) -> Verdict {
-    let long: Bytes = (0..1024_u32).map(|it| !(it.wrapping_mul(it) >> 3) as u8).collect();
+    let long: Bytes = (0..1024_u32).map(|n| !(n.wrapping_mul(n) >> 3) as u8).collect();
     let old = ["a", "b", "b\0", "c", "d", "e"].map(|key| entry(key, "old"));
     let old = [&old[..], &[(long, bytes("old"))]].concat();
     let first = old.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
@@ -110,7 +114,7 @@ pub(super) async fn a_store_with_logs_keeps_their_items_until_they_are_trash(
 
 pub(super) async fn entries_come_in_pages_in_the_order_of_their_bytes(trial: Trial) -> Verdict {
     let short = (0..=255).flat_map(|byte| [vec![byte], vec![byte, 0], vec![0, byte, 255]]);
-    let long = (0..512_u32).map(|it| (it.wrapping_mul(it) >> 3) as u8).collect();
+    let long = (0..512_u32).map(|n| (n.wrapping_mul(n) >> 3) as u8).collect();
     let mut changes = Changes::default();
     for key in short.chain([long]).map(Bytes::from) {
         let value = if key.len() == 512 { key.repeat(2048).into() } else { key.clone() };
@@ -159,11 +163,11 @@ pub(super) async fn the_keys_that_come_with_a_preview_are_complete(trial: Trial)
     trial.commit(&[with("a", 2), with("b", 3), with("c", 0), with("d", 1)]).await?;
     trial.write(Some(1), &Row { status: Status::Deleted, ..row("d", 2) }).await?;
     expire_marker(&trial, "d").await?;
-    let names = ["d", "b", "a", "c", "e"].map(|it| row(it, 0).name);
+    let names = ["d", "b", "a", "c", "e"].map(|name| row(name, 0).name);
     let bounds = Bounds::new(0, usize::MAX);
     let found = trial.reader().preview_with_keys(&trial.flock, &names, bounds, 2).await?;
-    let rows = sorted(found.previews.into_iter().map(|it| it.row).collect());
-    same_list("the rows beside the keys", rows, &["a", "b", "c"].map(|it| row(it, 1)))?;
+    let rows = sorted(found.previews.into_iter().map(|preview| preview.row).collect());
+    same_list("the rows beside the keys", rows, &["a", "b", "c"].map(|name| row(name, 1)))?;
     same("the number of lists of keys", found.receipt_keys.len(), names.len())?;
     for (keys, count) in found.receipt_keys.into_iter().zip([1, 3, 2, 0, 0]) {
         let Some(mut keys) = keys else { continue };
@@ -171,7 +175,7 @@ pub(super) async fn the_keys_that_come_with_a_preview_are_complete(trial: Trial)
         same_list(
             "the keys of a name",
             keys,
-            &Vec::from_iter(all[..count].iter().map(|it| bytes(it))),
+            &Vec::from_iter(all[..count].iter().map(|key| bytes(key))),
         )?;
     }
     Ok(())
@@ -207,7 +211,7 @@ pub(super) async fn bounded_reads_leave_out_only_what_they_may(trial: Trial) -> 
     trial.commit(&writes).await?;
 
     let (store, flock) = (trial.reader(), &trial.flock);
-    let names = writes.iter().map(|it| it.row.name.clone()).chain([row("absent", 0).name]);
+    let names = writes.iter().map(|write| write.row.name.clone()).chain([row("absent", 0).name]);
     let mut previews = store.preview(flock, &Vec::from_iter(names), Bounds::new(3, 100)).await?;
     previews.sort_by(|a, b| a.row.name.cmp(&b.row.name));
     same("the number of previews", previews.len(), writes.len())?;
@@ -241,11 +245,11 @@ pub(super) async fn a_store_with_copies_lists_receipts_and_removes_copies_with_t
     trial.commit(&[write("a", None, 1, all.clone()), write("b", None, 1, all)]).await?;
     let (long, unbounded) = (long.as_str(), Bounds::new(100, usize::MAX));
     let page = listed(&trial, "a", ("b", "k"), unbounded).await?;
-    let is_right = |(_, it): &(Bytes, Receipt)| {
-        it.value == "ten bytes!" && (hour - CHECK_LIMIT..=hour).contains(&it.life)
+    let is_right = |(_, receipt): &(Bytes, Receipt)| {
+        receipt.value == "ten bytes!" && (hour - CHECK_LIMIT..=hour).contains(&receipt.life)
     };
     same("whether values and lives are right", page.iter().all(is_right), true)?;
-    let keys = |page: Vec<(Bytes, Receipt)>| Vec::from_iter(page.into_iter().map(|it| it.0));
+    let keys = |page: Vec<(Bytes, Receipt)>| Vec::from_iter(page.into_iter().map(|pair| pair.0));
     same_list("the keys between two", keys(page), &["c", "ca", long, "d"].map(bytes))?;
     let page = listed(&trial, "a", ("", "z"), Bounds::new(2, usize::MAX)).await?;
     same_list("a page of two", keys(page), &["b", "c"].map(bytes))?;

@@ -122,7 +122,7 @@ pub(super) async fn each_write_of_a_batch_has_its_own_answer(trial: Trial) -> Ve
 
 pub(super) async fn large_batches_and_records_are_stored(trial: Trial) -> Verdict {
     let filled = |n: i64, size: u32| Row {
-        record: (0..size).map(|it| (it.wrapping_mul(it) >> 7) as u8).collect(),
+        record: (0..size).map(|index| (index.wrapping_mul(index) >> 7) as u8).collect(),
         ..row(&format!("bird-{n}"), n)
     };
     let many: Vec<_> = (0..1024).map(|n| filled(n, 1024)).collect();
@@ -183,7 +183,7 @@ pub(super) async fn a_dropped_commit_leaves_the_store_usable(trial: Trial) -> Ve
             trial.commit(&writes).await?,
             vec![true],
         )?;
-        trial.expect_stored("the row of a dropped commit", &writes.map(|it| it.row)).await?;
+        trial.expect_stored("the row of a dropped commit", &writes.map(|write| write.row)).await?;
     }
     Ok(())
 }

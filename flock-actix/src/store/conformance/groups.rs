@@ -99,7 +99,8 @@ pub(super) async fn each_group_of_a_batch_has_its_own_answer(trial: Trial) -> Ve
     for write in &mut batch {
         write.changes = put("k", write.row.name.as_str());
     }
-    let expected: Vec<_> = parts.iter().flat_map(|(writes, it)| vec![*it; writes.len()]).collect();
+    let expected: Vec<_> =
+        parts.iter().flat_map(|(writes, is_accepted)| vec![*is_accepted; writes.len()]).collect();
     same_list("the answers, in the order of the writes", trial.commit(&batch).await?, &expected)?;
     let accepted = ["b", "f", "j", "k", "m"];
     let stored = trial.load(&rows(&batch)).await?;
@@ -119,8 +120,8 @@ pub(super) async fn of_rival_groups_exactly_one_wins(trial: Trial) -> Verdict {
         let old = &birds[..round % (BIRDS + 1)];
         trial.insert(old).await?;
         let results = trial.race(|rival, nest| {
-            let next = |it: &Row| {
-                Write::new(old.contains(it).then_some(1), row(it.name.as_str(), 10 + rival))
+            let next = |bird: &Row| {
+                Write::new(old.contains(bird).then_some(1), row(bird.name.as_str(), 10 + rival))
             };
             let mut writes = group(1, birds.iter().map(next));
             writes.rotate_left(rival as usize % BIRDS);
@@ -136,7 +137,7 @@ pub(super) async fn of_rival_groups_exactly_one_wins(trial: Trial) -> Verdict {
         same("the number of rivals whose group is accepted", winners.len(), 1)?;
         trial.expect_stored("the rows of the winner", &winners[0]).await?;
         let mut others = trial.load(&birds).await?;
-        others.retain(|it| !winners[0].contains(it) && !old.contains(it));
+        others.retain(|row| !winners[0].contains(row) && !old.contains(row));
         same_list("the rows of the losers", others, &[])?;
     }
     Ok(())
@@ -152,5 +153,5 @@ fn on(seen: &[(&str, Option<i64>)], stamp: i64) -> Vec<Write> {
 }
 
 fn rows(writes: &[Write]) -> Vec<Row> {
-    writes.iter().map(|it| it.row.clone()).collect()
+    writes.iter().map(|write| write.row.clone()).collect()
 }

@@ -194,7 +194,7 @@ async fn nests(trial: &Trial) -> Verdict<Vec<NestRow>> {
 }
 
 async fn age_of(trial: &Trial, id: u64) -> Verdict<Duration> {
-    let nest = trial.reader().nests(&trial.flock).await?.into_iter().find(|it| it.row.id == id);
+    let nest = trial.reader().nests(&trial.flock).await?.into_iter().find(|nest| nest.row.id == id);
     nest.map(|nest| nest.age).ok_or_else(|| Complaint("the row of a nest has vanished".into()))
 }
 

@@ -138,7 +138,7 @@ pub(super) fn same<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> V
     if found == expected {
         return Ok(());
     }
-    let [found, expected] = [found, expected].map(|it| Shown(&format!("{it:?}")).to_string());
+    let [found, expected] = [found, expected].map(|value| Shown(&format!("{value:?}")).to_string());
     Err(Complaint(format!("{what}: expected {expected}, but found {found}")))
 }
 

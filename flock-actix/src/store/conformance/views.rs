@@ -184,10 +184,10 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
     trial.commit(&[foreign]).await?;
     view.claim("a").await?;
     trial.commit(&[own]).await?;
-    let entries = [("2", "b"), ("3", "x")].map(|(key, it)| EntryFill {
+    let entries = [("2", "b"), ("3", "x")].map(|(key, positions)| EntryFill {
         key: key.into(),
         value: "old".into(),
-        rows: rows(it),
+        rows: rows(positions),
     });
     let (name, after, last) = (row("a", 0).name, Bytes::new(), "3".into());
     let first = EntriesFill {
@@ -222,13 +222,13 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
 }
 
 pub(super) async fn a_backfill_writes_the_rows_of_another_view(trial: Trial) -> Verdict {
-    let table = View::complete(&trial, 1).await?.filter(|it| it.writer.backfills());
+    let table = View::complete(&trial, 1).await?.filter(|view| view.writer.backfills());
     let Some((table, backfill)) = table.zip(View::complete(&trial, 2).await?) else {
         return Ok(());
     };
     trial.commit(&["a", "b"].map(|name| table.write(name, 1, true, &[("", name)]))).await?;
     let birds = [bird("a", Basis::Stamp(1), "c"), bird("b", Basis::Stamp(7), "x")];
-    backfill.fill(&birds.map(|it| BirdFill { rows_in: Some(table.id), ..it }), None).await?;
+    backfill.fill(&birds.map(|fill| BirdFill { rows_in: Some(table.id), ..fill }), None).await?;
     table.expect("a backfill by another view", "bc", 0).await?;
     backfill.expect("a backfill of another view", "", 1).await
 }
@@ -240,7 +240,7 @@ pub(super) async fn gaps_come_in_pages(trial: Trial) -> Verdict {
     names.sort_unstable();
     for expected in names.chunks(7) {
         let gaps = view.reader.gaps(&trial.flock, view.id, after, 7).await?;
-        same_list("a page of gaps", gaps.iter().map(|it| it.name.as_str()).collect(), expected)?;
+        same_list("a page of gaps", gaps.iter().map(|gap| gap.name.as_str()).collect(), expected)?;
         after = expected[expected.len() - 1];
     }
     Ok(())
@@ -259,8 +259,12 @@ pub(super) async fn views_are_listed_shown_and_removed(trial: Trial) -> Verdict 
     store.show(flock, &old.declaration).await?;
     store.show(flock, &new.declaration).await?;
     store.remove(flock, new.id, true).await?;
-    let listed =
-        old.reader.list(flock).await?.into_iter().map(|it| (it.id, it.is_shown, it.is_active));
+    let listed = old
+        .reader
+        .list(flock)
+        .await?
+        .into_iter()
+        .map(|view| (view.id, view.is_shown, view.is_active));
     same_list("the views", listed.collect(), &[(old.id, false, true), (new.id, true, true)])?;
     same_list("the views of another flock", old.reader.list(&format!("{flock}2")).await?, &[])?;
     while !store.remove(flock, old.id, false).await? {}
@@ -330,8 +334,10 @@ impl<'a> View<'a> {
     }
 
     async fn expect(&self, after: &str, rows: &str, missing: u64) -> Verdict {
-        let found =
-            self.read("a", "z", Take::First(99)).await?.map(|it| (letters(&it), it.missing));
+        let found = self
+            .read("a", "z", Take::First(99))
+            .await?
+            .map(|found| (letters(&found), found.missing));
         same(
             &format!("the rows and missing birds after {after}"),
             found,
@@ -358,9 +364,9 @@ fn sources(letters: Letters<'_>) -> Sources {
 }
 
 fn rows(letters: &str) -> Vec<StoredRow> {
-    let row = |it: u8| StoredRow {
-        position: vec![it].into(),
-        value: vec![!it].into(),
+    let row = |letter: u8| StoredRow {
+        position: vec![letter].into(),
+        value: vec![!letter].into(),
         columns: "{}".into(),
     };
     letters.bytes().map(row).collect()
@@ -369,6 +375,6 @@ fn rows(letters: &str) -> Vec<StoredRow> {
 /// Leaves out a row whose value doesn't belong to its position.
 fn letters(found: &Found) -> String {
     let whole =
-        found.rows.iter().filter(|it| it.position.iter().map(|byte| !byte).eq(it.value.clone()));
-    whole.map(|it| String::from_utf8_lossy(&it.position)).collect()
+        found.rows.iter().filter(|row| row.position.iter().map(|byte| !byte).eq(row.value.clone()));
+    whole.map(|row| String::from_utf8_lossy(&row.position)).collect()
 }

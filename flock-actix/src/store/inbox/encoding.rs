@@ -31,7 +31,7 @@ pub(in crate::store) fn bird(bytes: &[u8]) -> String {
 pub(in crate::store) fn bytes_of_bird(name: &str) -> Vec<u8> {
     let mut parts = name.split(ESCAPE);
     let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for (digits, rest) in parts.filter_map(|it| it.split_at_checked(2)) {
+    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(2)) {
         bytes.extend(u8::from_str_radix(digits, 16));
         bytes.extend(rest.bytes());
     }

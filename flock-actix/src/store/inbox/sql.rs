@@ -88,8 +88,8 @@ impl Statement {
             Order::Drop(_) | Order::Erase(_) => "DELETE FROM flock_inbox",
         };
         let (bird, work, until) = match order {
-            Order::Retry(it) | Order::Drop(it) => {
-                (it.bird.clone(), it.work.clone(), Some(it.until))
+            Order::Retry(failing) | Order::Drop(failing) => {
+                (failing.bird.clone(), failing.work.clone(), Some(failing.until))
             }
             Order::Erase(bird) => (Some(bird.clone()), None, None),
         };

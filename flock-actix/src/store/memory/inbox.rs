@@ -75,27 +75,29 @@ impl Rows {
         let retry_at = |row: &InboxRow| row.setback.as_ref()?.retry_at;
         match pick {
             Pick::After(name) => {
-                rows.retain(|it| it.setback.is_none() && it.bird > *name);
-                rows.sort_by_key(|it| &it.bird);
-                rows.dedup_by_key(|it| &it.bird);
+                rows.retain(|row| row.setback.is_none() && row.bird > *name);
+                rows.sort_by_key(|row| &row.bird);
+                rows.dedup_by_key(|row| &row.bird);
             }
             Pick::Newest => rows.reverse(),
             Pick::Due(now) => {
                 let mut birds = BTreeSet::new();
-                rows.retain(|it| {
-                    birds.insert(&it.bird) && retry_at(it).is_some_and(|at| at <= *now)
+                rows.retain(|row| {
+                    birds.insert(&row.bird) && retry_at(row).is_some_and(|at| at <= *now)
                 });
-                rows.sort_by_key(|it| retry_at(it));
+                rows.sort_by_key(|row| retry_at(row));
             }
         }
-        rows.into_iter().map(|it| &it.bird).collect()
+        rows.into_iter().map(|row| &row.bird).collect()
     }
 }
 
 fn selects(Failing { bird, work, until }: &Failing, row: &InboxRow) -> bool {
-    row.failure().is_some_and(|it| it.failed_at <= *until)
-        && bird.as_ref().is_none_or(|it| *it == row.bird)
-        && work.as_ref().is_none_or(|it| *it == row.method || *it == row.id.number.to_string())
+    row.failure().is_some_and(|failure| failure.failed_at <= *until)
+        && bird.as_ref().is_none_or(|bird| *bird == row.bird)
+        && work
+            .as_ref()
+            .is_none_or(|work| *work == row.method || *work == row.id.number.to_string())
 }
 
 impl InboxStore for MemoryStore {
@@ -111,7 +113,8 @@ impl InboxStore for MemoryStore {
     ) -> StoreFuture<'a, Vec<InboxRow>> {
         self.with_tables(flock, move |tables| {
             let rows = &tables.inbox;
-            let head = |bird: &String| rows.committed.values().find(|it| it.bird == *bird).cloned();
+            let head =
+                |bird: &String| rows.committed.values().find(|row| row.bird == *bird).cloned();
             rows.pick(pick).into_iter().take(limit).filter_map(head).collect()
         })
     }
@@ -128,7 +131,7 @@ impl InboxStore for MemoryStore {
 
     fn failing<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<InboxRow>> {
         self.with_tables(flock, move |tables| {
-            let failing = tables.inbox.committed.values().filter(|it| it.failure().is_some());
+            let failing = tables.inbox.committed.values().filter(|row| row.failure().is_some());
             failing.take(limit).cloned().collect()
         })
     }
@@ -144,7 +147,7 @@ impl InboxStore for MemoryStore {
                 backlog.failing += u64::from(row.failure().is_some());
             }
             let mut all: Vec<_> = methods.into_values().collect();
-            all.sort_by_key(|it| std::cmp::Reverse(it.rows));
+            all.sort_by_key(|backlog| std::cmp::Reverse(backlog.rows));
             all.truncate(limit);
             all
         })
@@ -164,10 +167,10 @@ impl InboxStore for MemoryStore {
             };
             match order {
                 Order::Retry(_) => {
-                    let meant = rows.values_mut().filter(|it| is_meant(it)).take(limit);
-                    meant.filter_map(|it| it.setback.take()).count()
+                    let meant = rows.values_mut().filter(|row| is_meant(row)).take(limit);
+                    meant.filter_map(|row| row.setback.take()).count()
                 }
-                _ => rows.extract_if(.., |_, it| is_meant(it)).take(limit).count(),
+                _ => rows.extract_if(.., |_, row| is_meant(row)).take(limit).count(),
             }
         })
     }

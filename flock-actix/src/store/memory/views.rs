@@ -36,7 +36,7 @@ struct StoredGap {
 
 impl Views {
     fn get(&mut self, id: ViewId) -> Option<&mut View> {
-        self.0.iter_mut().find(|it| it.listed.id == id)
+        self.0.iter_mut().find(|view| view.listed.id == id)
     }
 
     pub(super) fn trash(&mut self, name: &BirdName, ranges: &[Range<Bytes>]) {
@@ -74,7 +74,7 @@ impl View {
     }
 
     fn has_claim(&self, name: &BirdName, claim: i64) -> bool {
-        self.gaps.get(name).is_some_and(|it| it.claim == Some(claim))
+        self.gaps.get(name).is_some_and(|gap| gap.claim == Some(claim))
     }
 
     /// Without a claim, removes the gap. Returns whether a gap has got the claim.
@@ -88,7 +88,7 @@ impl View {
     fn missing(&self) -> u64 {
         let scanned_to = self.listed.scanned_to.as_deref();
         let passed =
-            self.gaps.keys().filter(|it| scanned_to.is_none_or(|last| it.as_str() <= last));
+            self.gaps.keys().filter(|name| scanned_to.is_none_or(|last| name.as_str() <= last));
         passed.count() as u64 + scanned_to.map_or(0, |_| self.unscanned.max(1))
     }
 }
@@ -109,7 +109,7 @@ impl ViewStore for MemoryStore {
             }
             let birds = tables
                 .rows()
-                .filter(|it| it.species == view.species && it.status != Status::Deleted);
+                .filter(|row| row.species == view.species && row.status != Status::Deleted);
             let (unscanned, (rows, gaps)) = (birds.count() as u64, Default::default());
             let listed = ListedView {
                 id: view.id,
@@ -135,15 +135,16 @@ impl ViewStore for MemoryStore {
         self.with_tables(flock, |tables| {
             let views = tables.views.0.iter();
             views
-                .map(|it| ListedView { age: it.declared_at.elapsed(), ..it.listed.clone() })
+                .map(|view| ListedView { age: view.declared_at.elapsed(), ..view.listed.clone() })
                 .collect()
         })
     }
 
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
         self.with_tables(flock, |tables| {
-            let versions = tables.views.0.iter_mut().filter(|it| it.listed.name == view.name);
-            versions.for_each(|it| it.listed.is_shown = it.listed.id == view.id);
+            let versions =
+                tables.views.0.iter_mut().filter(|version| version.listed.name == view.name);
+            versions.for_each(|version| version.listed.is_shown = version.listed.id == view.id);
         })
     }
 
@@ -154,7 +155,7 @@ impl ViewStore for MemoryStore {
         only_if_begun: bool,
     ) -> StoreFuture<'a, bool> {
         self.with_tables(flock, move |tables| {
-            tables.views.0.retain(|it| only_if_begun || it.listed.id != view);
+            tables.views.0.retain(|stored| only_if_begun || stored.listed.id != view);
             true
         })
     }
@@ -163,7 +164,7 @@ impl ViewStore for MemoryStore {
         self.with_tables(flock, move |tables| {
             let view = tables.views.get(view)?;
             let mut failures =
-                view.gaps.iter().filter_map(|(name, it)| Some((name.clone(), it.error.clone()?)));
+                view.gaps.iter().filter_map(|(name, gap)| Some((name.clone(), gap.error.clone()?)));
             let failing = failures.clone().count() as u64;
             Some(Progress { missing: view.missing(), failing, first_failure: failures.next() })
         })
@@ -174,11 +175,11 @@ impl ViewStore for MemoryStore {
             let (view, mut rows) = (tables.views.get(read.view)?, Vec::new());
             for (name, sources) in &view.rows {
                 let wanted =
-                    sources.values().flatten().filter(|it| read.positions.contains(&it.position));
-                rows.extend(wanted.cloned().map(|it| FoundRow {
+                    sources.values().flatten().filter(|row| read.positions.contains(&row.position));
+                rows.extend(wanted.cloned().map(|row| FoundRow {
                     name: name.clone(),
-                    position: it.position,
-                    value: it.value,
+                    position: row.position,
+                    value: row.value,
                 }));
             }
             rows.sort_by(|a, b| a.position.cmp(&b.position));
@@ -199,9 +200,9 @@ impl ViewStore for MemoryStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<Gap>> {
         self.with_tables(flock, move |tables| {
-            let gaps = tables.views.get(view).into_iter().flat_map(|it| &it.gaps);
+            let gaps = tables.views.get(view).into_iter().flat_map(|view| &view.gaps);
             let page = gaps.filter(|(name, _)| name.as_str() > after).take(limit);
-            page.map(|(name, it)| Gap { name: name.clone(), has_error: it.error.is_some() })
+            page.map(|(name, gap)| Gap { name: name.clone(), has_error: gap.error.is_some() })
                 .collect()
         })
     }
@@ -216,8 +217,8 @@ impl ViewStore for MemoryStore {
         self.with_tables(flock, move |tables| {
             let Some(view) = tables.views.get(view) else { return Filled::refusing(birds) };
             let ListedView { filler, scanned_to, .. } = &mut view.listed;
-            let scan =
-                scan.filter(|it| it.filler == *filler && scanned_to.as_ref() == Some(&it.from));
+            let scan = scan
+                .filter(|step| step.filler == *filler && scanned_to.as_ref() == Some(&step.from));
             if let Some(step) = scan {
                 (*scanned_to, view.unscanned) = (step.to.clone(), step.left);
             }
@@ -239,9 +240,9 @@ impl ViewStore for MemoryStore {
                 holds
             };
             let accepted: Vec<_> = birds.iter().map(fill).collect();
-            for (bird, _) in birds.iter().zip(&accepted).filter(|(_, it)| **it) {
+            for (bird, _) in birds.iter().zip(&accepted).filter(|(_, is_accepted)| **is_accepted) {
                 if let Ok(rows) = &bird.rows
-                    && let Some(table) = bird.rows_in.and_then(|it| tables.views.get(it))
+                    && let Some(table) = bird.rows_in.and_then(|id| tables.views.get(id))
                 {
                     table.replace(&bird.name, rows);
                 }
@@ -263,7 +264,7 @@ impl ViewStore for MemoryStore {
     ) -> StoreFuture<'a, bool> {
         self.with_tables(flock, move |tables| {
             let claim = tables.birds.contains_key(name).then_some(claim);
-            tables.views.get(view).is_some_and(|it| it.set_claim(name, claim))
+            tables.views.get(view).is_some_and(|view| view.set_claim(name, claim))
         })
     }
 
@@ -275,7 +276,8 @@ impl ViewStore for MemoryStore {
     ) -> StoreFuture<'a, bool> {
         self.with_tables(flock, move |tables| {
             let EntriesFill { name, claim, next_claim, after, last, entries, rows_in } = part;
-            let Some(view) = tables.views.get(view).filter(|it| it.has_claim(name, *claim)) else {
+            let Some(view) = tables.views.get(view).filter(|view| view.has_claim(name, *claim))
+            else {
                 return false;
             };
             view.set_claim(name, *next_claim);
@@ -286,8 +288,9 @@ impl ViewStore for MemoryStore {
             rows.retain(|source, _| {
                 source <= after || source > last || stored.contains_key(source)
             });
-            let unchanged = entries.iter().filter(|it| stored.get(&it.key) == Some(&it.value));
-            rows.extend(unchanged.map(|it| (it.key.clone(), it.rows.clone())));
+            let unchanged =
+                entries.iter().filter(|entry| stored.get(&entry.key) == Some(&entry.value));
+            rows.extend(unchanged.map(|entry| (entry.key.clone(), entry.rows.clone())));
             true
         })
     }

@@ -104,7 +104,7 @@ fn read_preview(found: &tokio_postgres::Row) -> Result<Preview, Failure> {
 
 fn pairs(keys_and_values: Vec<&[u8]>) -> Vec<(Bytes, Bytes)> {
     let pairs = keys_and_values.as_chunks().0.iter();
-    let mut pairs: Vec<_> = pairs.map(|it| it.map(Bytes::copy_from_slice).into()).collect();
+    let mut pairs: Vec<_> = pairs.map(|pair| pair.map(Bytes::copy_from_slice).into()).collect();
     pairs.sort_unstable();
     pairs
 }

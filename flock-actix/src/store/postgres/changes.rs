@@ -96,7 +96,7 @@ impl<'a> Columns<'a> {
         for (place, Write { row, changes, group, .. }) in (1..).zip(writes.iter().copied()) {
             let bird = (place, row.name.as_str());
             let is_deleted = row.status == Status::Deleted;
-            all.grouped.extend(group.map(|it| (place, it.cast_signed())));
+            all.grouped.extend(group.map(|group| (place, group.cast_signed())));
             all.cleared_ranges.add_all(bird, &changes.cleared_ranges);
             if changes.clears_entries {
                 all.cleared_ranges.add(bird, &[], LOG_KEYS);
@@ -209,7 +209,7 @@ impl<'a> Ranges<'a> {
     }
 
     fn add_all(&mut self, bird: (i64, &'a str), ranges: &'a [Range<Bytes>]) {
-        ranges.iter().for_each(|it| self.add(bird, &it.start, &it.end));
+        ranges.iter().for_each(|range| self.add(bird, &range.start, &range.end));
     }
 
     fn values(&self) -> [Argument<'_>; 4] {

@@ -31,7 +31,9 @@ fn split_value(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
         ..=0x7f => rest.split_at_checked(first.into()),
         0x81..=0x83 => {
             let (digits, rest) = rest.split_at_checked((first - 0x80).into())?;
-            rest.split_at_checked(digits.iter().fold(0, |sum, &it| sum << 8 | usize::from(it)))
+            rest.split_at_checked(
+                digits.iter().fold(0, |sum, &digit| sum << 8 | usize::from(digit)),
+            )
         }
         _ => None,
     }

@@ -37,8 +37,8 @@ impl Failure {
 
     /// The groups that were only partly accepted, if the server has rolled a commit back for that reason.
     pub(super) fn split_groups(&self) -> Option<Vec<u64>> {
-        let error = self.server_error().filter(|it| it.code().code() == SPLIT_GROUPS)?;
-        error.detail()?.split(',').map(|it| it.parse().ok().map(i64::cast_unsigned)).collect()
+        let error = self.server_error().filter(|error| error.code().code() == SPLIT_GROUPS)?;
+        error.detail()?.split(',').map(|group| group.parse().ok().map(i64::cast_unsigned)).collect()
     }
 
     /// Whether the handshake has failed, or `pg_hba.conf` has refused the connection.
@@ -59,7 +59,7 @@ impl Failure {
         self.server_error().is_some_and(|error| {
             error.parsed_severity() == Some(Severity::Error)
                 && error.file().is_some()
-                && CODES.iter().any(|it| error.code().code().starts_with(it))
+                && CODES.iter().any(|prefix| error.code().code().starts_with(prefix))
         })
     }
 

@@ -112,7 +112,7 @@ impl InboxStore for PostgresStore {
             Pick::Due(now) => (None, Some(*now)),
         };
         self.on_inbox(Lane::Read, move |db| async move {
-            let after = after.map(|it| encoding::bytes_of_bird(it));
+            let after = after.map(|name| encoding::bytes_of_bird(name));
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
                 (&after, Type::BYTEA),
@@ -128,10 +128,10 @@ impl InboxStore for PostgresStore {
             let values: &Values<'_> = &[
                 (&column(rows, |(id, _)| id.number), Type::INT8_ARRAY),
                 (&column(rows, |(id, _)| &id.key[..]), Type::BYTEA_ARRAY),
-                (&column(rows, |(_, it)| &it.error), Type::TEXT_ARRAY),
-                (&column(rows, |(_, it)| i64::from(it.failures)), Type::INT8_ARRAY),
-                (&column(rows, |(_, it)| it.failed_at), Type::INT8_ARRAY),
-                (&column(rows, |(_, it)| it.retry_at), Type::INT8_ARRAY),
+                (&column(rows, |(_, setback)| &setback.error), Type::TEXT_ARRAY),
+                (&column(rows, |(_, setback)| i64::from(setback.failures)), Type::INT8_ARRAY),
+                (&column(rows, |(_, setback)| setback.failed_at), Type::INT8_ARRAY),
+                (&column(rows, |(_, setback)| setback.retry_at), Type::INT8_ARRAY),
             ];
             db.execute_typed("SELECT flock_inbox_set_back($1, $2, $3, $4, $5, $6)", values).await?;
             Ok(())

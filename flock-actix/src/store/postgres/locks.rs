@@ -16,7 +16,7 @@ pub(super) async fn locked_birds(
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<BirdName>, Failure> {
-    let names: Vec<_> = writes.iter().map(|it| literal(it.row.name.as_str())).collect();
+    let names: Vec<_> = writes.iter().map(|write| literal(write.row.name.as_str())).collect();
     let views = if has_views { ", flock_view_rows, flock_view_gaps" } else { "" };
     let in_inbox = with_locked_inbox_rows(writes);
     // One message, and so without parameters: only then do the settings count without a function, and
@@ -36,8 +36,8 @@ pub(super) async fn locked_birds(
 
 /// Continues the query for the locked birds. Empty unless a write takes a row, since the table may be missing.
 fn with_locked_inbox_rows(writes: &[Write]) -> String {
-    let rows = writes.iter().flat_map(|it| &it.changes.taken_rows);
-    let numbers: Vec<_> = rows.map(|it| it.number.to_string()).collect();
+    let rows = writes.iter().flat_map(|write| &write.changes.taken_rows);
+    let numbers: Vec<_> = rows.map(|row| row.number.to_string()).collect();
     if numbers.is_empty() {
         return String::new();
     }

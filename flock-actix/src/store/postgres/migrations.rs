@@ -95,7 +95,7 @@ struct Entry {
 
 impl Part {
     pub(super) fn migrations(self) -> impl Iterator<Item = Migration> {
-        Migration::ALL.iter().copied().filter(move |it| it.part() == self)
+        Migration::ALL.iter().copied().filter(move |migration| migration.part() == self)
     }
 }
 

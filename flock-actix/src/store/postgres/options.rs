@@ -115,7 +115,7 @@ impl Options {
         let has = |key: &str| self.given.get(key).is_some_and(|(_, value)| !value.is_empty());
         let has_host = has("host") || has("hostaddr");
         for (variable, key) in VARIABLES {
-            if env::var_os(variable).is_none_or(|it| it.is_empty()) {
+            if env::var_os(variable).is_none_or(|value| value.is_empty()) {
                 continue;
             }
             match self.given.get(key) {
@@ -192,11 +192,13 @@ impl Options {
     pub(super) fn finish(mut self) -> Result<Vec<String>, Mistake> {
         let ignored = self.given.remove_if(|key, _| WITHOUT_EFFECT.contains(&key.as_str()));
         // Its value may have swallowed an option that asks for security.
-        if let Some((name, _)) = ignored.map(|(_, it)| it).find(|(_, value)| value.contains('=')) {
+        if let Some((name, _)) =
+            ignored.map(|(_, option)| option).find(|(_, value)| value.contains('='))
+        {
             return Err(format!("has a `=` in the value of `{name}`. Separate options with `&`"));
         }
         for (key, remedy) in UNSUPPORTED {
-            if let Some((name, _)) = self.given.remove(key).filter(|(_, it)| !it.is_empty()) {
+            if let Some((name, _)) = self.given.remove(key).filter(|(_, value)| !value.is_empty()) {
                 return Err(format!("asks for `{name}`, which Flock doesn't support. {remedy}"));
             }
         }

@@ -155,9 +155,10 @@ impl Pool {
             Ok(Some(holders)) => error.and(holders),
             _ => error,
         };
-        match is_usable || error.culprits().is_some() {
-            true => ticket.give_back(connection),
-            false => self.supply.on_failure(),
+        if is_usable || error.culprits().is_some() {
+            ticket.give_back(connection);
+        } else {
+            self.supply.on_failure();
         }
         Err(error)
     }

@@ -76,7 +76,8 @@ async fn write(
     };
     let mut accepted = vec![false; writes.len()];
     for place in places {
-        let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
+        let write =
+            usize::try_from(place).ok().and_then(|number| sorted.get(number.checked_sub(1)?));
         let (position, _) =
             write.ok_or_else(|| damaged("the function that commits was changed"))?;
         accepted[*position] = true;
@@ -93,19 +94,20 @@ async fn send(
 ) -> Result<Vec<i64>, Failure> {
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
-        (&column(sorted, |(_, it)| it.row.name.as_str()), Type::TEXT_ARRAY),
-        (&column(sorted, |(_, it)| &it.row.species), Type::TEXT_ARRAY),
-        (&column(sorted, |(_, it)| it.seen), Type::INT8_ARRAY),
-        (&column(sorted, |(_, it)| it.row.stamp), Type::INT8_ARRAY),
-        (&column(sorted, |(_, it)| status_text(it.row.status)), Type::TEXT_ARRAY),
-        (&column(sorted, |(_, it)| it.row.slot().cast_signed()), Type::INT2_ARRAY),
-        (&column(sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
-        (&column(sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
+        (&column(sorted, |(_, write)| write.row.name.as_str()), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, write)| &write.row.species), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, write)| write.seen), Type::INT8_ARRAY),
+        (&column(sorted, |(_, write)| write.row.stamp), Type::INT8_ARRAY),
+        (&column(sorted, |(_, write)| status_text(write.row.status)), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, write)| write.row.slot().cast_signed()), Type::INT2_ARRAY),
+        (&column(sorted, |(_, write)| write.row.wake_at), Type::INT8_ARRAY),
+        (&column(sorted, |(_, write)| &write.row.record[..]), Type::BYTEA_ARRAY),
     ];
     let writes = column(sorted, |(_, write)| *write);
-    let rows = match schema.functions >= Functions::ForWrites {
-        true => changes::send(db, schema, &writes, values).await?,
-        false => older::send(db, schema, &writes, values).await?,
+    let rows = if schema.functions >= Functions::ForWrites {
+        changes::send(db, schema, &writes, values).await?
+    } else {
+        older::send(db, schema, &writes, values).await?
     };
     Ok(read_rows(&rows, |row| Ok(row.try_get(0)?))?.pop().unwrap_or_default())
 }
@@ -129,7 +131,7 @@ pub(super) async fn birds(
 ) -> Result<Vec<tokio_postgres::Row>, Failure> {
     let mut rows = db.query_often(sql, values).await?;
     if let Some(at) =
-        rows.iter().position(|it| matches!(it.try_get::<_, Option<&str>>(0), Ok(None)))
+        rows.iter().position(|row| matches!(row.try_get::<_, Option<&str>>(0), Ok(None)))
     {
         rows.remove(at);
         access::check_row_security(db).await?;
@@ -174,12 +176,12 @@ pub(super) async fn any_due(
         ORDER BY place";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
-        (&column(queries, |it| &it.species), Type::TEXT_ARRAY),
-        (&column(queries, |it| page_start(it).0), Type::INT8_ARRAY),
-        (&column(queries, |it| page_start(it).1), Type::TEXT_ARRAY),
-        (&column(queries, |it| it.until), Type::INT8_ARRAY),
-        (&column(queries, |it| i32::from(it.slots.start)), Type::INT4_ARRAY),
-        (&column(queries, |it| i32::from(it.slots.end)), Type::INT4_ARRAY),
+        (&column(queries, |query| &query.species), Type::TEXT_ARRAY),
+        (&column(queries, |query| page_start(query).0), Type::INT8_ARRAY),
+        (&column(queries, |query| page_start(query).1), Type::TEXT_ARRAY),
+        (&column(queries, |query| query.until), Type::INT8_ARRAY),
+        (&column(queries, |query| i32::from(query.slots.start)), Type::INT4_ARRAY),
+        (&column(queries, |query| i32::from(query.slots.end)), Type::INT4_ARRAY),
     ];
     read_rows(&db.query_often(sql, values).await?, |row| Ok(row.try_get(0)?))
 }

@@ -120,10 +120,10 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Fail
 /// Applies all migrations of a part in one transaction, unless the store has the first.
 pub(super) async fn add_part(db: &Client, part: Part) -> Result<(), Failure> {
     let applied = Applied::find(db).await?;
-    let Some(first) = part.migrations().next().filter(|it| !applied.has(*it)) else {
+    let Some(first) = part.migrations().next().filter(|first| !applied.has(*first)) else {
         return Ok(());
     };
-    let sql = part.migrations().map(|it| applied.step(it).sql).collect();
+    let sql = part.migrations().map(|migration| applied.step(migration).sql).collect();
     let step = Step { sql, ..applied.step(first) };
     match step.apply(db).await {
         Ok(_) => Ok(()),
@@ -143,9 +143,10 @@ pub(super) async fn check_is_whole(db: &Client) -> Result<(), Failure> {
     // another nest has created since then.
     let sql = "SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('flock_format')) AND NOT EXISTS (
                    SELECT FROM pg_proc WHERE proname = 'flock_commit' AND pg_function_is_visible(oid))";
-    match db.query_typed_one(sql, &[]).await?.try_get(0)? {
-        true => Err(only_tables("functions").into()),
-        false => Ok(()),
+    if db.query_typed_one(sql, &[]).await?.try_get(0)? {
+        Err(only_tables("functions").into())
+    } else {
+        Ok(())
     }
 }
 

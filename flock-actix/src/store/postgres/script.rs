@@ -100,6 +100,6 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
 async fn search_path(db: &Client, place: &Place) -> Result<String, Failure> {
     let home = place.schema()?;
     let row = db.query_typed_one("SELECT current_schemas(false)::text[]", &[]).await?;
-    let others = row.try_get::<_, Vec<&str>>(0)?.into_iter().filter(|it| *it != home);
+    let others = row.try_get::<_, Vec<&str>>(0)?.into_iter().filter(|schema| *schema != home);
     Ok([home].into_iter().chain(others).map(literal).collect::<Vec<_>>().join(", "))
 }

@@ -170,7 +170,8 @@ fn set_authentication(config: &mut Config, options: &mut Options) -> Result<(), 
     config.channel_binding(binding);
     // Channel binding is the only way to keep tokio-postgres from answering a weaker method.
     let methods = options.take_list("require_auth");
-    if methods.is_empty() || (binding == Require && methods.iter().any(|it| it == "scram-sha-256"))
+    if methods.is_empty()
+        || (binding == Require && methods.iter().any(|method| method == "scram-sha-256"))
     {
         return Ok(());
     }
@@ -205,7 +206,8 @@ fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, Mis
         return Err("needs one `hostaddr` for each host".into());
     }
     let server = |(n, host): (usize, String)| -> Result<Server, Mistake> {
-        let address = addresses.get(n).filter(|it| !it.is_empty()).map(|it| it.parse::<IpAddr>());
+        let address =
+            addresses.get(n).filter(|text| !text.is_empty()).map(|text| text.parse::<IpAddr>());
         let address = address.transpose().or(Err("needs an IP address as `hostaddr`"))?;
         let port = parse_port(ports.get(n).or(ports.first()).map_or("", String::as_str))?;
         Ok(Server { host, address, port })

@@ -56,9 +56,11 @@ struct Snapshot {
 
 impl Snapshots {
     pub(super) fn on_commit(&self, flock: &str, writes: &[Write]) {
-        let Some(Write { row, .. }) = writes.iter().find(|it| it.seen.is_some()) else { return };
+        let Some(Write { row, .. }) = writes.iter().find(|write| write.seen.is_some()) else {
+            return;
+        };
         let mut samples = lock(&self.samples);
-        if !samples.iter().any(|it| it.name == row.name && it.flock == flock) {
+        if !samples.iter().any(|sample| sample.name == row.name && sample.flock == flock) {
             samples.truncate(SAMPLES - 1);
             samples.push_front(Sample {
                 flock: flock.into(),
@@ -85,7 +87,7 @@ impl Snapshots {
     pub(super) fn warning(&self) -> Option<String> {
         let oldest = lock(&self.oldest);
         let Snapshot { holder, pages, .. } =
-            oldest.as_ref().filter(|it| it.pages >= TOO_MANY_PAGES)?;
+            oldest.as_ref().filter(|snapshot| snapshot.pages >= TOO_MANY_PAGES)?;
         Some(format!(
             "an old snapshot keeps PostgreSQL from removing old versions of rows, which slows busy \
              birds: one look-up has read {pages} pages. It belongs to {holder}. End that, or let it \
@@ -101,7 +103,7 @@ impl Snapshots {
         }
         let Some(mut snapshot) = find_oldest(db).await? else { return Ok(None) };
         let last = lock(&self.oldest).clone();
-        snapshot.pages = match last.filter(|it| it.horizon == snapshot.horizon) {
+        snapshot.pages = match last.filter(|last| last.horizon == snapshot.horizon) {
             None => 0,
             Some(last) if last.pages >= TOO_MANY_PAGES => last.pages,
             Some(_) => most_pages(db, &samples).await?,
@@ -149,7 +151,7 @@ async fn most_pages(db: &Client, samples: &VecDeque<Sample>) -> Result<u64, Fail
     let pages = |plan: &String| {
         let plan: Value = serde_json::from_str(plan).unwrap_or_default();
         let counters = ["Shared Hit Blocks", "Shared Read Blocks"];
-        counters.iter().filter_map(|it| plan[0]["Plan"][it].as_u64()).sum::<u64>()
+        counters.iter().filter_map(|counter| plan[0]["Plan"][counter].as_u64()).sum::<u64>()
     };
     Ok(texts(db, &sql).await?.iter().map(pages).max().unwrap_or(0))
 }

@@ -38,7 +38,8 @@ impl TlsSettings {
             algorithms: provider.signature_verification_algorithms,
         };
         let versions = [(3, &TLS13), (2, &TLS12)].into_iter();
-        let versions = versions.filter_map(|(n, it)| self.versions.contains(&n).then_some(it));
+        let versions =
+            versions.filter_map(|(n, version)| self.versions.contains(&n).then_some(version));
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions.collect::<Vec<_>>())
             .map_err(|why| StoreError::misconfigured(format!("TLS can't be set up: {why}")))?

@@ -266,14 +266,14 @@ impl Transaction {
             ON CONFLICT DO NOTHING";
         let values: &Values<'_> = &[
             (&flock, Type::TEXT),
-            (&column(rows, |it| it.name.as_str()), Type::TEXT_ARRAY),
-            (&column(rows, |it| &it.species), Type::TEXT_ARRAY),
-            (&column(rows, |it| it.stamp), Type::INT8_ARRAY),
-            (&column(rows, |it| status_text(it.status)), Type::TEXT_ARRAY),
-            (&column(rows, |it| it.slot().cast_signed()), Type::INT2_ARRAY),
-            (&column(rows, |it| it.wake_at), Type::INT8_ARRAY),
-            (&column(rows, |it| &it.record[..]), Type::BYTEA_ARRAY),
-            (&column(rows, |it| it.is_spent_marker()), Type::BOOL_ARRAY),
+            (&column(rows, |row| row.name.as_str()), Type::TEXT_ARRAY),
+            (&column(rows, |row| &row.species), Type::TEXT_ARRAY),
+            (&column(rows, |row| row.stamp), Type::INT8_ARRAY),
+            (&column(rows, |row| status_text(row.status)), Type::TEXT_ARRAY),
+            (&column(rows, |row| row.slot().cast_signed()), Type::INT2_ARRAY),
+            (&column(rows, |row| row.wake_at), Type::INT8_ARRAY),
+            (&column(rows, |row| &row.record[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |row| row.is_spent_marker()), Type::BOOL_ARRAY),
         ];
         Ok(self.connection.client().execute_typed(sql, values).await?)
     }
@@ -281,7 +281,7 @@ impl Transaction {
     async fn add_inbox_rows(&self, flock: &str, items: &[Item]) -> Result<u64, Failure> {
         let rows = items
             .iter()
-            .filter_map(|it| if let Item::InboxRow(row) = it { Some(row) } else { None });
+            .filter_map(|item| if let Item::InboxRow(row) = item { Some(row) } else { None });
         let rows: &[_] = &rows.collect::<Vec<_>>();
         let sql = "
             INSERT INTO flock_inbox (flock, bird, method, args, key, inserted_at, error, failures)
@@ -289,14 +289,19 @@ impl Transaction {
             FROM unnest($2, $3, $4, $5, $6, $7, $8) AS u (bird, method, args, key, micros, error, failures)";
         let values: &Values<'_> = &[
             (&flock, Type::TEXT),
-            (&column(rows, |it| &it.bird), Type::TEXT_ARRAY),
-            (&column(rows, |it| &it.method), Type::TEXT_ARRAY),
-            (&column(rows, |it| &it.args), Type::TEXT_ARRAY),
-            (&column(rows, |it| &it.id.key[..]), Type::BYTEA_ARRAY),
-            (&column(rows, |it| it.inserted_at), Type::INT8_ARRAY),
-            (&column(rows, |it| it.setback.as_ref().map(|it| &it.error)), Type::TEXT_ARRAY),
+            (&column(rows, |row| &row.bird), Type::TEXT_ARRAY),
+            (&column(rows, |row| &row.method), Type::TEXT_ARRAY),
+            (&column(rows, |row| &row.args), Type::TEXT_ARRAY),
+            (&column(rows, |row| &row.id.key[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |row| row.inserted_at), Type::INT8_ARRAY),
             (
-                &column(rows, |it| it.setback.as_ref().map_or(0, |it| i64::from(it.failures))),
+                &column(rows, |row| row.setback.as_ref().map(|setback| &setback.error)),
+                Type::TEXT_ARRAY,
+            ),
+            (
+                &column(rows, |row| {
+                    row.setback.as_ref().map_or(0, |setback| i64::from(setback.failures))
+                }),
                 Type::INT8_ARRAY,
             ),
         ];
@@ -311,9 +316,9 @@ impl Transaction {
     ) -> Result<u64, Failure> {
         let values: &Values<'_> = &[
             (&flock, Type::TEXT),
-            (&column(rows, |(it, _)| it.name.as_str()), Type::TEXT_ARRAY),
-            (&column(rows, |(it, _)| &it.key[..]), Type::BYTEA_ARRAY),
-            (&column(rows, |(it, _)| &it.value[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |(piece, _)| piece.name.as_str()), Type::TEXT_ARRAY),
+            (&column(rows, |(piece, _)| &piece.key[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |(piece, _)| &piece.value[..]), Type::BYTEA_ARRAY),
             (&column(rows, |(_, expires_at)| *expires_at), Type::INT8_ARRAY),
         ];
         Ok(self.connection.client().execute_typed(sql, values).await?)

@@ -29,7 +29,9 @@ fn read_url(url: &str, options: &mut Options) -> Result<(), Mistake> {
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (servers, database) = place.split_once('/').unwrap_or((place, ""));
     let is_login = |option: &str| option.starts_with("user=") || option.starts_with("password=");
-    if place.contains('@') || query.split('&').any(|it| it.contains('@') && !is_login(it)) {
+    if place.contains('@')
+        || query.split('&').any(|option| option.contains('@') && !is_login(option))
+    {
         return Err("has an `@` after the host. In a password or an option, write `@` as `%40`, \
                     `/` as `%2F` and `?` as `%3F`"
             .into());

@@ -84,9 +84,10 @@ impl ViewStore for PostgresStore {
                 (&LEASE.as_secs_f64(), Type::FLOAT8),
             ];
             db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
-            match self.has(Migration::Witnesses) {
-                true => self.witnesses.look_if_due(&db).await,
-                false => Ok(()),
+            if self.has(Migration::Witnesses) {
+                self.witnesses.look_if_due(&db).await
+            } else {
+                Ok(())
             }
         })
     }
@@ -146,9 +147,10 @@ impl ViewStore for PostgresStore {
     }
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
-        let function = match self.functions() >= Functions::ForLogs {
-            true => "flock_read_without_trash",
-            false => "flock_view_read",
+        let function = if self.functions() >= Functions::ForLogs {
+            "flock_read_without_trash"
+        } else {
+            "flock_view_read"
         };
         self.on_views(Lane::Query, move |db| read(db, function, flock, wanted))
     }
@@ -233,8 +235,8 @@ impl ViewStore for PostgresStore {
                 (&part.next_claim, Type::INT8),
                 (&&part.after[..], Type::BYTEA),
                 (&&part.last[..], Type::BYTEA),
-                (&column(&part.entries, |it| &it.key[..]), Type::BYTEA_ARRAY),
-                (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
+                (&column(&part.entries, |entry| &entry.key[..]), Type::BYTEA_ARRAY),
+                (&column(&part.entries, |entry| &entry.value[..]), Type::BYTEA_ARRAY),
             ];
             let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
             let filled = put.after(&filled_views(part.rows_in), call, values);
@@ -267,7 +269,7 @@ async fn read(db: Db, function: &str, flock: &str, read: &Read) -> Result<Option
     });
     let (rows, missing) =
         (rows.collect::<Result<_, Failure>>()?, row.try_get::<_, Option<i64>>(0)?);
-    Ok(missing.map(|it| Found { rows, count: 0, missing: it.cast_unsigned() }))
+    Ok(missing.map(|missing| Found { rows, count: 0, missing: missing.cast_unsigned() }))
 }
 
 /// The views that a fill of the view `$2` may change.
@@ -287,7 +289,7 @@ async fn fill(
     birds: &[BirdFill],
     scan: Option<&ScanStep>,
 ) -> Result<Filled, Failure> {
-    let rows_in = birds.first().and_then(|it| it.rows_in);
+    let rows_in = birds.first().and_then(|bird| bird.rows_in);
     let no_rows = Sources::new();
     let mut put = Put::default();
     for (place, bird) in (1..).zip(birds) {
@@ -306,14 +308,14 @@ async fn fill(
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&view.0, Type::INT8),
-        (&column(birds, |it| it.name.as_str()), Type::TEXT_ARRAY),
+        (&column(birds, |bird| bird.name.as_str()), Type::TEXT_ARRAY),
         (&stamps, Type::INT8_ARRAY),
         (&claims, Type::INT8_ARRAY),
-        (&column(birds, |it| it.rows.as_ref().err()), Type::TEXT_ARRAY),
-        (&scan.map(|it| it.filler), Type::INT8),
-        (&scan.map(|it| &it.from), Type::TEXT),
-        (&scan.and_then(|it| it.to.as_ref()), Type::TEXT),
-        (&scan.map(|it| integer(it.left)), Type::INT8),
+        (&column(birds, |bird| bird.rows.as_ref().err()), Type::TEXT_ARRAY),
+        (&scan.map(|step| step.filler), Type::INT8),
+        (&scan.map(|step| &step.from), Type::TEXT),
+        (&scan.and_then(|step| step.to.as_ref()), Type::TEXT),
+        (&scan.map(|step| integer(step.left)), Type::INT8),
     ];
     let call = "flock_view_fill($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
     // The subquery sees the scan as it was before the statement.

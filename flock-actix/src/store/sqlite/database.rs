@@ -203,8 +203,9 @@ mod tests {
         let folder = crate::tests::TempDir::new();
         let location = Location::of(&folder.path().join("flock.db")).unwrap();
         let database = Database::open(&location, Role::Writer).unwrap();
-        let level =
-            |db: &Connection| Ok(db.query_row("PRAGMA synchronous", [], |it| it.get::<_, u8>(0))?);
+        let level = |db: &Connection| {
+            Ok(db.query_row("PRAGMA synchronous", [], |row| row.get::<_, u8>(0))?)
+        };
         assert_eq!(database.transact(Flush::Later, level), Ok(1));
         database.transact(Flush::Later, |db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
         assert_eq!(database.transact(Flush::Now, level), Ok(2));

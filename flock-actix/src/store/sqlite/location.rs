@@ -54,7 +54,7 @@ impl Location {
 
     /// Opens the file whose lock the writers of all nests take in turn.
     pub(super) fn open_lock(&self) -> Result<File, StoreError> {
-        if fs::metadata(&self.path).is_ok_and(|it| !it.is_file()) {
+        if fs::metadata(&self.path).is_ok_and(|metadata| !metadata.is_file()) {
             return Err(StoreError::misconfigured(
                 "this is a directory or a device. Name a file, such as `flock.db` in a directory",
             ));

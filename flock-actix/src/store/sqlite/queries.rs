@@ -70,7 +70,7 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
 fn refused_groups(db: &Connection, flock: &str, writes: &[Write]) -> Result<Vec<u64>, Failure> {
     let mut refused = Vec::new();
     for write in writes {
-        let Some(group) = write.group.filter(|it| !refused.contains(it)) else { continue };
+        let Some(group) = write.group.filter(|group| !refused.contains(group)) else { continue };
         let stamp = stamp_of(db, flock, &write.row.name)?;
         if !write.fits(stamp, inbox::has_all(db, &write.changes.required_rows)?) {
             refused.push(group);
@@ -105,9 +105,10 @@ pub(super) fn preview(
             let status = parse_status(&row.get::<_, String>(2)?)?;
             let record: Vec<u8> = row.get(4)?;
             let omitted = (row.get::<_, u32>(5)? as usize).saturating_sub(record.len());
-            let entries = match omitted == 0 && bounds.entries > 0 {
-                true => changes::few_entries(db, (flock, name.as_str()), bounds)?,
-                false => None,
+            let entries = if omitted == 0 && bounds.entries > 0 {
+                changes::few_entries(db, (flock, name.as_str()), bounds)?
+            } else {
+                None
             };
             let row = Row::new(name, row.get(0)?, row.get(1)?, status, row.get(3)?, record);
             found.push(Preview::new(row, omitted, entries));

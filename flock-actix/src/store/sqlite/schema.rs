@@ -38,8 +38,8 @@ impl Content {
 /// Fails if the file can't be the store. Writes nothing.
 pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
     let exists = |rows: &str| {
-        db.query_row(&format!("SELECT EXISTS (SELECT 1 FROM {rows})"), [], |it| {
-            it.get::<_, bool>(0)
+        db.query_row(&format!("SELECT EXISTS (SELECT 1 FROM {rows})"), [], |row| {
+            row.get::<_, bool>(0)
         })
     };
     let refuse = |text: &str| Err(StoreError::misconfigured(text).into());

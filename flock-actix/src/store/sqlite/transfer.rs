@@ -38,7 +38,7 @@ impl Transaction {
         let location = Location::parse(url)?;
         let unlocked = if writes { None } else { Unlocked::if_needed(&location) };
         let opened = match &unlocked {
-            Some(file) => file.open(&location).map(|it| (it, None)),
+            Some(file) => file.open(&location).map(|database| (database, None)),
             None => open(&location, writes),
         };
         let (database, _lock) = opened.map_err(|error| error.of(&location))?;
@@ -55,9 +55,10 @@ impl Transaction {
 
     pub(in crate::store) fn count(&self, table: Table) -> Result<Vec<(String, i64)>, StoreError> {
         self.run(|db| {
-            let exists = match table.is_of_views() {
-                true => catalog::has_tables(db)?,
-                false => has_table(db, table.name())?,
+            let exists = if table.is_of_views() {
+                catalog::has_tables(db)?
+            } else {
+                has_table(db, table.name())?
             };
             if !exists {
                 return Ok(Vec::new());
@@ -133,7 +134,7 @@ impl Transaction {
     }
 
     pub(in crate::store) fn check_snapshot(&self) -> Result<(), StoreError> {
-        self.unlocked.as_ref().map_or(Ok(()), |it| it.check(&self.location))
+        self.unlocked.as_ref().map_or(Ok(()), |file| file.check(&self.location))
     }
 
     /// Returns how many of the rows were new.
@@ -149,7 +150,8 @@ impl Transaction {
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure>,
     ) -> Result<T, StoreError> {
-        query(self.database.connection()).map_err(|it| it.before_commit().of(&self.location))
+        query(self.database.connection())
+            .map_err(|failure| failure.before_commit().of(&self.location))
     }
 }
 
@@ -196,8 +198,8 @@ fn insert(db: &Connection, flock: &str, item: &Item) -> Result<usize, Failure> {
         Item::InboxRow(row) => {
             let sql = "INSERT INTO flock_inbox (flock, bird, method, args, key, inserted_at, error, failures)
                        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
-            let error = row.setback.as_ref().map(|it| &it.error);
-            let failures = row.setback.as_ref().map_or(0, |it| it.failures);
+            let error = row.setback.as_ref().map(|setback| &setback.error);
+            let failures = row.setback.as_ref().map_or(0, |setback| setback.failures);
             let values =
                 (flock, name, &row.method, &row.args, row.id.key, row.inserted_at, error, failures);
             db.prepare_cached(sql)?.execute(values)

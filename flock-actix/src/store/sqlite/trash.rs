@@ -53,7 +53,8 @@ fn remove_first(
         "FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key >= ?3 AND key < ?4";
     let mut find =
         db.prepare_cached(&format!("SELECT key {RANGE} ORDER BY key LIMIT 1 OFFSET {most}"))?;
-    let rest = find.query_row((flock, name, &start[..], &end[..]), |it| bytes(it, 0)).optional()?;
+    let rest =
+        find.query_row((flock, name, &start[..], &end[..]), |row| bytes(row, 0)).optional()?;
     let piece = (flock, name, &start[..], &rest.as_ref().unwrap_or(end)[..]);
     db.prepare_cached(&format!("DELETE {RANGE}"))?.execute(piece)?;
     if has_table(db, "flock_view_rows")? {

@@ -165,7 +165,7 @@ impl Shared {
             // Unlock before the reply, so that other nests get their turn before our next commit.
             // Closing the file unlocks it, too. Until the database is open, do that, because
             // somebody may still replace the folder.
-            if database.is_none() || lock_file.as_ref().is_some_and(|it| it.unlock().is_err()) {
+            if database.is_none() || lock_file.as_ref().is_some_and(|file| file.unlock().is_err()) {
                 lock_file = None;
             }
             if let Some((caller, result)) = reply {

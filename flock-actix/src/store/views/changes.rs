@@ -106,15 +106,15 @@ impl ViewChanges {
 
     /// An estimate of the work for the store, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        let sources = self.rows.values().flat_map(|it| it.sources.values());
-        sources.map(|it| StoredRow::weigh(it)).sum::<usize>() + self.erased * WEIGHT_OF_ERASED
+        let sources = self.rows.values().flat_map(|changes| changes.sources.values());
+        sources.map(|rows| StoredRow::weigh(rows)).sum::<usize>() + self.erased * WEIGHT_OF_ERASED
     }
 }
 
 impl StoredRow {
     /// An estimate of the work of replacing one source's rows by these, in bytes.
     pub(crate) fn weigh(rows: &[Self]) -> usize {
-        let bytes = rows.iter().map(|it| it.position.len() + it.value.len() + it.columns.len());
+        let bytes = rows.iter().map(|row| row.position.len() + row.value.len() + row.columns.len());
         bytes.sum::<usize>() + rows.len().max(1) * WEIGHT_OF_EACH
     }
 }

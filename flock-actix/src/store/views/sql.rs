@@ -60,10 +60,14 @@ impl Dialect {
             let text = format!("{partial} has more than {MAX_NAME} bytes. Shorten the view's name");
             return Err(StoreError::misconfigured(text));
         }
-        let columns: String =
-            view.columns.iter().flat_map(|it| [", ".into(), self.select_item(it)]).collect();
+        let columns: String = view
+            .columns
+            .iter()
+            .flat_map(|column| [", ".into(), self.select_item(column)])
+            .collect();
         // Versions up to 0.1.5 take the first id for the one that is shown, and so leave the view alone.
-        let earlier = view.extends.last().map(|it| format!("(r.view_id = {} OR 1 = 1) AND ", it.0));
+        let earlier =
+            view.extends.last().map(|oldest| format!("(r.view_id = {} OR 1 = 1) AND ", oldest.0));
         let earlier = earlier.unwrap_or_default();
         // The subquery keeps PostgreSQL from writing through the view. `show.sql` knows a view by this form.
         let rows =
@@ -114,7 +118,10 @@ impl Dialect {
         IndexSql {
             name: name_for_columns("flock_view_rows_by", index.columns),
             values: format!("({})", values.join("), (")),
-            condition: format!("WHERE {} IS NOT NULL", values.first().map_or("NULL", |it| it)),
+            condition: format!(
+                "WHERE {} IS NOT NULL",
+                values.first().map_or("NULL", |first| first)
+            ),
         }
     }
 }

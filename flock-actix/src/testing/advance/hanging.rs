@@ -26,14 +26,14 @@ impl<'a> Hanging<'a> {
     }
 
     pub(super) fn note_time_outs(&self, time: &TestTime, survey: &mut Survey) {
-        for (bird, attempt) in self.0.iter().flat_map(|it| &it.attempts) {
+        for (bird, attempt) in self.0.iter().flat_map(|on_nest| &on_nest.attempts) {
             survey.note_due(attempt.times_out_at.since(time.now()), bird);
         }
     }
 
     /// Notes when a rate has room again, or a key goes on. The error says which slots are on their way.
     pub(super) fn settle_slots(&self, survey: &mut Survey) -> Result<(), String> {
-        for storage in self.0.iter().filter_map(|it| it.nest.storage()) {
+        for storage in self.0.iter().filter_map(|on_nest| on_nest.nest.storage()) {
             let now = storage.clocks.system_time();
             let mut times = vec![storage.jobs.granter.settle(now)?];
             for slots in storage.jobs.types() {
@@ -55,11 +55,13 @@ impl<'a> Hanging<'a> {
     pub(super) fn blocks(&self, row: &Row, job: &StoredJob) -> bool {
         match job.stage {
             _ if job.ends_as.is_some() => false,
-            Stage::Running { .. } => {
-                self.0.iter().flat_map(|it| &it.attempts).any(|(_, it)| it.key == job.key)
-            }
+            Stage::Running { .. } => self
+                .0
+                .iter()
+                .flat_map(|on_nest| &on_nest.attempts)
+                .any(|(_, attempt)| attempt.key == job.key),
             Stage::Ready { .. } => {
-                self.0.iter().any(|it| it.runs(&row.name) && it.lacks_slot(row, job))
+                self.0.iter().any(|on_nest| on_nest.runs(&row.name) && on_nest.lacks_slot(row, job))
             }
             Stage::Parked => true,
             Stage::Pausing { .. } | Stage::Ended { .. } => false,
@@ -70,14 +72,14 @@ impl<'a> Hanging<'a> {
 impl OnNest<'_> {
     fn runs(&self, bird: &BirdName) -> bool {
         let entry = self.nest.plane().table.find(bird.as_str(), bird.hash64());
-        entry.is_some_and(|it| it.phase() == BirdPhase::Running)
+        entry.is_some_and(|entry| entry.phase() == BirdPhase::Running)
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        self.nest.storage().map(|it| &it.jobs).is_some_and(|jobs| {
+        self.nest.storage().map(|storage| &storage.jobs).is_some_and(|jobs| {
             let kind = jobs.kinds_of(&row.species).iter().find(|kind| kind.message == job.message);
-            let slots = kind.and_then(|it| jobs.slots(it.type_id));
-            slots.is_some_and(|it| it.has_waiter(job.key_or(&row.name), &row.name))
+            let slots = kind.and_then(|kind| jobs.slots(kind.type_id));
+            slots.is_some_and(|slots| slots.has_waiter(job.key_or(&row.name), &row.name))
         })
     }
 }

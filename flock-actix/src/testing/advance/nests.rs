@@ -34,7 +34,7 @@ impl<'a> Nests<'a> {
         for nest in &self.0 {
             let plane = nest.plane();
             let Some(storage) = nest.storage() else { continue };
-            for species in plane.all_species().filter(|it| it.rules.durable) {
+            for species in plane.all_species().filter(|species| species.rules.durable) {
                 hosts.insert(species.name, SpeciesHost { species, plane, storage });
             }
         }
@@ -44,21 +44,21 @@ impl<'a> Nests<'a> {
     /// Whether a nest runs this bird, or keeps trying to hatch it.
     pub(super) fn has_tried_to_hatch(&self, bird: &BirdName) -> bool {
         let mut entries =
-            self.0.iter().filter_map(|it| it.plane().table.find(bird.as_str(), bird.hash64()));
-        entries.any(|it| matches!(it.phase(), BirdPhase::Running | BirdPhase::Retrying(_)))
+            self.0.iter().filter_map(|nest| nest.plane().table.find(bird.as_str(), bird.hash64()));
+        entries.any(|entry| matches!(entry.phase(), BirdPhase::Running | BirdPhase::Retrying(_)))
     }
 
     pub(super) fn with_times(&self) -> impl Iterator<Item = (&Flock, &NestTime)> {
         self.0
             .iter()
-            .filter_map(|it| Some((*it, it.plane().settings.system_clock.test.as_deref()?)))
+            .filter_map(|nest| Some((*nest, nest.plane().settings.system_clock.test.as_deref()?)))
     }
 
     /// The time that all clocks have reached. They differ if the test has set one.
     pub(super) fn now(&self) -> Time {
         self.0
             .iter()
-            .map(|it| it.plane().settings.system_clock.calendar())
+            .map(|nest| nest.plane().settings.system_clock.calendar())
             .min()
             .unwrap_or_default()
     }
@@ -86,7 +86,7 @@ impl<'a> Nests<'a> {
         }
         for (view, reminders) in &all {
             for member in view.members() {
-                let other = all.iter().find(|(it, _)| it.me() == member.id);
+                let other = all.iter().find(|(other, _)| other.me() == member.id);
                 let other = other.map(|(view, reminders)| (view.fingerprint(), reminders));
                 if other != Some((view.fingerprint(), reminders)) {
                     return Err(format!("the nests to agree about {}", member.name));
@@ -104,7 +104,9 @@ impl<'a> Nests<'a> {
         };
         for (nest, time) in self.with_times() {
             time.work().map_or(Ok(()), Err)?;
-            if let Some(entry) = nest.plane().table.entries().iter().find(|it| it.with(is_busy)) {
+            if let Some(entry) =
+                nest.plane().table.entries().iter().find(|entry| entry.with(is_busy))
+            {
                 return Err(format!("the hatch or the inbox of {}", entry.name));
             }
             if nest.plane().parked_messages() > 0 {
@@ -121,14 +123,14 @@ impl<'a> Nests<'a> {
         for nest in &self.0 {
             let threads = &nest.parts().threads.executors;
             let all = (0..threads.workers()).map(Some).chain([None]);
-            turns.extend(all.map(|it| threads.at(it).spawn(tokio::task::yield_now())));
+            turns.extend(all.map(|worker| threads.at(worker).spawn(tokio::task::yield_now())));
         }
         for turn in turns {
             // An error means that the nest has ended.
             let _ = turn.await;
         }
         for (nest, _) in senders {
-            for link in nest.links().map(|it| it.uncut_data_links()).unwrap_or_default() {
+            for link in nest.links().map(|links| links.uncut_data_links()).unwrap_or_default() {
                 nest.plane().ping(link).await;
             }
         }

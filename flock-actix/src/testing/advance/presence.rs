@@ -22,24 +22,25 @@ pub(super) struct Presence {
 impl Presence {
     /// The error says what to wait for.
     pub(super) fn check(&mut self, nests: &Nests<'_>) -> Result<(), String> {
-        if !nests.durable_species().any(|it| hears::<Absent>(it.species)) {
+        if !nests.durable_species().any(|host| hears::<Absent>(host.species)) {
             return Ok(());
         }
-        for plane in nests.0.iter().map(|it| it.plane()) {
+        for plane in nests.0.iter().map(|nest| nest.plane()) {
             Feeds::of(plane).sweep_sessions(plane, plane.now());
         }
-        let feeds = || nests.0.iter().map(|it| Feeds::of(it.plane()));
-        let publishers: Vec<_> = feeds().flat_map(|it| it.publishers.all()).collect();
-        let known: usize = publishers.iter().map(|it| it.followers()).sum();
-        let ended: usize = feeds().map(|it| it.counts.ended.load(Ordering::Relaxed)).sum();
-        let all: usize = feeds().map(|it| it.counts.followers.load(Ordering::Relaxed)).sum();
-        if known + ended == all && feeds().all(|it| it.counts.waiting.load(Ordering::Relaxed) == 0)
+        let feeds = || nests.0.iter().map(|nest| Feeds::of(nest.plane()));
+        let publishers: Vec<_> = feeds().flat_map(|feeds| feeds.publishers.all()).collect();
+        let known: usize = publishers.iter().map(|publisher| publisher.followers()).sum();
+        let ended: usize = feeds().map(|feeds| feeds.counts.ended.load(Ordering::Relaxed)).sum();
+        let all: usize = feeds().map(|feeds| feeds.counts.followers.load(Ordering::Relaxed)).sum();
+        if known + ended == all
+            && feeds().all(|feeds| feeds.counts.waiting.load(Ordering::Relaxed) == 0)
         {
             self.differs_since = None;
         } else if self.differs_since.get_or_insert_with(Instant::now).elapsed() < ARRIVE_WITHIN {
             return Err("followers to arrive or leave".into());
         }
-        match publishers.iter().find(|it| it.is_watcher_behind()) {
+        match publishers.iter().find(|publisher| publisher.is_watcher_behind()) {
             Some(publisher) => Err(format!("the presence list of {}", publisher.name())),
             None => Ok(()),
         }

@@ -27,7 +27,7 @@ pub(super) struct Residents {
 impl Residents {
     /// The error says what to wait for.
     pub(super) async fn wake(&mut self, nests: &Nests<'_>) -> Result<(), String> {
-        for host in nests.durable_species().filter(|it| it.species.rules.idle_after.is_none()) {
+        for host in nests.durable_species().filter(|host| host.species.rules.idle_after.is_none()) {
             if !host.species.schedules.is_empty() && self.started.insert(host.species.name) {
                 let within = host.plane.settings.call_deadline;
                 let result = wake::start_scheduled(host.plane, host.species.name, within).await;
@@ -44,7 +44,7 @@ impl Residents {
                 let page =
                     page.await.map_err(|error| format!("the store, which fails: {error}"))?;
                 let mut wake_ups = JoinSet::new();
-                for bird in page.iter().filter(|it| it.status == Status::Live) {
+                for bird in page.iter().filter(|bird| bird.status == Status::Live) {
                     if self.woken.contains(&bird.name) || nests.has_tried_to_hatch(&bird.name) {
                         continue;
                     }
@@ -70,7 +70,7 @@ impl Residents {
                 if page.len() < PAGE {
                     break;
                 }
-                after = page.last().map(|it| it.name.clone());
+                after = page.last().map(|bird| bird.name.clone());
             }
         }
         Ok(())

@@ -88,10 +88,13 @@ impl Rows {
         row.wake_at?;
         let unreadable = |why| survey.overdue.push(format!("the row of {bird}: {why}"));
         let record = Record::decode(&row.record).map_err(unreadable).ok()?;
-        let reminder =
-            record.reminders.all().first().map(|it| ("reminder", &it.name, it.fires_at()));
+        let reminder = record
+            .reminders
+            .all()
+            .first()
+            .map(|reminder| ("reminder", &reminder.name, reminder.fires_at()));
         let jobs =
-            record.jobs.iter().flat_map(|it| &it.list).filter(|job| !hanging.blocks(row, job));
+            record.jobs.iter().flat_map(|jobs| &jobs.list).filter(|job| !hanging.blocks(row, job));
         let jobs = jobs.map(|job| match job.stage {
             Stage::Ended { until, .. } => ("job", &job.name, until),
             Stage::Pausing { until } if job.ends_as.is_none() => ("job", &job.name, until),
@@ -126,7 +129,8 @@ impl Rows {
     /// Whether to wake this bird now. If so, notes that.
     fn may_wake(&mut self, row: &Row, step: u64) -> bool {
         let (state, last) = ((step, row.stamp), self.woken.get(&row.name));
-        let may_wake = last.is_none_or(|(it, at)| *it != state || at.elapsed() >= WAKE_EVERY);
+        let may_wake =
+            last.is_none_or(|(earlier, at)| *earlier != state || at.elapsed() >= WAKE_EVERY);
         if may_wake {
             self.woken.insert(row.name.clone(), (state, Instant::now()));
         }
@@ -146,8 +150,8 @@ async fn earliest_rows(storage: &Storage, species: &str, now: i64) -> Result<Vec
     for (mut query, until) in [(timed, now + 2 * WAKE_AFTER), (queued, i64::MAX)] {
         loop {
             let page = store.due(flock, &query).await?;
-            let soon = page.partition_point(|it| WakeAt::decode(it.at).time <= until);
-            let names: Vec<_> = page.iter().take(soon + 1).map(|it| it.name.clone()).collect();
+            let soon = page.partition_point(|row| WakeAt::decode(row.at).time <= until);
+            let names: Vec<_> = page.iter().take(soon + 1).map(|row| row.name.clone()).collect();
             if !names.is_empty() {
                 rows.extend(store.load(flock, &names).await?);
             }

@@ -228,7 +228,7 @@ async fn a_dial_whose_link_gives_way_to_the_one_of_its_peer_is_reported() {
     a.is_linked_to(&b).await;
     until(|| lock(&a.links.open).dialling.is_empty()).await;
     b.links.dial(a.address.clone());
-    let is_reached = |it: &Input| matches!(it, Input::Reached { address, nest } if *address == a.address && *nest == a.name);
+    let is_reached = |input: &Input| matches!(input, Input::Reached { address, nest } if *address == a.address && *nest == a.name);
     until(|| b.inputs(is_reached) == 1).await;
     assert_eq!((a.opened(), b.opened()), (1, 1));
 }

@@ -25,7 +25,7 @@ pub(super) struct Origins {
 
 impl Origins {
     pub(super) fn read<'a>(header: impl Fn(&str) -> Option<&'a [u8]>) -> Self {
-        let text = |name| header(name).map(|it| String::from_utf8_lossy(it).into_owned());
+        let text = |name| header(name).map(|value| String::from_utf8_lossy(value).into_owned());
         Self {
             origin: text("origin"),
             referrer: text("referer"),

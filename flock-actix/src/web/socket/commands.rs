@@ -213,7 +213,7 @@ impl Commands {
         let key = format!("socket/{}/{}", command.id, self.user).into();
         let key = CommandKey { key, is_used: command.is_safe_to_repeat.clone() };
         caught(|| run(command.text.clone(), &self.user, key, self.flock.clone()))
-            .unwrap_or_else(|it| Err(panicked(&it)))
+            .unwrap_or_else(|panic| Err(panicked(&panic)))
     }
 
     fn settle(&mut self, outcome: HttpResult<Bytes>) -> Poll<Bytes> {
@@ -225,7 +225,7 @@ impl Commands {
 
 /// A panic is the command's error. If it closed the socket, the client would send the command again for ever.
 fn poll_attempt(attempt: &mut Attempt, cx: &mut Context<'_>) -> Poll<HttpResult<Bytes>> {
-    caught(|| attempt.as_mut().poll(cx)).unwrap_or_else(|it| Poll::Ready(Err(panicked(&it))))
+    caught(|| attempt.as_mut().poll(cx)).unwrap_or_else(|panic| Poll::Ready(Err(panicked(&panic))))
 }
 
 fn panicked(panic: &str) -> HttpError {

@@ -121,13 +121,17 @@ impl Connection {
         let streams = &Feeds::of(&plane).streams;
         let mut end = StreamEnd::of(streams);
         let mut rate = Rate::new();
-        let hello = poll_fn(|cx| match end.is_due(cx.waker()) {
-            true => Poll::Ready(Err(Close::RESTART)),
-            false => poll_hello(transport, &mut rate, cx),
+        let hello = poll_fn(|cx| {
+            if end.is_due(cx.waker()) {
+                Poll::Ready(Err(Close::RESTART))
+            } else {
+                poll_hello(transport, &mut rate, cx)
+            }
         });
         let hello = timeout(HELLO_WITHIN, hello).await.map_err(|_| Close::SILENT)??;
         // Before the bird is followed, so that the other user doesn't even become present.
-        let tag = hello.owner.map(|it| it.confirm(&user).ok_or(Close::OTHER_USER)).transpose()?;
+        let tag =
+            hello.owner.map(|owner| owner.confirm(&user).ok_or(Close::OTHER_USER)).transpose()?;
         let greeting = tag.map(|tag| Message::<'_, ()>::Owner(tag).json()).transpose()?;
         request.while_ok = true;
         if let Some(user) = &mut request.user {

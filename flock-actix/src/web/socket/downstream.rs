@@ -45,7 +45,7 @@ impl FeedTypes {
             snapshot: |plane, snapshot| json(&plane.decode::<S>(snapshot)?),
             event: |plane, event| Message::Event(&plane.decode::<E>(event)?).json(),
             list: |plane, list| {
-                let list = list.joined().map(|(name, it)| Ok((name, plane.decode::<V>(it)?)));
+                let list = list.joined().map(|(name, value)| Ok((name, plane.decode::<V>(value)?)));
                 json(&list.collect::<Result<SortedMap<_, _>, CallError>>()?)
             },
             change: |plane, change| {
@@ -61,7 +61,8 @@ impl FeedTypes {
     ) {
         let earlier = self.is_wanted.take();
         self.is_wanted = Some(Box::new(move |plane, record, event| {
-            let has_passed = earlier.as_ref().map_or(Ok(true), |it| it(plane, record, event))?;
+            let has_passed =
+                earlier.as_ref().map_or(Ok(true), |filter| filter(plane, record, event))?;
             Ok(has_passed && is_wanted(&*record.decoded(|| plane.decode::<E>(event))?))
         }));
     }
@@ -100,8 +101,8 @@ impl Downstream {
 
     /// Whether [`poll`](Self::poll) has returned all that lies before this place.
     pub(super) fn has_reached(&self, place: Place) -> bool {
-        let is_behind =
-            self.start.is_some() || self.history.as_ref().is_some_and(|it| it.is_behind());
+        let is_behind = self.start.is_some()
+            || self.history.as_ref().is_some_and(|history| history.is_behind());
         !is_behind && self.reader.has_reached(place)
     }
 
@@ -165,7 +166,7 @@ impl Downstream {
             history.on_snapshot(granted.log)?;
         }
         let json = (self.types.snapshot)(plane, &start.snapshot)?;
-        let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|it| it.strip_suffix(b"}"));
+        let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|rest| rest.strip_suffix(b"}"));
         let snapshot = inside_ok.filter(|_| is_ok(&start.snapshot)).unwrap_or(&json);
         let present =
             start.present.json(self.types.id, || (self.types.list)(plane, &start.present))?;
@@ -191,7 +192,10 @@ impl Downstream {
             Content::Signal(_) if self.skips_signals => return Ok(None),
             Content::Signal(signal) => Ok(signal.json.clone()),
             Content::Item(item) => {
-                return self.history.as_mut().map_or(Ok(None), |it| it.on_item(record, item));
+                return self
+                    .history
+                    .as_mut()
+                    .map_or(Ok(None), |history| history.on_item(record, item));
             }
         };
         Ok(Some(message?))

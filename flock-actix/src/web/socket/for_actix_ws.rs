@@ -57,7 +57,7 @@ impl ActixUpgrade {
             Payload::Stream { payload: Box::pin(Limited { payload, unparsed: unparsed.clone() }) };
         let payload = web::Payload::from_request(&request, &mut payload).into_inner();
         let Ok((response, session, messages)) =
-            payload.and_then(|it| actix_ws::handle(&request, it))
+            payload.and_then(|payload| actix_ws::handle(&request, payload))
         else {
             return origins.no_handshake(&socket).error_response();
         };
@@ -127,7 +127,7 @@ impl Transport for Box<ActixSocket> {
             Some(Ok(Message::Ping(payload))) => Ok(Incoming::Ping(payload)),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
             Some(Ok(Message::Close(frame))) => {
-                Err(Close::by_client(frame.map(|it| it.code.into())))
+                Err(Close::by_client(frame.map(|frame| frame.code.into())))
             }
             None => Err(Close::CLIENT_LEFT),
             // A proxy may have closed only this direction, and would pass a final close code on.

@@ -35,7 +35,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AxumUpgrade {
 
     async fn from_request_parts(request: &mut Parts, state: &S) -> Result<Self, Infallible> {
         // HTTP/2 has the host in the URI.
-        let authority = request.uri.authority().map(|it| it.as_str().as_bytes());
+        let authority = request.uri.authority().map(|authority| authority.as_str().as_bytes());
         let origins = Origins::read(|name| {
             let header = request.headers.get(name).map(HeaderValue::as_bytes);
             header.or(authority.filter(|_| name == "host"))
@@ -73,7 +73,7 @@ impl Transport for Box<WebSocket> {
             Some(Ok(Message::Text(text))) => Ok(Incoming::Text(text.into())),
             Some(Ok(Message::Ping(_))) => Ok(Incoming::Other),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
-            Some(Ok(Message::Close(frame))) => Err(Close::by_client(frame.map(|it| it.code))),
+            Some(Ok(Message::Close(frame))) => Err(Close::by_client(frame.map(|frame| frame.code))),
             None => Err(Close::CLIENT_LEFT),
             Some(Ok(Message::Binary(_)) | Err(_)) => Err(Close::UNREADABLE),
         })

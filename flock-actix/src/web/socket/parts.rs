@@ -33,7 +33,10 @@ impl Parts {
     fn cut(&mut self, text: &Bytes) -> Result<Bytes, Close> {
         // The limit may lie within a character.
         let head = text[..text.len().min(MAX_PART)].utf8_chunks().next();
-        let head = head.map(|it| it.valid()).filter(|it| !it.is_empty()).ok_or(Close::FAILURE)?;
+        let head = head
+            .map(|chunk| chunk.valid())
+            .filter(|head| !head.is_empty())
+            .ok_or(Close::FAILURE)?;
         self.rest = text.slice(head.len()..);
         let part: Message<'_> = Message::Part { text: head, last: self.rest.is_empty() };
         Ok(part.json()?)

@@ -111,7 +111,7 @@ impl Request {
 
 fn is_id(id: &str) -> bool {
     (1..=MAX_ID).contains(&id.len())
-        && id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+        && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 /// Decodes the body of a command or a signal.

@@ -52,7 +52,7 @@ impl Signals {
     }
 
     pub(super) fn drive(&mut self, reader: &Reader, cx: &mut Context<'_>) {
-        while self.on_its_way.as_mut().is_none_or(|it| it.as_mut().poll(cx).is_ready()) {
+        while self.on_its_way.as_mut().is_none_or(|sending| sending.as_mut().poll(cx).is_ready()) {
             self.on_its_way = None;
             let Some(sent) = self.newest.as_ref().and_then(|signal| reader.signal(signal)) else {
                 return;

@@ -56,15 +56,16 @@ impl Elsewhere {
         registry: &Registry,
         is_list_clear: impl Fn(NestId) -> bool,
     ) -> Vec<(NestId, Ended)> {
-        let is_ready = |it: &mut EarlyEnd| {
-            let is_known = registry.covers(Dot { origin: it.from, seq: it.ended.after });
-            (is_known && (!it.is_implied || is_list_clear(it.from))) || planted(Bug::EarlyEnds)
+        let is_ready = |early: &mut EarlyEnd| {
+            let is_known = registry.covers(Dot { origin: early.from, seq: early.ended.after });
+            (is_known && (!early.is_implied || is_list_clear(early.from)))
+                || planted(Bug::EarlyEnds)
         };
-        self.early_ends.extract_if(.., is_ready).map(|it| (it.from, it.ended)).collect()
+        self.early_ends.extract_if(.., is_ready).map(|early| (early.from, early.ended)).collect()
     }
 
     pub(crate) fn drop_ends_from(&mut self, id: NestId) {
-        self.early_ends.retain(|it| it.from != id);
+        self.early_ends.retain(|early| early.from != id);
     }
 
     /// Records that nest `from` no longer runs this bird. Returns the instance that it ran.
@@ -100,7 +101,7 @@ impl Elsewhere {
     pub(crate) fn replace_listing(&mut self, from: NestId, listing: Vec<Listed>, after: u64) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
-        self.early_ends.retain(|it| it.from != from || it.ended.left.is_some());
+        self.early_ends.retain(|early| early.from != from || early.ended.left.is_some());
         let mut over = self.listed_by(from);
         if !over.is_empty() {
             let still: BTreeSet<&BirdName> = listing.iter().map(|entry| &entry.name).collect();

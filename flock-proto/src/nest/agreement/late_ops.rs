@@ -30,7 +30,8 @@ impl Agreement {
             self.late_ops = LateOps::default();
             return;
         }
-        let is_outside = |id| view.member(id).is_none_or(|it| it.state == NestState::Joining);
+        let is_outside =
+            |id| view.member(id).is_none_or(|member| member.state == NestState::Joining);
         let outside = registry.vector().iter().filter(|last| is_outside(last.origin));
         let count = outside.fold(0, |sum: u64, last| sum.wrapping_add(last.seq));
         if self.late_ops.seen.replace(count) != Some(count) {

@@ -102,8 +102,9 @@ impl Missing {
     /// How much longer this nest waits for each absent nest. Only meaningful while it has a quorum.
     pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
         let rest = |name: &NestName| {
-            let waits = self.0.iter().filter(|it| !it.only_fenced && it.name == *name);
-            waits.map(|it| it.until.since(io.now())).max().unwrap_or_default()
+            let waits =
+                self.0.iter().filter(|missing| !missing.only_fenced && missing.name == *name);
+            waits.map(|missing| missing.until.since(io.now())).max().unwrap_or_default()
         };
         Self::absent(io).map(|card| (card.name.clone(), rest(&card.name))).collect()
     }
@@ -135,7 +136,7 @@ impl Missing {
         view: Option<&Arc<View>>,
         by_policy: Duration,
     ) {
-        self.0.retain(|it| it.id != id);
+        self.0.retain(|missing| missing.id != id);
         let fenced = if io.me.fenced.is_empty() { Duration::ZERO } else { io.config.clock_skew };
         for (wait, only_fenced) in [(by_policy, false), (fenced, true)] {
             if !wait.is_zero() {
@@ -151,12 +152,15 @@ impl Missing {
     pub(crate) fn expire(&mut self, now: Time, peers: &Peers) -> bool {
         let (roster, members) = (&peers.roster, peers.view.members());
         let before = self.0.len();
-        self.0.retain(|it| {
+        self.0.retain(|missing| {
             // Stop waiting for a nest that is back, because it now reports its running birds
             // itself. Match it by name, because a restarted nest has a new ID.
-            let is_back = |nest: &Member| nest.state != NestState::Joining && nest.name == it.name;
-            let left = || roster.named(&it.name).is_none_or(|card| card.id == it.id && card.left);
-            now < it.until && !members.iter().any(is_back) && !left()
+            let is_back =
+                |nest: &Member| nest.state != NestState::Joining && nest.name == missing.name;
+            let left = || {
+                roster.named(&missing.name).is_none_or(|card| card.id == missing.id && card.left)
+            };
+            now < missing.until && !members.iter().any(is_back) && !left()
         });
         self.0.len() < before
     }
@@ -184,18 +188,18 @@ impl Missing {
         name: &BirdName,
         only_fenced: bool,
     ) -> bool {
-        let owned = |it: &MissingNest| {
-            it.view.as_ref().is_none_or(|view| {
+        let owned = |missing: &MissingNest| {
+            missing.view.as_ref().is_none_or(|view| {
                 let hash = name.hash64();
-                [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(it.id))
+                [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(missing.id))
             })
         };
-        self.0.iter().any(|it| it.only_fenced == only_fenced && owned(it))
+        self.0.iter().any(|missing| missing.only_fenced == only_fenced && owned(missing))
     }
 
     #[inline]
     pub(crate) fn deadline(&self) -> Time {
-        self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
+        self.0.iter().map(|missing| missing.until).min().unwrap_or(Time::NEVER)
     }
 }
 

@@ -59,7 +59,10 @@ impl Birds {
     fn handle_end(&mut self, io: &mut Io, from: NestId, ended: Ended) {
         let Ended { name, birth, fence, left, hatched, .. } = ended;
         if hatched
-            && self.registry.winner(&name).is_none_or(|it| it.birth != birth || it.is_stopping())
+            && self
+                .registry
+                .winner(&name)
+                .is_none_or(|winner| winner.birth != birth || winner.is_stopping())
         {
             // The bird won't hatch here, but a start request may be waiting for that.
             let (requests, cx) = &mut self.requests_with(io);
@@ -103,7 +106,7 @@ impl Birds {
     /// The owners also learn which of the reported states their birds have already saved.
     pub(super) fn report_lost(&mut self, io: &mut Io, to: Option<NestId>) {
         let owner = |io: &Io, name: &BirdName| {
-            self.owner(io, name).filter(|it| to.is_none_or(|to| to == *it))
+            self.owner(io, name).filter(|owner| to.is_none_or(|to| to == *owner))
         };
         self.merges.saved.repeat(io, owner);
         let is_due = |name: &&BirdName| to.is_none() || self.owner(io, name) == to;

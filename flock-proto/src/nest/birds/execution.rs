@@ -119,7 +119,8 @@ impl Birds {
                 let is_untouched = grant.is_some_and(|grant| grant.is_traced)
                     && self.requests.executed.get(name, key).is_none();
                 let again = again && !is_untouched;
-                let spares = again && grant.is_some_and(|it| self.is_younger(io, name, it.made));
+                let spares =
+                    again && grant.is_some_and(|grant| self.is_younger(io, name, grant.made));
                 self.decide_stop(io, name, key, !spares, again);
             }
             Action::Revive => self.decide_revive(io, name, key, again),

@@ -312,7 +312,7 @@ impl Birds {
             let earlier = offers.iter_mut().rev().filter(|(_, offer)| wins(offer));
             let mut states = earlier.map(|(_, offer)| &mut offer.carried.snapshot);
             if let Some(state) =
-                states.find(|it| it.as_ref().is_some_and(|it| carried.yields_to(it)))
+                states.find(|state| state.as_ref().is_some_and(|state| carried.yields_to(state)))
             {
                 std::mem::swap(&mut carried.snapshot, state);
             }
@@ -438,7 +438,7 @@ mod tests {
         let key = loser.key(&name);
         birds.instances.suspended.insert(name.clone(), loser);
         birds.abandon_handover(&mut io, &name, Route::Outdated);
-        assert_eq!(birds.fences.lost_instance(&name).map(|it| &it.instance), Some(&key));
+        assert_eq!(birds.fences.lost_instance(&name).map(|lost| &lost.instance), Some(&key));
     }
 
     #[test]
@@ -449,14 +449,14 @@ mod tests {
             let owner = NestId(1);
             let sender = NestId(2);
             let mut names = (0..).map(|number| bird(&format!("bird-{number}")));
-            let name = names.find(|it| io.view().owner(it.hash64()) == Some(owner));
+            let name = names.find(|name| io.view().owner(name.hash64()) == Some(owner));
             let name = name.expect("a name");
             birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
             let offer = Handover::new(birds.registry.last_dot(), Fence(7), Carried::default());
             let repeat = offer.depart(&name);
             birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(sender, offer);
             let refuses =
-                |io: &mut Io| io.sent().iter().any(|it| matches!(it.1, Frame::Refused(_)));
+                |io: &mut Io| io.sent().iter().any(|sent| matches!(sent.1, Frame::Refused(_)));
 
             let view = io.view().clone();
             birds.enter_ring(&mut io, &view);
@@ -487,7 +487,9 @@ mod tests {
             rule: 0,
         };
         match birds.receive_seal(io, from, seal) {
-            Received::Stored { confirmation: Some(it), .. } => birds.on_confirmation(io, from, it),
+            Received::Stored { confirmation: Some(confirmation), .. } => {
+                birds.on_confirmation(io, from, confirmation)
+            }
             other => panic!("{other:?}"),
         }
     }

@@ -92,7 +92,8 @@ impl Birds {
     pub(super) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
         let offer = |by: &NestId| self.instances.offers.get(name)?.get(by);
         let mut nests = self.elsewhere.listed(name);
-        let running = nests.find(|(by, it)| offer(by).is_none_or(|offer| offer.fence < it.fence));
+        let running =
+            nests.find(|(by, instance)| offer(by).is_none_or(|offer| offer.fence < instance.fence));
         running.map(|(by, _)| by)
     }
 

@@ -114,7 +114,8 @@ impl Birds {
         // If this nest has pruned a nest that was only unreachable, it ignores that nest's later
         // operations. One of them may have replaced a record, so the bird may not be stopped.
         let mine = self.registry.vector();
-        let ignores_some = theirs.iter().any(|it| mine.is_retired(it.origin) && !mine.has_seen(it));
+        let ignores_some =
+            theirs.iter().any(|dot| mine.is_retired(dot.origin) && !mine.has_seen(dot));
         for (name, dot) in orphans {
             // If the peer has seen this record, it has removed or replaced it, and a copy could
             // revive a stopped bird.

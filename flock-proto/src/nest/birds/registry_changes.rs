@@ -116,7 +116,7 @@ impl Birds {
             }
             (Some((_, false)), Some((_, true))) => {
                 let grounding =
-                    self.registry.winner(&name).and_then(|it| it.halt?.into_grounding());
+                    self.registry.winner(&name).and_then(|winner| winner.halt?.into_grounding());
                 if let Some(Grounding { reason, crashes }) = grounding {
                     io.report(Event::Grounded { bird: name.clone(), reason, crashes });
                 }
@@ -133,8 +133,10 @@ impl Birds {
             self.fences.on_conflict(io, &mut self.instances, &name, winner);
             let (winner, loser) =
                 (io.peers().nest_name(winner.origin), io.peers().nest_name(loser.origin));
-            let is_same_bird =
-                self.registry.winner(&name).is_some_and(|it| it.started_by == StartedBy::Call);
+            let is_same_bird = self
+                .registry
+                .winner(&name)
+                .is_some_and(|winner| winner.started_by == StartedBy::Call);
             if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {
                 io.report(Event::Conflict { bird: name.clone(), winner, loser });
             }
@@ -149,16 +151,18 @@ impl Birds {
     /// inherits its reminders. A nest that compares registries doesn't learn why a record is gone.
     fn may_have_heir(&self, name: &BirdName, birth: Dot) -> bool {
         let Some(heir) = self.registry.winner(name) else { return false };
-        let instance = self.instances.bird(name).filter(|it| it.birth == birth);
-        if instance.is_some_and(|it| it.ends_here) {
+        let instance = self.instances.bird(name).filter(|instance| instance.birth == birth);
+        if instance.is_some_and(|instance| instance.ends_here) {
             return false;
         }
         // The nest that settles a conflict rewrites the winner's record. A start after a stop doesn't.
         let may_have_won = heir.dot != heir.birth;
         // A nest that lacked the reminders may have removed the record as idle.
-        let former = instance.map(|it| it.record(name)).or_else(|| self.demand.backup_of(name));
+        let former =
+            instance.map(|instance| instance.record(name)).or_else(|| self.demand.backup_of(name));
         may_have_won
-            || former.is_some_and(|it| it.birth == birth && it.started_by == StartedBy::Call)
+            || former
+                .is_some_and(|former| former.birth == birth && former.started_by == StartedBy::Call)
     }
 
     /// Invalidates the driver's cached route for a name, because the owner may have changed.

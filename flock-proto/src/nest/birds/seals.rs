@@ -16,7 +16,11 @@ impl Birds {
         let listing = self.instances.listing_for(to);
         let is_theirs = |name: &BirdName| may_own(io.view(), &self.registry, to, name);
         let past = Past {
-            executed: self.requests.all_executed().filter(|it| is_theirs(&it.name)).collect(),
+            executed: self
+                .requests
+                .all_executed()
+                .filter(|executed| is_theirs(&executed.name))
+                .collect(),
             floors: self.fences.floors(io, is_theirs),
         };
         self.agreement.write_seal(io, &self.registry, to, wanted, listing, &past);

@@ -74,10 +74,10 @@ impl Birds {
                 self.reminders.push(io, &self.registry, &mut self.replication);
                 // After a partition the bird may have a record from each side.
                 let mut records = self.registry.siblings(name);
-                records.retain(|it| {
-                    (it.started_by, it.species) == (record.started_by, record.species)
+                records.retain(|other| {
+                    (other.started_by, other.species) == (record.started_by, record.species)
                 });
-                records.sort_by_key(|it| it.birth == record.birth);
+                records.sort_by_key(|other| other.birth == record.birth);
                 for Record { birth, .. } in records {
                     let change = self.registry.remove_birth(name, birth, Cause::Idle);
                     self.replication.note_wake_or_sleep(io, record.species);

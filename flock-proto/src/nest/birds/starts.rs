@@ -15,9 +15,10 @@ impl Birds {
             && start.birth.is_some_and(is_gone)
         {
             // An earlier copy of this request started a bird, which is gone. Don't start it again.
-            let outcome = match start.hatched {
-                true => Outcome::Started { fresh: true },
-                false => hatch_failed("it was stopped or failed before it hatched"),
+            let outcome = if start.hatched {
+                Outcome::Started { fresh: true }
+            } else {
+                hatch_failed("it was stopped or failed before it hatched")
             };
             return self.answer(io, name, key, outcome, None);
         }
@@ -98,7 +99,8 @@ impl Birds {
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(io, name, hash) {
             return;
         }
-        let is_bereaved = self.requests.served(name, key).is_some_and(|it| it.kin == Kin::Bereaved);
+        let is_bereaved =
+            self.requests.served(name, key).is_some_and(|served| served.kin == Kin::Bereaved);
         if self.registry.winner_birth(name).is_some() && !is_bereaved {
             // Another bird has got the name in the meantime. With `or_get`, the user may accept
             // that bird.

@@ -31,11 +31,12 @@ impl Birds {
         let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
         self.missing.note_disappeared(io, before, owes);
         // A leaving nest may die, too. Its last card can come later than the news that it is gone.
-        let has_left = |it: &Member| {
-            io.peers().roster.card(it.id).is_some_and(|card| card.left)
-                || (it.state == NestState::Leaving && self.agreement.has_sealed(it.id))
+        let has_left = |member: &Member| {
+            io.peers().roster.card(member.id).is_some_and(|card| card.left)
+                || (member.state == NestState::Leaving && self.agreement.has_sealed(member.id))
         };
-        let mut gone = before.members().iter().filter(|it| io.view().member(it.id).is_none());
+        let mut gone =
+            before.members().iter().filter(|member| io.view().member(member.id).is_none());
         if !gone.all(has_left) || !lists_all(io, before) {
             self.requests.lose_trace();
         }
@@ -159,7 +160,7 @@ impl Birds {
             && before.supports(Newer::Eligibility) == view.supports(Newer::Eligibility);
         let me = Some(view.me());
         let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
-        self.dirty.extend(self.unplaced.iter().filter(|it| !stays(it.hash64())).cloned());
+        self.dirty.extend(self.unplaced.iter().filter(|name| !stays(name.hash64())).cloned());
         for (name, bird) in self.instances.birds() {
             let hash = name.hash64();
             let is_running = bird.phase == InstancePhase::Running;

@@ -48,7 +48,7 @@ impl Hints {
     /// Until when a nest that began to join at `began` must not found a flock, because a hint may
     /// lead to one.
     pub(super) fn awaited_until(&self, began: Time, has_answered: impl Fn(&str) -> bool) -> Time {
-        let is_open = self.renewed.is_none() || self.since.keys().any(|it| !has_answered(it));
+        let is_open = self.renewed.is_none() || self.since.keys().any(|hint| !has_answered(hint));
         // The expiry doesn't shorten the wait: a store that is away says nothing about the nest.
         if is_open { began + PATIENCE } else { Time::default() }
     }

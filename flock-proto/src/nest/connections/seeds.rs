@@ -82,9 +82,10 @@ impl Seeds {
         let is_definite = |failure: &Failure| {
             matches!(failure.how, DialFailure::Closed | DialFailure::Myself | DialFailure::Barred)
         };
-        let unproven = peers.failed.values().filter(|it| it.how == DialFailure::Unproven);
-        let next_dials =
-            unproven.filter(|_| peers.is_first_join()).map(|it| it.retry_at + config.dial_for);
+        let unproven = peers.failed.values().filter(|failure| failure.how == DialFailure::Unproven);
+        let next_dials = unproven
+            .filter(|_| peers.is_first_join())
+            .map(|failure| failure.retry_at + config.dial_for);
         let hints = self.hints.awaited_until(self.since(), |address| {
             Self::is_linked_at(peers, address) || peers.failed.get(address).is_some_and(is_definite)
         });
@@ -175,7 +176,8 @@ impl Seeds {
         if io.state() != NestState::Joining || Self::asks_for_name_later(io) {
             return;
         }
-        let failed = self.failed_seeds_and_hints(io).map(|(seed, it)| (seed.clone(), it.retry_at));
+        let failed =
+            self.failed_seeds_and_hints(io).map(|(seed, failure)| (seed.clone(), failure.retry_at));
         for (seed, again) in failed.collect::<Vec<_>>() {
             if again <= io.now() {
                 io.dial(&seed);
@@ -202,8 +204,9 @@ impl Seeds {
         let failed = self
             .reported_seeds(io.now(), &io.me)
             .filter_map(|seed| Self::failure_at(io.peers(), seed));
-        let failed = failed.filter(|(_, it)| it.how != DialFailure::Myself);
-        let why: Vec<_> = failed.map(|(seed, it)| format!("{seed}: {}", it.why)).collect();
+        let failed = failed.filter(|(_, failure)| failure.how != DialFailure::Myself);
+        let why: Vec<_> =
+            failed.map(|(seed, failure)| format!("{seed}: {}", failure.why)).collect();
         if !why.is_empty() {
             let (mut next, names_until) = (io.now() + pause, self.awaits_names_until(io));
             let awaits_names = io.state() == NestState::Joining && io.now() < names_until;
@@ -268,14 +271,15 @@ impl Seeds {
         let addresses: Vec<String> = cards.map(|card| card.address.to_string()).collect();
         let failed = addresses.iter().filter_map(|address| Self::failure_at(io.peers(), address));
         let barred = failed.filter(|(_, failure)| failure.how == DialFailure::Barred);
-        let barred: BTreeMap<_, _> = barred.map(|(at, it)| (at.clone(), it.why.clone())).collect();
+        let barred: BTreeMap<_, _> =
+            barred.map(|(at, failure)| (at.clone(), failure.why.clone())).collect();
         if !barred.is_empty() {
             self.give_up(io, barred);
             return false;
         }
         // `dial_missing` repeats these dials.
         let mut failed = addresses.iter().filter_map(|address| io.peers().failed.get(address));
-        let awaits_proof = failed.any(|it| it.how == DialFailure::Unproven);
+        let awaits_proof = failed.any(|failure| failure.how == DialFailure::Unproven);
         let is_open = |address: &&String| !io.peers().failed.contains_key(*address);
         let open: Vec<&String> = addresses.iter().filter(is_open).collect();
         for address in &open {
@@ -324,7 +328,8 @@ impl Seeds {
     /// Goes round the addresses in the order of their hashes. Each nest has its own order, so that
     /// a flock tries many addresses at once.
     fn next_in_turn(&mut self, me: NestId, addresses: &[Arc<str>]) -> Option<Arc<str>> {
-        let hashed = addresses.iter().map(|it| (xxh3_64_with_seed(it.as_bytes(), me.0), it));
+        let hashed =
+            addresses.iter().map(|address| (xxh3_64_with_seed(address.as_bytes(), me.0), address));
         let (hash, address) = hashed.min_by_key(|&(hash, _)| (hash <= self.last_turn, hash))?;
         self.last_turn = hash;
         Some(address.clone())
@@ -456,7 +461,7 @@ mod tests {
         nest.io.config.resolve_for = Duration::from_secs(40);
         let mut says = |millis, text: &str| {
             let (_, others) = run(&mut nest, millis, DialFailure::Unresolved);
-            let says = |it: &Effect| matches!(it, Effect::Tell(Event::Alone { why }) if why.contains(text));
+            let says = |effect: &Effect| matches!(effect, Effect::Tell(Event::Alone { why }) if why.contains(text));
             (others.iter().any(says), nest.state())
         };
         assert_eq!(says(38_000, "waits up to 40s"), (true, NestState::Joining));

@@ -39,7 +39,8 @@ impl Demand {
         let calls = &mut self.first_calls;
         let has_room = calls.len() < io.config.wanted_cap || calls.contains_key(&call.name);
         if has_room && io.view().supports(Newer::OnDemand) {
-            let made = calls.get(&call.name).map_or(call.made, |(it, _)| it.made.max(call.made));
+            let made =
+                calls.get(&call.name).map_or(call.made, |(earlier, _)| earlier.made.max(call.made));
             dirty.insert(call.name.clone());
             calls.insert(call.name.clone(), (FirstCall { made, ..call }, io.now() + KEPT_FOR));
         }

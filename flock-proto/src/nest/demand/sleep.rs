@@ -67,7 +67,7 @@ impl Demand {
     /// Whether a former member is unreachable, but may still be running.
     pub(crate) fn is_cut(peers: &Peers, registry: &Registry, replication: &Replication) -> bool {
         replication.may_any_come_back(peers)
-            && peers.lost(registry.vector()).iter().any(|it| !it.has_ended)
+            && peers.lost(registry.vector()).iter().any(|lost| !lost.has_ended)
     }
 
     /// Postpones the end of the heal if the flock is split. Call this with each new ring, too: a
@@ -126,11 +126,15 @@ impl Demand {
 
     /// The record of a bird that is asleep here, or whose instance here has ended lately.
     pub(crate) fn backup_of(&self, name: &BirdName) -> Option<Record> {
-        self.asleep.get(name).map(|it| &it.record).or_else(|| self.backups.get(name)).cloned()
+        self.asleep
+            .get(name)
+            .map(|asleep| &asleep.record)
+            .or_else(|| self.backups.get(name))
+            .cloned()
     }
 
     /// Whether this nest owns the bird, and the bird is asleep.
     pub(crate) fn is_asleep(&self, name: &BirdName) -> bool {
-        self.asleep.get(name).is_some_and(|it| it.until == Time::NEVER)
+        self.asleep.get(name).is_some_and(|asleep| asleep.until == Time::NEVER)
     }
 }

@@ -29,7 +29,8 @@ impl FlockTime {
         let members = self.ahead.iter().filter(|(id, _)| view.member(**id).is_some());
         let mut ahead: Vec<i64> = members.map(|(_, ahead)| *ahead).collect();
         ahead.sort_unstable_by(|a, b| b.cmp(a));
-        let majority = ahead.get(view.members().len() / 2).map(|it| Hlc::at(now.shifted(*it)));
+        let majority =
+            ahead.get(view.members().len() / 2).map(|offset| Hlc::at(now.shifted(*offset)));
         self.last = own.max(majority.unwrap_or_default()).max(Hlc(self.last.0.saturating_add(1)));
         self.last
     }

@@ -16,14 +16,14 @@ impl Peers {
 
     /// Whether a peer may run one of this nest's durable species without a store.
     pub(crate) fn has_plain_hosts(&self) -> bool {
-        let mut durable = self.profile.iter().flat_map(|it| &it.durable);
+        let mut durable = self.profile.iter().flat_map(|profile| &profile.durable);
         durable.any(|&species| self.plain_hosts(species).next().is_some())
     }
 
     pub(crate) fn has_durable_species(&self) -> bool {
         let mut profiles = self.profile.iter().chain(self.profiles.values());
         // A nest without a profile imitates version 0.1.0, which judges nobody.
-        self.profile.is_some() && profiles.any(|it| !it.durable.is_empty())
+        self.profile.is_some() && profiles.any(|profile| !profile.durable.is_empty())
     }
 
     /// Why this nest must not bring its durable species into the flock, if it must not. The
@@ -45,7 +45,7 @@ impl Peers {
     }
 
     pub(crate) fn host(&self, card: &Card) -> Host<'_> {
-        let profile = self.profile_of(card.id).map(|it| &**it);
+        let profile = self.profile_of(card.id).map(|profile| &**profile);
         Host { profile, has_weight: card.weight > 0 || card.due > 0 }
     }
 }

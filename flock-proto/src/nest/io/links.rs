@@ -84,7 +84,9 @@ impl Io {
 
     pub(crate) fn clock_offsets(&self) -> Vec<(NestName, i64)> {
         let links = self.peers.links.iter();
-        links.filter_map(|(_, it)| Some((it.peer.name.clone(), it.pings.clock_offset?))).collect()
+        links
+            .filter_map(|(_, link)| Some((link.peer.name.clone(), link.pings.clock_offset?)))
+            .collect()
     }
 
     /// Sends a newly linked peer this nest's protocol features, its metadata, and a digest of all

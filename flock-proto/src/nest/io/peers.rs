@@ -187,7 +187,7 @@ impl Peers {
 
     /// Whether the last dial of this address showed that no process listens there.
     fn is_port_closed(&self, address: &str) -> bool {
-        self.failed.get(address).is_some_and(|it| it.how == DialFailure::Closed)
+        self.failed.get(address).is_some_and(|failure| failure.how == DialFailure::Closed)
     }
 
     pub(crate) fn leaves_nobody(&self) -> bool {
@@ -226,7 +226,7 @@ impl Peers {
     }
 
     pub(crate) fn keeps_plain_ring(&self) -> bool {
-        self.profile.as_ref().is_some_and(|it| it.keeps_plain_ring)
+        self.profile.as_ref().is_some_and(|profile| profile.keeps_plain_ring)
     }
 
     /// Drops the metadata of dead nests that have been pruned from the version vector. Of the nests
@@ -247,7 +247,7 @@ impl Peers {
 pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
     let (labels, zone) = (me.hosting.labels.clone(), me.hosting.zone.clone());
     let mut species = me.species.clone();
-    species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&it| labels.contains(it)));
+    species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&label| labels.contains(label)));
     let durable = species.iter().copied().filter(|&id| me.hosting.rules(id).durable).collect();
     let builds = me.hosting.builds.clone();
     let profile = Profile { species, durable, labels, zone, builds, ..Profile::default() };

@@ -28,11 +28,13 @@ impl Peers {
         }
         // Only a handshake shows the store of a nest that just calls.
         let failure = self.roster.card(peer).and_then(|card| self.failed.get(&*card.address));
-        let may_have_store = self.profiles.get(&peer).is_none_or(|it| !it.durable.is_empty())
-            || failure
-                .is_some_and(|it| matches!(it.how, DialFailure::Barred | DialFailure::Unproven));
+        let may_have_store =
+            self.profiles.get(&peer).is_none_or(|profile| !profile.durable.is_empty())
+                || failure.is_some_and(|failure| {
+                    matches!(failure.how, DialFailure::Barred | DialFailure::Unproven)
+                });
         let mut profiles = self.profile.iter().chain(self.profiles.values());
-        may_have_store && profiles.any(|it| !it.durable.is_empty())
+        may_have_store && profiles.any(|profile| !profile.durable.is_empty())
     }
 
     /// Whether to handle this frame. An unproven nest may only introduce itself.

@@ -179,7 +179,7 @@ mod tests {
         ] {
             io.pass(pause);
             gossip.on_heartbeat(&mut io, NestId(1), Heartbeat { cards });
-            let is_roster = |(_, frame): &(NestId, Frame)| matches!(frame, Frame::Roster(it) if it.cards.len() == 3);
+            let is_roster = |(_, frame): &(NestId, Frame)| matches!(frame, Frame::Roster(roster) if roster.cards.len() == 3);
             assert_eq!(io.sent().iter().any(is_roster), exchanges, "{pause:?} {cards}");
         }
     }

@@ -82,8 +82,8 @@ impl Joining {
     /// so.
     pub(crate) fn rest_of_wait(&self, missing: &NestName) -> Option<Duration> {
         let of_up_nests = self.held.iter().filter(|(id, held)| held.up.contains(id));
-        let rests = of_up_nests.map(|(_, held)| held.waits.iter().find(|it| it.0 == *missing));
-        rests.map(|it| Some(it?.1)).reduce(|a, b| Some(a?.max(b?)))?
+        let rests = of_up_nests.map(|(_, held)| held.waits.iter().find(|wait| wait.0 == *missing));
+        rests.map(|wait| Some(wait?.1)).reduce(|a, b| Some(a?.max(b?)))?
     }
 
     /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
@@ -283,19 +283,19 @@ mod tests {
 
     #[test]
     fn a_nest_comes_up_once_every_up_nest_holds_it_and_it_has_their_operations() {
-        let mut it = Joiner::among(2, NestState::Up);
-        let (empty, mut ahead) = (it.io.registry(), it.io.registry());
+        let mut joiner = Joiner::among(2, NestState::Up);
+        let (empty, mut ahead) = (joiner.io.registry(), joiner.io.registry());
         ahead.arrive();
-        it.on_held(1, &empty, &[1, 2]);
-        assert!(!it.may_be_up(), "peer 2 hasn't answered");
-        it.on_held(2, &empty, &[1]);
-        assert!(!it.may_be_up(), "peer 2 answered while it was joining");
-        it.on_held(2, &empty, &[1, 2, 3]);
-        assert!(!it.may_be_up(), "peer 2 knows of a further nest");
-        it.on_held(3, &ahead, &[1, 2, 3]);
-        assert!(!it.may_be_up(), "that nest has an operation which this one lacks");
-        it.registry = ahead;
-        assert!(it.may_be_up());
+        joiner.on_held(1, &empty, &[1, 2]);
+        assert!(!joiner.may_be_up(), "peer 2 hasn't answered");
+        joiner.on_held(2, &empty, &[1]);
+        assert!(!joiner.may_be_up(), "peer 2 answered while it was joining");
+        joiner.on_held(2, &empty, &[1, 2, 3]);
+        assert!(!joiner.may_be_up(), "peer 2 knows of a further nest");
+        joiner.on_held(3, &ahead, &[1, 2, 3]);
+        assert!(!joiner.may_be_up(), "that nest has an operation which this one lacks");
+        joiner.registry = ahead;
+        assert!(joiner.may_be_up());
     }
 
     #[test]
@@ -317,36 +317,36 @@ mod tests {
     #[test]
     fn a_nest_forms_no_flock_while_a_peer_knows_of_an_up_nest() {
         for state in [NestState::Leaving, NestState::Joining] {
-            let mut it = Joiner::among(1, state);
-            it.io.pass(it.io.config.gather_for);
-            it.on_held(1, &it.io.registry(), &[2]);
-            assert!(!it.may_be_up(), "{state:?}");
-            it.on_held(1, &it.io.registry(), &[]);
-            assert!(it.may_be_up(), "{state:?}");
+            let mut joiner = Joiner::among(1, state);
+            joiner.io.pass(joiner.io.config.gather_for);
+            joiner.on_held(1, &joiner.io.registry(), &[2]);
+            assert!(!joiner.may_be_up(), "{state:?}");
+            joiner.on_held(1, &joiner.io.registry(), &[]);
+            assert!(joiner.may_be_up(), "{state:?}");
         }
     }
 
     #[test]
     fn of_nests_that_start_together_the_first_by_name_forms_the_flock_after_a_moment() {
         for (name, forms) in [(nest(0), true), (nest(2), false)] {
-            let mut it = Joiner::among(1, NestState::Joining);
-            it.io.me.name = name;
-            it.on_held(1, &it.io.registry(), &[]);
-            assert!(!it.may_be_up());
-            it.io.pass(it.io.config.gather_for);
-            assert_eq!(it.io.timers.get(Timer::Join) == it.io.now(), forms);
-            assert_eq!(it.may_be_up(), forms);
+            let mut joiner = Joiner::among(1, NestState::Joining);
+            joiner.io.me.name = name;
+            joiner.on_held(1, &joiner.io.registry(), &[]);
+            assert!(!joiner.may_be_up());
+            joiner.io.pass(joiner.io.config.gather_for);
+            assert_eq!(joiner.io.timers.get(Timer::Join) == joiner.io.now(), forms);
+            assert_eq!(joiner.may_be_up(), forms);
         }
     }
 
     #[test]
     fn a_nest_that_a_member_has_excluded_forms_no_flock_of_its_own() {
-        let mut it = Joiner::among(0, NestState::Up);
-        assert!(it.may_be_up());
-        it.joining.on_excluded(&mut it.io, &mut it.seeds, "there:1", "no store");
-        assert!(!it.may_be_up());
+        let mut joiner = Joiner::among(0, NestState::Up);
+        assert!(joiner.may_be_up());
+        joiner.joining.on_excluded(&mut joiner.io, &mut joiner.seeds, "there:1", "no store");
+        assert!(!joiner.may_be_up());
         assert!(matches!(
-            it.io.effects().as_slice(),
+            joiner.io.effects().as_slice(),
             [Effect::NotJoined { seeds }] if seeds["there:1"] == "no store"
         ));
     }

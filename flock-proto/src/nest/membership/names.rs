@@ -129,7 +129,8 @@ impl Names {
     /// Finds another nest that has the claimed name, and may still run.
     fn holder<'a>(&'a self, io: &'a Io, claim: Claim<'_>) -> Option<Known<'a>> {
         let card = io.peers().roster.named(claim.name);
-        if let Some(reserved) = self.reserved.get(claim.name).filter(|it| io.now() < it.until)
+        if let Some(reserved) =
+            self.reserved.get(claim.name).filter(|reserved| io.now() < reserved.until)
             && card.is_some_and(|card| !card.has_lived() && *card.address != reserved.address)
         {
             return (reserved.address != claim.address).then_some(Known::Reserved(reserved));
@@ -146,10 +147,10 @@ impl Names {
                 && (is_alive(link.peer.id) || io.now() < presumed_dead_at(io, link))
         });
         let is_announced = |id| self.announced.get(&id).is_some_and(|until| io.now() < *until);
-        let member = card.filter(|it| {
-            !it.left
-                && (is_alive(it.id) || (!it.has_lived() && is_announced(it.id)))
-                && is_other(it.id, &it.address, is_relayed(io, it.id))
+        let member = card.filter(|card| {
+            !card.left
+                && (is_alive(card.id) || (!card.has_lived() && is_announced(card.id)))
+                && is_other(card.id, &card.address, is_relayed(io, card.id))
         });
         link.map(Known::Linked).or(member.map(Known::Member))
     }
@@ -163,7 +164,9 @@ impl Names {
 
     /// Handles a card that the roster has just stored.
     pub(crate) fn on_new_card(&mut self, io: &Io, id: NestId) {
-        while let Some(oldest) = self.announced.first_entry().filter(|it| *it.get() <= io.now()) {
+        while let Some(oldest) =
+            self.announced.first_entry().filter(|entry| *entry.get() <= io.now())
+        {
             oldest.remove();
         }
         let is_joining = io.peers().roster.card(id).is_some_and(|card| !card.has_lived());
@@ -181,7 +184,7 @@ impl Names {
     }
 
     pub(crate) fn on_link_closed(&mut self, io: &Io, link: &Link) {
-        self.reserved.retain(|_, it| io.now() < it.until);
+        self.reserved.retain(|_, reserved| io.now() < reserved.until);
         if link.state == NestState::Up && self.reserved.len() < MAX_NAMES {
             let (address, until) = (link.peer.address.clone(), presumed_dead_at(io, link));
             self.reserved.insert(link.peer.name.clone(), Reservation { address, until });
@@ -190,7 +193,7 @@ impl Names {
 
     /// Handles a dial which has shown that no process listens on this address.
     pub(crate) fn on_port_closed(&mut self, address: &str) {
-        self.reserved.retain(|_, it| it.address != address);
+        self.reserved.retain(|_, reserved| reserved.address != address);
     }
 }
 
@@ -239,7 +242,8 @@ mod tests {
     fn a_name_is_taken_until_its_holder_is_dead_or_another_nest_has_its_address() {
         let (mut io, mut names, same) = pair();
         let claims = [("elsewhere:1", true), (&*same, false), (&*same, true)];
-        let holders = |io: &Io, names: &Names| claims.map(|it| holder(io, names, it.0, it.1));
+        let holders =
+            |io: &Io, names: &Names| claims.map(|claim| holder(io, names, claim.0, claim.1));
         assert_eq!(holders(&io, &names), [Some(Holder::Running), Some(Holder::Running), None]);
         unlink(&mut io, &mut names);
         assert_eq!(holders(&io, &names), [Some(Holder::Unreachable), None, None]);

@@ -26,14 +26,14 @@ impl Balance {
     /// too, as far as its configuration allows. Otherwise a rolling restart would trigger the
     /// switch, which moves most birds.
     pub(super) fn inherit_rule(io: &mut Io) {
-        if io.peers().profiles.values().any(|it| it.keeps_plain_ring) {
+        if io.peers().profiles.values().any(|profile| profile.keeps_plain_ring) {
             Self::keep_plain_ring(io, delays_rebalancing(&io.config));
         }
     }
 
     /// Stops delaying the hash ring's switch to `Rule::Balanced`, if all members support that rule.
     pub(super) fn allow_balanced_ring(io: &mut Io) {
-        if io.view().members().iter().all(|it| it.profile.is_some()) {
+        if io.view().members().iter().all(|member| member.profile.is_some()) {
             Self::keep_plain_ring(io, false);
         }
     }

@@ -15,7 +15,7 @@ use crate::{Arguments, Needs, SpeciesId};
 /// profile has changed.
 pub(crate) fn withhold(io: &mut Io, mut species: BTreeSet<SpeciesId>) -> bool {
     let Some(full) = own_profile(&io.me, &io.config) else { return false };
-    species.retain(|&it| full.species.contains(&it) && has_other_host(io, it));
+    species.retain(|&id| full.species.contains(&id) && has_other_host(io, id));
     let peers = io.peers_mut();
     let Some(profile) = peers.profile.as_mut().filter(|_| species != peers.withheld) else {
         return false;
@@ -32,7 +32,7 @@ pub(crate) fn withhold(io: &mut Io, mut species: BTreeSet<SpeciesId>) -> bool {
 #[inline]
 pub(crate) fn review(io: &mut Io) -> bool {
     let withheld = &io.peers().withheld;
-    if withheld.iter().all(|&it| has_other_host(io, it)) {
+    if withheld.iter().all(|&species| has_other_host(io, species)) {
         return false;
     }
     withhold(io, withheld.clone())

@@ -17,8 +17,8 @@ impl Nest {
     /// nest needs both to become `Up`.
     pub(super) fn send_held(&mut self, to: NestId) {
         let view = self.io.view().clone();
-        let joiner = view.member(to).filter(|it| it.state == NestState::Joining);
-        if !joiner.is_some_and(|it| self.names.clear_for(&mut self.io, it))
+        let joiner = view.member(to).filter(|member| member.state == NestState::Joining);
+        if !joiner.is_some_and(|joiner| self.names.clear_for(&mut self.io, joiner))
             || (self.io.state() == NestState::Joining && !Joining::may_form(&self.io, &self.seeds))
         {
             return;

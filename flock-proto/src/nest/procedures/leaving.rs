@@ -21,7 +21,8 @@ impl Nest {
     /// Finishes leaving the flock, if this nest is leaving and may go.
     #[inline]
     pub(crate) fn try_leave(&mut self) {
-        let Some(leave) = self.leave.take_if(|it| it.may_go(&mut self.io, &mut self.birds)) else {
+        let Some(leave) = self.leave.take_if(|leave| leave.may_go(&mut self.io, &mut self.birds))
+        else {
             return;
         };
         let (req, left_behind) = leave.finish(&mut self.io, &self.birds);

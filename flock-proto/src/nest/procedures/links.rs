@@ -89,7 +89,7 @@ impl Nest {
         }
         self.names.on_link_closed(&self.io, &link);
         // The join of a namesake may have waited for this.
-        let namesake = self.io.peers().roster.named(name).filter(|it| *it.address != **address);
+        let namesake = self.io.peers().roster.named(name).filter(|card| *card.address != **address);
         if let Some(namesake) = namesake.map(|card| card.id) {
             self.send_held(namesake);
         }

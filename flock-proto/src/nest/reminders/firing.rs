@@ -56,15 +56,15 @@ impl Reminders {
 
     /// The reminders of a bird, the earliest first.
     pub(crate) fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
-        let mut all: Vec<_> = self.map.of(name).map(|it| it.entry.clone()).collect();
-        all.sort_unstable_by_key(|it| it.due);
+        let mut all: Vec<_> = self.map.of(name).map(|held| held.entry.clone()).collect();
+        all.sort_unstable_by_key(|entry| entry.due);
         all
     }
 
     /// The bird of each reminder, and when this nest would fire it.
     #[cfg(feature = "testing")]
     pub(crate) fn times(&self) -> impl Iterator<Item = (&BirdName, Time)> {
-        self.map.all().map(|it| (&it.entry.bird, it.fire_at))
+        self.map.all().map(|held| (&held.entry.bird, held.fire_at))
     }
 
     pub(crate) fn has_reminders(&self, name: &BirdName) -> bool {
@@ -72,7 +72,7 @@ impl Reminders {
     }
 
     fn has_due_reminder(&self, io: &Io, name: &BirdName) -> bool {
-        self.map.of(name).any(|it| it.fire_at <= io.calendar_time())
+        self.map.of(name).any(|held| held.fire_at <= io.calendar_time())
     }
 
     pub(crate) fn on_request(
@@ -119,8 +119,10 @@ impl Reminders {
     /// Otherwise a bird that sets its reminders in `hatch` would lose the one that woke it.
     fn fire_replaced(&self, io: &mut Io, new: &ReminderEntry) {
         let now = io.calendar_time();
-        let old = self.map.of(&new.bird).find(|it| {
-            it.entry.key == new.key && it.entry.due <= now.as_micros() && it.fire_at != Time::NEVER
+        let old = self.map.of(&new.bird).find(|held| {
+            held.entry.key == new.key
+                && held.entry.due <= now.as_micros()
+                && held.fire_at != Time::NEVER
         });
         if let Some(old) = old.filter(|old| new.is_live() && old.entry.birth == new.birth) {
             io.emit(Effect::Remind(Box::new(old.entry.clone())));
@@ -139,13 +141,14 @@ impl Reminders {
         let ReminderRequest { name, fence, action, .. } = request;
         let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && registry.is_alive(&name, bird.birth));
-        let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
+        let (birth, species) =
+            bird.map(|bird| (bird.birth, bird.species)).ok_or(Answer::NoSuchBird)?;
         let has_values = io.view().supports(Newer::ReminderValues);
         let (key, due, every, value) = match action {
             ReminderAction::List => {
                 // A placeholder never fires. If it were listed, its bird wouldn't set it again.
                 let mut all = self.reminders_of(&name);
-                all.retain(|it| !it.is_placeholder());
+                all.retain(|entry| !entry.is_placeholder());
                 return Err(Answer::Reminders(all));
             }
             ReminderAction::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
@@ -156,7 +159,8 @@ impl Reminders {
                 return Err(Answer::OldNests);
             }
             ReminderAction::Set { key, due, every, value } => {
-                if self.map.of(&name).filter(|it| it.entry.key != key).count() >= MAX_REMINDERS {
+                if self.map.of(&name).filter(|held| held.entry.key != key).count() >= MAX_REMINDERS
+                {
                     return Err(Answer::TooManyReminders);
                 }
                 (key, due.min(ReminderEntry::NEVER - 1), every, value.map(Box::new))
@@ -173,18 +177,19 @@ impl Reminders {
     fn request_confirmations(&mut self, io: &mut Io) {
         while !self.requests.unsent.is_empty() {
             let unsent = &mut self.requests.unsent;
-            let count = fitting(unsent.iter().rev().map(|it| &it.entry));
+            let count = fitting(unsent.iter().rev().map(|change| &change.entry));
             let changes = unsent.split_off(unsent.len() - count);
             let holders = Self::reminder_holders(
                 io.peers(),
-                changes.iter().any(|it| it.entry.value.is_some()),
+                changes.iter().any(|change| change.entry.value.is_some()),
             );
             self.requests.frames += 1;
             let number = self.requests.frames;
             let holder = io.rng.pick(&holders);
             if let Some(&to) = holder {
                 let with_values = Self::supports_values(io.peers(), to);
-                let entries = changes.iter().map(|it| it.entry.for_peer(with_values)).collect();
+                let entries =
+                    changes.iter().map(|change| change.entry.for_peer(with_values)).collect();
                 let frame =
                     wire::Reminders { entries, ack: Some(number), ..wire::Reminders::default() };
                 io.send(to, &Frame::Reminders(frame));
@@ -199,8 +204,9 @@ impl Reminders {
     /// The members that may confirm a batch of changes. An old nest may have joined since the
     /// values were accepted. It can't store them, so it is asked only if there is no other.
     fn reminder_holders(peers: &Peers, of_values: bool) -> Vec<NestId> {
-        let staying = Self::reminder_peers(peers).filter(|it| it.state != NestState::Leaving);
-        let mut holders: Vec<NestId> = staying.map(|it| it.id).collect();
+        let staying =
+            Self::reminder_peers(peers).filter(|member| member.state != NestState::Leaving);
+        let mut holders: Vec<NestId> = staying.map(|member| member.id).collect();
         if of_values && holders.iter().any(|&id| Self::supports_values(peers, id)) {
             holders.retain(|&id| Self::supports_values(peers, id));
         }
@@ -208,9 +214,11 @@ impl Reminders {
     }
 
     pub(crate) fn on_stored(&mut self, io: &mut Io, number: u64) {
-        let stored = self.requests.sent.extract_if(.., |it| it.0 == number).flat_map(|it| it.2);
-        io.effects()
-            .extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
+        let stored =
+            self.requests.sent.extract_if(.., |batch| batch.0 == number).flat_map(|batch| batch.2);
+        io.effects().extend(
+            stored.map(|change| Effect::Answer { req: change.req, answer: Answer::Stored }),
+        );
     }
 
     /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has
@@ -240,7 +248,7 @@ impl Reminders {
     ) {
         self.push(io, registry, replication);
         let (open, now) = (&mut self.requests, io.now());
-        for change in open.sent.extract_if(.., |it| it.1 <= now).flat_map(|it| it.2) {
+        for change in open.sent.extract_if(.., |batch| batch.1 <= now).flat_map(|batch| batch.2) {
             if now < change.deadline {
                 open.unsent.push(change);
             } else {
@@ -253,7 +261,7 @@ impl Reminders {
 
     #[inline]
     pub(crate) fn deadline(&self, io: &Io) -> Time {
-        let retry = self.requests.sent.first().map_or(Time::NEVER, |it| it.1);
+        let retry = self.requests.sent.first().map_or(Time::NEVER, |batch| batch.1);
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
         let wait = self.map.next_timer().since(io.calendar_time()).min(io.config.aftermath);
         retry.min(io.now() + wait).min(self.wake_ups.deadline(io.now()))
@@ -271,9 +279,9 @@ impl Reminders {
             return;
         }
         let now = io.calendar_time();
-        let due = self.map.of(name).filter(|it| it.fire_at <= now && it.entry.birth == birth);
-        let mut due: Vec<_> = due.map(|it| it.entry.clone()).collect();
-        due.sort_unstable_by_key(|it| it.due);
+        let due = self.map.of(name).filter(|held| held.fire_at <= now && held.entry.birth == birth);
+        let mut due: Vec<_> = due.map(|held| held.entry.clone()).collect();
+        due.sort_unstable_by_key(|entry| entry.due);
         for entry in due {
             self.map.postpone(&entry, Time::NEVER);
             self.wake_ups.on_fired(entry.species, name, io.now());
@@ -334,7 +342,7 @@ impl Reminders {
             self.map.remove(&entry);
             let passes = ended != Some(entry.birth);
             if let Some(heir) =
-                registry.winner(name).filter(|it| passes && it.species == entry.species)
+                registry.winner(name).filter(|winner| passes && winner.species == entry.species)
             {
                 let set = Hlc(entry.set.0.saturating_add(1));
                 self.write(now, ReminderEntry { birth: heir.birth, set, ..entry });
@@ -344,9 +352,10 @@ impl Reminders {
 
     pub(crate) fn maintain(&mut self, io: &mut Io, replication: &Replication) {
         let now = io.now();
-        let late = self.requests.waiting.extract_if(.., |it| it.deadline <= now);
-        io.effects()
-            .extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
+        let late = self.requests.waiting.extract_if(.., |waiting| waiting.deadline <= now);
+        io.effects().extend(
+            late.map(|waiting| Effect::Answer { req: waiting.req, answer: Answer::TimedOut }),
+        );
         // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
         // Once the nest has returned, it needs some time to pull the tombstones.
         if replication.may_any_come_back(io.peers()) {
@@ -377,6 +386,6 @@ fn after_firing(fired: ReminderEntry, now: Time) -> ReminderEntry {
         fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
     });
     let value = fired.value.filter(|_| due != ReminderEntry::DELETED);
-    let value = value.map(|it| Box::new(ReminderValue { errors: 0, retry_at: 0, ..*it }));
+    let value = value.map(|value| Box::new(ReminderValue { errors: 0, retry_at: 0, ..*value }));
     ReminderEntry { due, value, ..fired }
 }

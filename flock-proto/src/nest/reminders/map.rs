@@ -51,13 +51,13 @@ impl ReminderMap {
 
     /// Returns a reminder or its tombstone.
     pub(crate) fn get(&self, bird: &BirdName, key: &BirdName) -> Option<&ReminderEntry> {
-        self.entries.get(&id_of(bird, key)).map(|it| &it.entry)
+        self.entries.get(&id_of(bird, key)).map(|held| &held.entry)
     }
 
     /// The reminders of one bird, without tombstones.
     pub(super) fn of(&self, bird: &BirdName) -> impl Iterator<Item = &Stored> {
         let ids = self.live.range((bird.hash64(), 0)..=(bird.hash64(), u64::MAX));
-        ids.filter_map(|id| self.entries.get(id)).filter(move |it| it.entry.bird == *bird)
+        ids.filter_map(|id| self.entries.get(id)).filter(move |held| held.entry.bird == *bird)
     }
 
     /// All reminders, without tombstones.
@@ -73,7 +73,7 @@ impl ReminderMap {
             return false;
         }
         self.remove_id(id);
-        let retry_at = entry.value.as_ref().map_or(0, |it| it.retry_at);
+        let retry_at = entry.value.as_ref().map_or(0, |value| value.retry_at);
         let fire_at = Time::from_micros(entry.due.max(retry_at));
         if entry.is_live() {
             self.toggle(id, &entry);
@@ -126,7 +126,8 @@ impl ReminderMap {
         from: Id,
     ) -> impl Iterator<Item = (Id, &ReminderEntry)> {
         let from = self.entries.range(first_id_in(bucket).max(from)..);
-        from.take_while(move |(id, _)| bucket_of(**id) == bucket).map(|(id, it)| (*id, &it.entry))
+        from.take_while(move |(id, _)| bucket_of(**id) == bucket)
+            .map(|(id, held)| (*id, &held.entry))
     }
 
     /// Counts a delivery that didn't reach the end of the handler. Returns how many there were.
@@ -162,7 +163,11 @@ impl ReminderMap {
     /// Drops expired tombstones. `is_old` receives each tombstone's arrival time.
     pub(super) fn drop_tombstones(&mut self, is_old: impl Fn(Time) -> bool) {
         while let Some((_, id, set)) = self.tombstones.pop_front_if(|(at, ..)| is_old(*at)) {
-            if self.entries.get(&id).is_some_and(|it| it.entry.set == set && !it.entry.is_live()) {
+            if self
+                .entries
+                .get(&id)
+                .is_some_and(|held| held.entry.set == set && !held.entry.is_live())
+            {
                 self.entries.remove(&id);
             }
         }

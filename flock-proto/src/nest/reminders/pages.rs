@@ -22,7 +22,8 @@ struct Load {
 impl Load {
     pub(crate) fn add(&mut self, entry: &ReminderEntry) {
         self.entries += 1;
-        self.bytes += entry.value.as_ref().map_or(0, |it| it.message.len() + it.bytes.len());
+        self.bytes +=
+            entry.value.as_ref().map_or(0, |value| value.message.len() + value.bytes.len());
     }
 
     const fn is_full(&self) -> bool {
@@ -44,7 +45,7 @@ pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> wire::Reminde
     let (ours, mut theirs) = (map.digests(wanted.with_values), wanted.digests.iter().peekable());
     let (mut entries, mut load, mut next) = (Vec::new(), Load::default(), wanted.from);
     while next < BUCKETS && !load.is_full() {
-        if theirs.next_if(|it| it.0 == next).map_or(0, |it| it.1) != ours.of(next) {
+        if theirs.next_if(|pair| pair.0 == next).map_or(0, |pair| pair.1) != ours.of(next) {
             for (id, entry) in map.bucket(next, wanted.resume.unwrap_or_default()) {
                 // With values, a single bucket can exceed the size of a frame. A nest without
                 // values can't resume within a bucket, but all the entries that it gets are small.
@@ -82,7 +83,7 @@ mod tests {
             value: Some(Box::new(value.clone())),
         };
         let (entries, mut map) = ((0..4200).map(entry).collect::<Vec<_>>(), ReminderMap::default());
-        entries.iter().for_each(|it| _ = map.merge(it.clone(), Time::default()));
+        entries.iter().for_each(|entry| _ = map.merge(entry.clone(), Time::default()));
         (entries, map)
     }
 
@@ -110,7 +111,7 @@ mod tests {
         assert_eq!((fitting(entries.iter()), fitting(entries[..1].iter())), (256, 1));
         let pulled = pull(&map, true);
         assert_eq!(pulled.count(), entries.len());
-        assert!(entries.iter().all(|it| pulled.get(&it.bird, &it.key) == Some(it)));
+        assert!(entries.iter().all(|entry| pulled.get(&entry.bird, &entry.key) == Some(entry)));
     }
 
     #[test]

@@ -53,7 +53,11 @@ struct Pull {
 
 impl Reminders {
     pub(super) fn reminder_peers(peers: &Peers) -> impl Iterator<Item = &crate::Member> {
-        peers.view.members().iter().filter(|it| it.id != peers.id && it.profile.is_some())
+        peers
+            .view
+            .members()
+            .iter()
+            .filter(|member| member.id != peers.id && member.profile.is_some())
     }
 
     pub(super) fn supports_values(peers: &Peers, peer: NestId) -> bool {
@@ -66,11 +70,11 @@ impl Reminders {
         if !self.map.has_values() {
             return;
         }
-        let peers = Self::reminder_peers(io.peers()).filter(|it| {
-            io.peers().features_of(it.id) != Features::NONE
-                && !Self::supports_values(io.peers(), it.id)
+        let peers = Self::reminder_peers(io.peers()).filter(|member| {
+            io.peers().features_of(member.id) != Features::NONE
+                && !Self::supports_values(io.peers(), member.id)
         });
-        for (id, name) in peers.map(|it| (it.id, it.name.clone())).collect::<Vec<_>>() {
+        for (id, name) in peers.map(|member| (member.id, member.name.clone())).collect::<Vec<_>>() {
             if self.sync.reported.insert(id) {
                 io.report(Event::ReminderValuesUnsupported(name));
             }
@@ -98,7 +102,7 @@ impl Reminders {
         // Push registry operations first: peers reject a reminder if they lack its bird's record.
         replication.flush(io, registry);
         let (new, old): (Vec<NestId>, Vec<NestId>) = Self::reminder_peers(io.peers())
-            .map(|it| it.id)
+            .map(|member| member.id)
             .partition(|&id| Self::supports_values(io.peers(), id));
         let outbox = std::mem::take(&mut self.sync.outbox);
         for (peers, with_values) in [(new, true), (old, false)] {
@@ -106,7 +110,7 @@ impl Reminders {
             while !rest.is_empty() && !peers.is_empty() {
                 let batch;
                 (batch, rest) = rest.split_at(fitting(rest.iter()));
-                let entries = batch.iter().map(|it| it.for_peer(with_values)).collect();
+                let entries = batch.iter().map(|entry| entry.for_peer(with_values)).collect();
                 let push = wire::Reminders { entries, ..wire::Reminders::default() };
                 io.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
             }
@@ -180,8 +184,9 @@ impl Reminders {
     /// Merges a reminder or tombstone from a peer. If a name was reused, the old bird's tombstone
     /// must not delete the new bird's reminder.
     pub(crate) fn merge(&mut self, now: Time, registry: &Registry, entry: ReminderEntry) -> bool {
-        let is_alive = |it: &ReminderEntry| registry.is_alive(&it.bird, it.birth);
-        let other = self.map.get(&entry.bird, &entry.key).filter(|it| it.birth != entry.birth);
+        let is_alive = |entry: &ReminderEntry| registry.is_alive(&entry.bird, entry.birth);
+        let other =
+            self.map.get(&entry.bird, &entry.key).filter(|other| other.birth != entry.birth);
         match (is_alive(&entry), other.map(is_alive)) {
             (false, Some(true)) => return false,
             // Reject a reminder if its bird isn't in the registry. The bird's record may just be
@@ -190,7 +195,7 @@ impl Reminders {
             // An old nest has passed the placeholder on to the winner of a name conflict. This nest
             // will do the same with the reminder itself, once it has learnt of the winner.
             (true, Some(true))
-                if entry.is_placeholder() && other.is_some_and(|it| it.value.is_some()) =>
+                if entry.is_placeholder() && other.is_some_and(|other| other.value.is_some()) =>
             {
                 return false;
             }
@@ -266,15 +271,18 @@ impl Reminders {
     /// Reports the reminders that end with this nest. Call it when the nest has left.
     pub(crate) fn report_lost_reminders(&self, io: &mut Io) {
         let count = self.map.count();
-        if count > 0 && Self::reminder_peers(io.peers()).all(|it| it.state == NestState::Leaving) {
+        if count > 0
+            && Self::reminder_peers(io.peers()).all(|member| member.state == NestState::Leaving)
+        {
             io.report(Event::RemindersLost { count });
         }
     }
 
     /// The members that must still pull the reminders of this leaving nest.
     pub(crate) fn lacking_reminders(&self, peers: &Peers) -> Vec<NestId> {
-        let staying =
-            Self::reminder_peers(peers).filter(|it| it.state == NestState::Up).map(|it| it.id);
+        let staying = Self::reminder_peers(peers)
+            .filter(|member| member.state == NestState::Up)
+            .map(|member| member.id);
         staying.filter(|id| self.map.count() > 0 && !self.sync.handed_to.contains(id)).collect()
     }
 }

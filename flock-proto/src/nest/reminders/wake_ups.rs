@@ -85,9 +85,8 @@ impl WakeUps {
 
     /// When a queued bird may get its turn, at the latest.
     pub(crate) fn deadline(&self, now: Time) -> Time {
-        let next = |lane: &Lane| match lane.has_room() {
-            true => Some(now),
-            false => lane.waking.values().min().copied(),
+        let next = |lane: &Lane| {
+            if lane.has_room() { Some(now) } else { lane.waking.values().min().copied() }
         };
         let waiting = self.0.values().filter(|lane| !lane.queue.is_empty());
         waiting.filter_map(next).min().unwrap_or(Time::NEVER)

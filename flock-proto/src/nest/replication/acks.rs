@@ -25,7 +25,7 @@ pub(super) struct Barrier {
 impl Replication {
     /// When the oldest barrier stops waiting.
     pub(crate) fn barrier_deadline(&self) -> Time {
-        self.barriers.front().map_or(Time::NEVER, |it| it.until)
+        self.barriers.front().map_or(Time::NEVER, |barrier| barrier.until)
     }
 
     /// Says whether local users wait for answers.
@@ -67,12 +67,15 @@ impl Replication {
             return Vec::new();
         }
         let acked = view.others().map(|id| self.acked_by(id)).min().unwrap_or(u64::MAX);
-        let is_passed = |it: &mut Barrier| it.seq <= acked || it.until <= now;
-        std::iter::from_fn(|| self.barriers.pop_front_if(is_passed)).map(|it| it.name).collect()
+        let is_passed = |barrier: &mut Barrier| barrier.seq <= acked || barrier.until <= now;
+        std::iter::from_fn(|| self.barriers.pop_front_if(is_passed))
+            .map(|barrier| barrier.name)
+            .collect()
     }
 
     pub(crate) fn awaits_members(&self, peers: &Peers, op: Dot) -> bool {
-        op.origin == peers.id && self.barriers.binary_search_by_key(&op.seq, |it| it.seq).is_ok()
+        op.origin == peers.id
+            && self.barriers.binary_search_by_key(&op.seq, |barrier| barrier.seq).is_ok()
     }
 
     /// Chooses a member, round-robin, to acknowledge the next batch of registry operations. Returns

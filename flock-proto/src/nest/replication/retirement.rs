@@ -189,7 +189,7 @@ impl Replication {
         let vector = registry.vector();
         let has_finals = !self.may_any_come_back(peers);
         due.retain(|&id| {
-            self.retirement.gone.get_mut(&id).is_some_and(|it| it.check_cleared(id, registry))
+            self.retirement.gone.get_mut(&id).is_some_and(|gone| gone.check_cleared(id, registry))
         });
         let members = || peers.view.ids().chain(peers.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
@@ -197,12 +197,14 @@ impl Replication {
         // To prevent that, prune only IDs below `unheard`, the smallest member ID without an entry.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
-            let cleared_at = self.retirement.gone.get(&id).and_then(|it| it.cleared_at.as_ref());
+            let cleared_at =
+                self.retirement.gone.get(&id).and_then(|gone| gone.cleared_at.as_ref());
             let knows = |theirs: &Vector| {
-                let is_clear = has_finals || cleared_at.is_some_and(|it| theirs.covers_all(it));
+                let is_clear = has_finals
+                    || cleared_at.is_some_and(|cleared_at| theirs.covers_all(cleared_at));
                 (theirs.seq(id) == vector.seq(id) && is_clear) || theirs.is_retired(id)
             };
-            members().all(|it| it == peers.id || self.known.get(&it).is_some_and(knows))
+            members().all(|member| member == peers.id || self.known.get(&member).is_some_and(knows))
         };
         let ready = |&id: &NestId| unheard.is_none_or(|unheard| id < unheard) && agree(id);
         due.into_iter().filter(ready).collect()

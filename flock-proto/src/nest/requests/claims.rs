@@ -123,10 +123,11 @@ impl Requests {
     /// Whether a retried request about this name, with an earlier deadline than the request `key`,
     /// still waits for its permission. Both must have arrived within [`PRECEDENCE_FOR`].
     pub(crate) fn has_more_urgent_claim(&self, now: Time, name: &BirdName, key: Key) -> bool {
-        let is_recent = |it: &&Served| now < it.arrived + PRECEDENCE_FOR;
+        let is_recent = |served: &&Served| now < served.arrived + PRECEDENCE_FOR;
         let Some(own) = self.served(name, key).filter(is_recent) else { return false };
-        let waits =
-            |it: &Served| matches!(it.stage, Stage::New) && it.request.again && is_recent(&it);
+        let waits = |served: &Served| {
+            matches!(served.stage, Stage::New) && served.request.again && is_recent(&served)
+        };
         let mut all = self.served.get(name).into_iter().flatten();
         all.any(|(_, other)| other.deadline < own.deadline && waits(other))
     }

@@ -33,7 +33,10 @@ impl ExecutedRequests {
             return;
         }
         let all = self.by_name.get_or_insert_with(&request.name, Vec::new);
-        match all.iter_mut().find(|(it, _)| (it.origin, it.id) == (request.origin, request.id)) {
+        match all
+            .iter_mut()
+            .find(|(known, _)| (known.origin, known.id) == (request.origin, request.id))
+        {
             Some((known, _)) => known.hatched |= request.hatched,
             None => {
                 all.push((request, until));
@@ -43,7 +46,11 @@ impl ExecutedRequests {
     }
 
     pub(crate) fn get(&self, name: &BirdName, key: Key) -> Option<&Executed> {
-        self.by_name.get(name)?.iter().map(|(it, _)| it).find(|it| (it.origin, it.id) == key)
+        self.by_name
+            .get(name)?
+            .iter()
+            .map(|(executed, _)| executed)
+            .find(|executed| (executed.origin, executed.id) == key)
     }
 
     pub(super) fn note_hatched(&mut self, name: &BirdName, birth: Dot) {
@@ -94,7 +101,7 @@ impl Requests {
     /// The executed requests that may still be retried.
     pub(crate) fn all_executed(&self) -> impl Iterator<Item = Executed> {
         let left = self.executed.by_name.values().flatten().map(|(request, _)| request.clone());
-        let open = self.served.values().flatten().filter_map(|(key, it)| it.executed(*key));
+        let open = self.served.values().flatten().filter_map(|(key, served)| served.executed(*key));
         let answered = self.askers.values().flat_map(|asker| asker.answered.values());
         let answered = answered.filter_map(|answered| answered.executed.clone());
         left.chain(open).chain(answered)
@@ -112,9 +119,9 @@ impl Requests {
 ///
 /// Joining members don't count. They own no names, and may not have announced their features yet.
 pub(crate) fn lists_all(io: &Io, view: &View) -> bool {
-    let mut joined = view.members().iter().filter(|it| it.state != NestState::Joining);
+    let mut joined = view.members().iter().filter(|member| member.state != NestState::Joining);
     view.is_uniform()
-        && (view.supports(Newer::ExecutedRequests) || joined.all(|it| lists(io, it.id)))
+        && (view.supports(Newer::ExecutedRequests) || joined.all(|member| lists(io, member.id)))
 }
 
 /// Whether this nest lists the requests that it has executed.

@@ -134,7 +134,7 @@ impl Requests {
             // A request that was relayed despite a direct link suggests that this link drops frames. So
             // the next response resends the unacknowledged registry operations.
             let is_detour = header.hops > 0 && cx.io.peers().is_linked(origin);
-            if is_detour && asker.resend_after.is_none_or(|it| it <= cx.io.now()) {
+            if is_detour && asker.resend_after.is_none_or(|after| after <= cx.io.now()) {
                 asker.resend_after = Some(cx.io.now() + cx.io.config.retry_every / 2);
                 cx.replication.forget_in_flight(origin);
             }
@@ -290,7 +290,7 @@ impl Requests {
         species: SpeciesId,
     ) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            let outcome = match self.served(name, key).map(|it| &it.request.action) {
+            let outcome = match self.served(name, key).map(|served| &served.request.action) {
                 Some(Action::Start { species: wanted, or_get: true, .. }) if *wanted == species => {
                     Outcome::Started { fresh: false }
                 }

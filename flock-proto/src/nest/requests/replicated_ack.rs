@@ -29,7 +29,7 @@ impl Requests {
             let until = served.deadline + LATE_FOR;
             let executed = match response.outcome {
                 Outcome::Started { .. } => {
-                    served.executed(key).map(|it| Executed { hatched: true, ..it })
+                    served.executed(key).map(|executed| Executed { hatched: true, ..executed })
                 }
                 Outcome::HatchFailed { .. } | Outcome::Stopped => served.executed(key),
                 _ => None,

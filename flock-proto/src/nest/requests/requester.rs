@@ -217,7 +217,9 @@ impl Requests {
         // Exception: `decider` may have delegated a start request to another nest. A delegated
         // answer doesn't name the delegating nest, so accept it only if permission was granted just
         // once. In that case, only `decider` can have delegated.
-        if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
+        if ask.decider.is_some_and(|decider| decider != from)
+            && !(response.delegated && ask.grants == 1)
+        {
             return true;
         }
         if let Some(op) = response.op.filter(|&op| !cx.registry.covers(op)) {
@@ -293,7 +295,7 @@ mod tests {
         for again in [false, true] {
             requests.flush_batches(cx);
             assert!(
-                matches!(cx.io.sent().as_slice(), [(_, Frame::Requests(it))] if it.requests[0].again == again)
+                matches!(cx.io.sent().as_slice(), [(_, Frame::Requests(batch))] if batch.requests[0].again == again)
             );
             cx.io.advance_to(requests.deadline());
             requests.on_ask_times(cx);

@@ -151,8 +151,9 @@ impl Standby {
             .or_else(|| ring.first(hash, &may_hold))
             .or_else(|| {
                 let members = peers.view.members().iter();
-                let waiting = members.filter(|it| it.state == NestState::Up && it.due > 0);
-                let holders = waiting.map(|it| it.id).filter(|&id| may_hold(id));
+                let waiting =
+                    members.filter(|member| member.state == NestState::Up && member.due > 0);
+                let holders = waiting.map(|member| member.id).filter(|&id| may_hold(id));
                 // Use rendezvous hashing to spread the checkpoints over the nests that are waiting
                 // for a rebalancing.
                 holders.max_by_key(|id| xxh3_64_with_seed(&id.0.to_le_bytes(), hash))
@@ -160,7 +161,7 @@ impl Standby {
     }
 
     fn is_in_other_zone(peers: &Peers, me: &Me, nest: NestId) -> bool {
-        let theirs = peers.profile_of(nest).and_then(|it| it.zone.as_ref());
+        let theirs = peers.profile_of(nest).and_then(|profile| profile.zone.as_ref());
         theirs.zip(me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
     }
 
@@ -500,14 +501,14 @@ mod tests {
 
         fn on_taken(&mut self, name: &str, number: u64) -> Vec<Did> {
             let state = Some(bytes::Bytes::from(vec![7; SIZE]).into());
-            self.act(|it, io, all| {
-                it.on_checkpoint_taken(io, all, bird(name), FENCE, number, state)
+            self.act(|sender, io, all| {
+                sender.on_checkpoint_taken(io, all, bird(name), FENCE, number, state)
             })
         }
 
         fn on_answer(&mut self, name: &str, number: u64, refused: bool) -> Vec<Did> {
             let answer = Checkpointed { name: bird(name), number, refused };
-            self.act(|it, io, all| it.on_checkpointed(io, all, NestId(1), answer))
+            self.act(|sender, io, all| sender.on_checkpointed(io, all, NestId(1), answer))
         }
 
         fn retry_after(&mut self, span: Duration) -> Vec<Did> {
@@ -522,8 +523,10 @@ mod tests {
                 Effect::Checkpointed { by, .. } => Did::Answer(by),
                 Effect::Tell(Event::NotCheckpointed { .. }) => Did::Warn,
                 Effect::Send { to: NestId(to), frame } => match Frame::decode(&frame) {
-                    Ok(Frame::Checkpoint(it)) => Did::Send { to, number: it.number },
-                    Ok(Frame::Forget(it)) => Did::Forget { to, number: it.number },
+                    Ok(Frame::Checkpoint(checkpoint)) => {
+                        Did::Send { to, number: checkpoint.number }
+                    }
+                    Ok(Frame::Forget(forget)) => Did::Forget { to, number: forget.number },
                     other => panic!("{other:?}"),
                 },
                 other => panic!("{other:?}"),
@@ -538,90 +541,103 @@ mod tests {
 
     #[test]
     fn a_checkpoint_is_sent_until_the_standby_nest_acknowledges_its_number() {
-        let mut it = Runner::new(Config::default());
-        assert_eq!(it.on_taken("a", 2), [Did::Send { to: 1, number: 2 }]);
-        assert_eq!(it.on_answer("a", 1, false), []);
-        assert_eq!(it.retry_after(ANSWER_WITHIN / 2), []);
-        assert_eq!(it.retry_after(ANSWER_WITHIN / 2), [Did::Send { to: 1, number: 2 }]);
-        assert_eq!(it.on_answer("a", 2, false), [stored()]);
-        assert_eq!(it.retry_after(ANSWER_WITHIN), []);
+        let mut runner = Runner::new(Config::default());
+        assert_eq!(runner.on_taken("a", 2), [Did::Send { to: 1, number: 2 }]);
+        assert_eq!(runner.on_answer("a", 1, false), []);
+        assert_eq!(runner.retry_after(ANSWER_WITHIN / 2), []);
+        assert_eq!(runner.retry_after(ANSWER_WITHIN / 2), [Did::Send { to: 1, number: 2 }]);
+        assert_eq!(runner.on_answer("a", 2, false), [stored()]);
+        assert_eq!(runner.retry_after(ANSWER_WITHIN), []);
     }
 
     #[test]
     fn the_previous_nest_keeps_its_backup_until_the_standby_nest_has_a_checkpoint() {
-        let mut it = Runner::new(Config::default());
-        it.io.change_card(2, |card| card.weight = 0);
-        it.io.see(2);
+        let mut runner = Runner::new(Config::default());
+        runner.io.change_card(2, |card| card.weight = 0);
+        runner.io.see(2);
         let givers = BTreeSet::from([NestId(2)]);
-        assert_eq!(it.act(|it, io, all| it.note_givers(io, all, &bird("a"), givers)), [Did::Ask]);
-        assert_eq!(it.on_taken("a", 1), [Did::Send { to: 1, number: 1 }]);
-        assert_eq!(it.on_answer("a", 1, false), [stored(), Did::Forget { to: 2, number: 1 }]);
         assert_eq!(
-            it.act(|it, io, all| it.stop_keeping(io, all, &bird("a"))),
+            runner.act(|sender, io, all| sender.note_givers(io, all, &bird("a"), givers)),
+            [Did::Ask]
+        );
+        assert_eq!(runner.on_taken("a", 1), [Did::Send { to: 1, number: 1 }]);
+        assert_eq!(runner.on_answer("a", 1, false), [stored(), Did::Forget { to: 2, number: 1 }]);
+        assert_eq!(
+            runner.act(|sender, io, all| sender.stop_keeping(io, all, &bird("a"))),
             [Did::Forget { to: 1, number: u64::MAX }]
         );
     }
 
     #[test]
     fn a_bird_that_cannot_take_a_missing_checkpoint_is_asked_again_less_and_less_often() {
-        let mut it = Runner::new(Config::default());
-        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(1)])));
+        let mut runner = Runner::new(Config::default());
+        runner.act(|sender, io, all| {
+            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(1)]))
+        });
         for (number, seconds) in [(1, 1), (2, 2), (3, 4)] {
-            it.act(|it, io, all| it.on_checkpoint_taken(io, all, bird("a"), FENCE, number, None));
+            runner.act(|sender, io, all| {
+                sender.on_checkpoint_taken(io, all, bird("a"), FENCE, number, None)
+            });
             let half = Duration::from_secs(seconds) / 2;
-            assert_eq!(it.retry_after(half), []);
-            assert_eq!(it.retry_after(half), [Did::Ask]);
+            assert_eq!(runner.retry_after(half), []);
+            assert_eq!(runner.retry_after(half), [Did::Ask]);
         }
-        it.on_taken("a", 4);
-        assert_eq!(it.on_answer("a", 4, false), [stored()]);
-        assert_eq!(it.retry_after(Duration::from_secs(600)), []);
+        runner.on_taken("a", 4);
+        assert_eq!(runner.on_answer("a", 4, false), [stored()]);
+        assert_eq!(runner.retry_after(Duration::from_secs(600)), []);
     }
 
     #[test]
     fn a_former_holder_is_told_again_over_a_new_link_for_some_time() {
-        let mut it = Runner::new(Config::default());
-        it.io.change_card(2, |card| card.weight = 0);
-        it.io.see(2);
-        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)])));
-        it.on_taken("a", 1);
-        it.on_answer("a", 1, false);
-        let relink = |it: &mut Runner, to| it.act(|it, io, _| it.forgets.resend(io, NestId(to)));
-        assert_eq!(relink(&mut it, 1), []);
-        assert_eq!(relink(&mut it, 2), [Did::Forget { to: 2, number: 1 }]);
-        it.retry_after(Config::default().aftermath);
-        assert_eq!(relink(&mut it, 2), []);
+        let mut runner = Runner::new(Config::default());
+        runner.io.change_card(2, |card| card.weight = 0);
+        runner.io.see(2);
+        runner.act(|sender, io, all| {
+            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
+        });
+        runner.on_taken("a", 1);
+        runner.on_answer("a", 1, false);
+        let relink = |runner: &mut Runner, to| {
+            runner.act(|sender, io, _| sender.forgets.resend(io, NestId(to)))
+        };
+        assert_eq!(relink(&mut runner, 1), []);
+        assert_eq!(relink(&mut runner, 2), [Did::Forget { to: 2, number: 1 }]);
+        runner.retry_after(Config::default().aftermath);
+        assert_eq!(relink(&mut runner, 2), []);
     }
 
     #[test]
     fn a_holder_that_is_away_is_told_to_drop_its_copy_when_it_is_back() {
-        let mut it = Runner::new(Config::default());
-        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)])));
-        it.on_taken("a", 1);
-        assert_eq!(it.on_answer("a", 1, false), [stored()]);
-        it.io.change_card(2, |card| card.weight = 0);
-        it.io.see(2);
-        it.on_taken("a", 2);
-        assert_eq!(it.on_answer("a", 2, false), [stored(), Did::Forget { to: 2, number: 2 }]);
+        let mut runner = Runner::new(Config::default());
+        runner.act(|sender, io, all| {
+            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
+        });
+        runner.on_taken("a", 1);
+        assert_eq!(runner.on_answer("a", 1, false), [stored()]);
+        runner.io.change_card(2, |card| card.weight = 0);
+        runner.io.see(2);
+        runner.on_taken("a", 2);
+        assert_eq!(runner.on_answer("a", 2, false), [stored(), Did::Forget { to: 2, number: 2 }]);
     }
 
     #[test]
     fn checkpoints_wait_while_too_many_bytes_are_in_transit_and_only_the_latest_is_sent() {
-        let mut it = Runner::new(Config { depart_bytes: SIZE - 1, ..Config::default() });
-        assert_eq!(it.on_taken("a", 1), [Did::Send { to: 1, number: 1 }], "one always fits");
-        assert_eq!(it.on_taken("b", 2), []);
-        assert_eq!(it.on_taken("b", 3), []);
-        assert_eq!(it.on_answer("a", 1, false), [stored(), Did::Send { to: 1, number: 3 }]);
+        let mut runner = Runner::new(Config { depart_bytes: SIZE - 1, ..Config::default() });
+        assert_eq!(runner.on_taken("a", 1), [Did::Send { to: 1, number: 1 }], "one always fits");
+        assert_eq!(runner.on_taken("b", 2), []);
+        assert_eq!(runner.on_taken("b", 3), []);
+        assert_eq!(runner.on_answer("a", 1, false), [stored(), Did::Send { to: 1, number: 3 }]);
     }
 
     #[test]
     fn a_checkpoint_fails_if_no_nest_can_hold_it_and_a_full_nest_is_reported_once() {
-        let mut it = Runner::new(Config::default());
+        let mut runner = Runner::new(Config::default());
         let full = || Did::Answer(Err(CheckpointFailure::Full));
         for (number, expected) in [(1, vec![Did::Warn, full()]), (2, vec![full()])] {
-            it.on_taken("a", number);
-            assert_eq!(it.on_answer("a", number, true), expected);
+            runner.on_taken("a", number);
+            assert_eq!(runner.on_answer("a", number, true), expected);
         }
-        it.io.see(0);
-        assert_eq!(it.on_taken("a", 3), [Did::Answer(Err(CheckpointFailure::Alone))]);
+        runner.io.see(0);
+        assert_eq!(runner.on_taken("a", 3), [Did::Answer(Err(CheckpointFailure::Alone))]);
     }
 }

@@ -223,12 +223,12 @@ impl Copies {
         forgets: &[(NestId, Forget)],
     ) -> Vec<(Dot, Bytes)> {
         let is_forgotten = |name: &BirdName, held: &HeldCopy| {
-            forgets
-                .iter()
-                .any(|(from, it)| it.instance.name == *name && held.is_covered_by(*from, it))
+            forgets.iter().any(|(from, forget)| {
+                forget.instance.name == *name && held.is_covered_by(*from, forget)
+            })
         };
         let held =
-            self.held.iter().flat_map(|(name, copies)| copies.iter().map(move |it| (name, it)));
+            self.held.iter().flat_map(|(name, copies)| copies.iter().map(move |copy| (name, copy)));
         let lost =
             held.filter(|(name, held)| !alive.contains(&held.runner) && !is_forgotten(name, held));
         lost.map(|(_, held)| (held.birth, held.snapshot.state.clone())).collect()
@@ -270,7 +270,8 @@ mod tests {
             let birth = Dot { origin: NestId(1), seq: 1 };
             copies.put(&bird("a"), HeldCopy { birth, fence, number: 1, runner, snapshot });
         }
-        let kept: Vec<_> = copies.take(&bird("a"), |_| true).iter().map(|it| it.fence.0).collect();
+        let kept: Vec<_> =
+            copies.take(&bird("a"), |_| true).iter().map(|copy| copy.fence.0).collect();
         assert_eq!(kept, [1, 2, 4, 5]);
     }
 

@@ -29,12 +29,12 @@ impl RecentForgets {
 
     /// Repeats the frames for nest `to`. Call it when a link to that nest has opened.
     pub(crate) fn resend(&self, io: &mut Io, to: NestId) {
-        for recent in self.0.iter().filter(|it| it.holders.contains(&to)) {
+        for recent in self.0.iter().filter(|recent| recent.holders.contains(&to)) {
             io.send(to, &Frame::Forget(recent.forget.clone()));
         }
     }
 
     pub(super) fn expire(&mut self, now: Time) {
-        while self.0.pop_front_if(|it| it.until <= now).is_some() {}
+        while self.0.pop_front_if(|recent| recent.until <= now).is_some() {}
     }
 }

@@ -135,7 +135,7 @@ impl Merges {
     }
 
     pub(crate) fn on_merge_received(instances: &mut Instances, name: &BirdName, fence: Fence) {
-        if let Some(bird) = instances.bird_mut(name).filter(|it| fence >= it.first_fence()) {
+        if let Some(bird) = instances.bird_mut(name).filter(|bird| fence >= bird.first_fence()) {
             bird.lineage.dequeue();
         }
     }
@@ -193,7 +193,7 @@ impl Merges {
         // These states were queued for merging after the instance had saved its own state. Store
         // them, which wakes the bird again to merge them.
         while let Some(state) = lineage.dequeue() {
-            past.retain(|it| *it != state.moment());
+            past.retain(|moment| *moment != state.moment());
             self.add_leftover(io.now(), &io.config, name, state);
         }
         self.saved.on_idle(io, name, &past);
@@ -203,7 +203,7 @@ impl Merges {
     pub(crate) fn on_saved(&mut self, io: &Io, saved: &Saved) {
         self.saved.on_frame(io, saved);
         if let Some(leftovers) = self.leftovers.get_mut(&saved.name) {
-            leftovers.retain(|it| !self.saved.contains(&saved.name, &it.snapshot));
+            leftovers.retain(|leftover| !self.saved.contains(&saved.name, &leftover.snapshot));
             if leftovers.is_empty() {
                 self.leftovers.remove(&saved.name);
             }

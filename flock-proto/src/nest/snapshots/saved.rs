@@ -28,7 +28,9 @@ pub(crate) struct SavedStates(NameMap<SavedByBird>);
 impl SavedStates {
     /// Whether the bird has saved this state as part of its own.
     pub(crate) fn contains(&self, name: &BirdName, state: &Snapshot) -> bool {
-        self.0.get(name).is_some_and(|it| it.past.iter().any(|it| it.covers(&state.moment())))
+        self.0
+            .get(name)
+            .is_some_and(|saved| saved.past.iter().any(|moment| moment.covers(&state.moment())))
     }
 
     /// Notes that a losing instance of this bird has left a state, which its nest will repeat.
@@ -58,14 +60,16 @@ impl SavedStates {
     /// Resends the lists of the birds that have won a conflict on this nest. `to` returns the
     /// receiver for a bird's name.
     pub(crate) fn repeat(&self, io: &mut Io, to: impl Fn(&Io, &BirdName) -> Option<NestId>) {
-        for (name, _) in self.0.iter().filter(|(_, it)| it.has_rival && !it.past.is_empty()) {
+        for (name, _) in
+            self.0.iter().filter(|(_, saved)| saved.has_rival && !saved.past.is_empty())
+        {
             self.send(io, name, to(io, name).filter(|to| *to != io.id()));
         }
     }
 
     /// Forgets the states that no nest sends any more.
     pub(crate) fn expire(&mut self, now: Time) {
-        self.0.retain(|_, it| now < it.until);
+        self.0.retain(|_, saved| now < saved.until);
     }
 
     fn add(&mut self, name: &BirdName, past: &[Moment], until: Time) -> &mut SavedByBird {
@@ -81,11 +85,11 @@ impl SavedStates {
     }
 
     fn send(&self, io: &mut Io, name: &BirdName, to: impl IntoIterator<Item = NestId>) {
-        if let Some(it) = self.0.get(name).filter(|it| it.has_rival)
+        if let Some(known) = self.0.get(name).filter(|known| known.has_rival)
             && io.view().supports(Newer::SavedStates)
         {
-            let remaining = it.until.since(io.now());
-            let saved = Saved { name: name.clone(), past: it.past.clone(), remaining };
+            let remaining = known.until.since(io.now());
+            let saved = Saved { name: name.clone(), past: known.past.clone(), remaining };
             io.send_to_all(to, &Frame::Saved(saved));
         }
     }

@@ -146,7 +146,7 @@ impl Checks {
         if new <= old {
             self.fail("I11", format!("{name} continues with fence {new:?} after {old:?}"));
         }
-        if let Some((_, last, giver)) = self.fences.get_mut(name).filter(|it| it.1 < new) {
+        if let Some((_, last, giver)) = self.fences.get_mut(name).filter(|given| given.1 < new) {
             (*last, *giver) = (new, host);
         }
     }

@@ -36,9 +36,13 @@ impl World {
             unrest = self.unrest();
         }
         // Nests whose machines sleep at the same time keep their views, and only seem to have converged.
-        let thawed =
-            self.hosts.iter().filter(|it| it.nest.is_some()).map(|it| it.frozen_until).max();
-        if let Some(thawed) = thawed.filter(|it| *it > self.now) {
+        let thawed = self
+            .hosts
+            .iter()
+            .filter(|host| host.nest.is_some())
+            .map(|host| host.frozen_until)
+            .max();
+        if let Some(thawed) = thawed.filter(|thawed| *thawed > self.now) {
             return self.come_to_rest(thawed.since(self.now) + at_least);
         }
         self.check_repairs();
@@ -151,8 +155,8 @@ impl World {
             let home = owner
                 .copied()
                 .filter(|_| info.grounded.is_none() && self.has_eligible_nest(&info.labels));
-            let home =
-                home.filter(|&host| !self.nest(host).is_some_and(|it| it.is_asleep(&info.name)));
+            let home = home
+                .filter(|&host| !self.nest(host).is_some_and(|nest| nest.is_asleep(&info.name)));
             if at != home.as_slice() {
                 return Err((
                     "L3",
@@ -317,8 +321,8 @@ impl World {
         self.run(Duration::from_secs(1));
         if self.variety.on_demand {
             // A bird that sleeps must hatch first, which may take two seconds.
-            self.run_until(Duration::from_secs(2), |it| {
-                open.iter().all(|call| it.ended.contains_key(&call.0))
+            self.run_until(Duration::from_secs(2), |world| {
+                open.iter().all(|call| world.ended.contains_key(&call.0))
             });
         }
         for (number, info, host) in open {

@@ -39,7 +39,7 @@ impl Checks {
         self.on_disturbance();
         self.entered.insert(host, (after.fingerprint(), self.now));
         self.check_same_owners(after);
-        if let Some(before) = before.filter(|it| it.ring().rule() == after.ring().rule()) {
+        if let Some(before) = before.filter(|before| before.ring().rule() == after.ring().rule()) {
             self.check_moves(before, after);
         }
     }

@@ -48,13 +48,13 @@ impl Columns {
         if let Some(only) = &options.only {
             only.iter().try_for_each(|name| all.find(name).map(drop))?;
             // A map's key can be a secret, such as a token.
-            let always_stays = |it: &Column| {
+            let always_stays = |column: &Column| {
                 matches!(
-                    (&it.origin, &options.place),
+                    (&column.origin, &options.place),
                     (Origin::Id, _) | (Origin::Key, Place::Log(_))
                 )
             };
-            all.0.retain(|it| always_stays(it) || only.contains(&it.name));
+            all.0.retain(|column| always_stays(column) || only.contains(&column.name));
         }
         for (at, column) in all.0.iter().enumerate() {
             column.check(&all.0[..at], &options.place)?;
@@ -63,10 +63,10 @@ impl Columns {
     }
 
     pub(super) fn find(&self, name: &Ident) -> Result<&Column> {
-        if let Some(column) = self.0.iter().find(|it| it.name == *name) {
+        if let Some(column) = self.0.iter().find(|column| column.name == *name) {
             return Ok(column);
         }
-        let names: Vec<_> = self.0.iter().map(|it| format!("`{}`", it.name)).collect();
+        let names: Vec<_> = self.0.iter().map(|column| format!("`{}`", column.name)).collect();
         refuse(name, format!("the table has no column `{name}`; use one of {}", names.join(", ")))
     }
 }
@@ -131,7 +131,8 @@ impl Column {
                 format!("in SQL, the column `bird` has the bird's name; {remedy}"),
             );
         }
-        let clashes = |it: &&Self| it.name == *name || it.serde_name() == self.serde_name();
+        let clashes =
+            |other: &&Self| other.name == *name || other.serde_name() == self.serde_name();
         let Some(other) = earlier.iter().find(clashes) else { return Ok(()) };
         let remedy = other.how_to_rename(place);
         refuse(name, format!("this has the same name as the column `{}`; {remedy}", other.name))

@@ -94,7 +94,7 @@ pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
     let (constructor, source) = match place {
         Place::State => (quote!(of_state::<#species, _, _>), None),
         Place::Map(map) => {
-            let map = map.as_ref().map_or(quote!(None), |it| quote!(Some(#it)));
+            let map = map.as_ref().map_or(quote!(None), |name| quote!(Some(#name)));
             (quote!(of_entries::<#species, _, _, _>), Some(quote!(::core::option::Option::#map,)))
         }
         Place::Log(log) => (quote!(of_items::<#species, _, _>), Some(quote!(#log,))),
@@ -105,7 +105,7 @@ pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
         Place::Map(map) => quote!(table map #map),
         Place::Log(log) => quote!(table log #log),
     });
-    let names = table.columns.0.iter().map(|it| &it.name);
+    let names = table.columns.0.iter().map(|column| &column.name);
     let indexes = indexes.expand(&syn::parse_quote!(#row));
     // The lists have the same column, and so share its index.
     let is_list = *row != table.options.own.row;

@@ -112,7 +112,8 @@ impl Options {
 }
 
 fn refuse_repeated_rows(tables: &[Options]) -> Result<()> {
-    let rows: Vec<_> = tables.iter().flat_map(Options::views).map(|it| it.row.clone()).collect();
+    let rows: Vec<_> =
+        tables.iter().flat_map(Options::views).map(|view| view.row.clone()).collect();
     let Some(row) = repeated(&rows) else { return Ok(()) };
     let remedy = "rename the list, or give the table `row = AnotherName`";
     refuse(row, format!("two row types would have the name `{row}`; {remedy}"))
@@ -141,13 +142,17 @@ impl Given {
             "row" => set_once(&mut self.row, value(option, "TypeName")?, word),
             "only" => set_once(&mut self.only, list()?, word),
             "order_by" => set_once(&mut self.order, list()?, word),
-            "list" => View::read_list(table, option).map(|it| self.lists.push(it)),
+            "list" => View::read_list(table, option).map(|view| self.lists.push(view)),
             "index" => self.indexes.add(option),
             "version" => {
                 set_once(&mut self.version, value::<LitInt>(option, "2")?.base10_parse()?, word)
             }
-            "continues" => continuation(&value(option, "\"…\"")?).map(|it| self.continues.push(it)),
-            "extends" => continuation(&value(option, "\"…\"")?).map(|it| self.extends.push(it)),
+            "continues" => {
+                continuation(&value(option, "\"…\"")?).map(|tokens| self.continues.push(tokens))
+            }
+            "extends" => {
+                continuation(&value(option, "\"…\"")?).map(|tokens| self.extends.push(tokens))
+            }
             _ => refuse(word, UNKNOWN),
         }
     }

@@ -22,9 +22,11 @@ impl<'a> RowType<'a> {
     pub(super) fn new(table: &'a Table<'a>, view: &'a View) -> Result<Self> {
         let columns = &table.columns;
         let order = view.order.as_deref().unwrap_or_default();
-        let for_ties =
-            columns.0.iter().filter(|it| it.field().is_none() && !order.contains(&it.name));
-        let keys = order.iter().map(|it| columns.find(it)).chain(for_ties.map(Ok));
+        let for_ties = columns
+            .0
+            .iter()
+            .filter(|column| column.field().is_none() && !order.contains(&column.name));
+        let keys = order.iter().map(|name| columns.find(name)).chain(for_ties.map(Ok));
         let keys = keys.collect::<Result<_>>()?;
         Ok(Self { table, view, keys })
     }
@@ -33,7 +35,7 @@ impl<'a> RowType<'a> {
         let Table { item, serde, options, columns } = self.table;
         let visibility = &item.vis;
         let row = &self.view.row;
-        let keys: Vec<_> = self.keys.iter().map(|it| it.name.to_string()).collect();
+        let keys: Vec<_> = self.keys.iter().map(|key| key.name.to_string()).collect();
         let doc = format!(
             "A row of the table `{}`, sorted by `({})`.",
             options.own.name,
@@ -43,8 +45,10 @@ impl<'a> RowType<'a> {
         let fields = columns.0.iter().map(|column @ Column { name, ty, serde, .. }| {
             let doc = format!("The column `{name}`.");
             let options = serde.of_copy();
-            let default =
-                self.inherited_default(column).map(|it| format!("{row}::{it}")).into_iter();
+            let default = self
+                .inherited_default(column)
+                .map(|function| format!("{row}::{function}"))
+                .into_iter();
             quote!(#[doc = #doc] #[serde(#(#options,)* #(default = #default)*)] pub #name: #ty)
         });
         quote! {
@@ -66,8 +70,8 @@ impl<'a> RowType<'a> {
     /// The row as `#[derive(ViewRow)]` takes it. The view's id is a hash of this text, so it doesn't name
     /// the user's struct or species, and a change here makes all tables fill again.
     fn long_form(&self) -> TokenStream {
-        let is_key = |column: &Column| self.keys.iter().any(|it| it.name == column.name);
-        let others = self.table.columns.0.iter().filter(|it| !is_key(it));
+        let is_key = |column: &Column| self.keys.iter().any(|key| key.name == column.name);
+        let others = self.table.columns.0.iter().filter(|column| !is_key(column));
         let fields = self.keys.iter().copied().chain(others).map(|column| {
             let Column { name, origin, ty, choice, serde } = column;
             let key = is_key(column).then(|| quote!(#[key]));
@@ -89,7 +93,7 @@ impl<'a> RowType<'a> {
     fn access(&self, field: &Field) -> Access {
         let mut access = Access::of(field);
         let is_field = |name: &Ident| field.ident.as_ref() == Some(name);
-        let Some(column) = self.table.columns.0.iter().find(|it| is_field(&it.name)) else {
+        let Some(column) = self.table.columns.0.iter().find(|column| is_field(&column.name)) else {
             return access;
         };
         let Column { name, ty, .. } = column;
@@ -97,7 +101,7 @@ impl<'a> RowType<'a> {
         access.warns = self.view.row == self.table.options.own.row;
         // The bird's field has the same serde options, so this is the value that it has after a wake.
         access.source = quote!(_stored);
-        access.write_key = match self.view.order.iter().flatten().find(|it| is_field(it)) {
+        access.write_key = match self.view.order.iter().flatten().find(|key| is_field(key)) {
             Some(key) => {
                 let ty = located_at(key, ty);
                 quote_spanned!(at(key)=> <#ty as ::flock_actix::views::ViewKey>::write_key)
@@ -169,9 +173,9 @@ impl<'a> RowType<'a> {
     fn usual_traits(&self) -> TokenStream {
         let row = &self.view.row;
         let title = row.unraw().to_string();
-        let names: Vec<_> = self.table.columns.0.iter().map(|it| &it.name).collect();
-        let types: Vec<_> = self.table.columns.0.iter().map(|it| &it.ty).collect();
-        let labels = names.iter().map(|it| it.unraw().to_string());
+        let names: Vec<_> = self.table.columns.0.iter().map(|column| &column.name).collect();
+        let types: Vec<_> = self.table.columns.0.iter().map(|column| &column.ty).collect();
+        let labels = names.iter().map(|name| name.unraw().to_string());
         let header = |name: TokenStream| quote!(#[automatically_derived] impl #name for #row where #(for<'a> #types: #name),*);
         let clone = header(quote!(::core::clone::Clone));
         let debug = header(quote!(::core::fmt::Debug));

@@ -10,17 +10,18 @@ pub(in crate::views) struct SerdeOptions(Vec<Meta>);
 
 impl SerdeOptions {
     pub(in crate::views) fn read(attributes: &[Attribute]) -> Self {
-        let read =
-            |it: &Attribute| it.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated);
+        let read = |attribute: &Attribute| {
+            attribute.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated)
+        };
         Self(named(attributes, "serde").iter().flat_map(read).flatten().collect())
     }
 
     pub(in crate::views) fn find(&self, word: &str) -> Option<&Meta> {
-        self.0.iter().find(|it| it.path().is_ident(word))
+        self.0.iter().find(|option| option.path().is_ident(word))
     }
 
     pub(super) fn remove(&mut self, word: &str) {
-        self.0.retain(|it| !it.path().is_ident(word));
+        self.0.retain(|option| !option.path().is_ident(word));
     }
 
     pub(super) fn text(&self, word: &str) -> Option<&LitStr> {
@@ -41,7 +42,9 @@ impl SerdeOptions {
 
     /// Whether the field comes back from the store.
     pub(in crate::views) fn is_stored(&self) -> bool {
-        ["skip", "skip_serializing", "skip_deserializing"].iter().all(|it| self.find(it).is_none())
+        ["skip", "skip_serializing", "skip_deserializing"]
+            .iter()
+            .all(|word| self.find(word).is_none())
     }
 
     /// The function that writes the field in place of its type's `Serialize`.
@@ -60,7 +63,7 @@ impl SerdeOptions {
     pub(super) fn of_copy(&self) -> impl Iterator<Item = &Meta> {
         let functions = ["with", "serialize_with", "deserialize_with"];
         // Such a function may rely on the condition. Otherwise each row has all its fields.
-        let has_function = functions.iter().any(|it| self.find(it).is_some());
+        let has_function = functions.iter().any(|word| self.find(word).is_some());
         let condition = has_function.then_some("skip_serializing_if");
         let words = ["default", "rename"].into_iter().chain(functions).chain(condition);
         words.filter_map(|word| self.find(word))

@@ -14,7 +14,9 @@ pub(super) fn stop(client: &Client, output: &Output, bird: &Confirmed) -> Result
     let Confirmed { name, yes } = bird;
     let question = format!("Stop {name}? Its reminders and its state in memory are lost.");
     output.confirm(*yes, question)?;
-    let done = client.post("stop", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
+    let done = client
+        .post("stop", name)
+        .map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
     let reminders = match client.read::<Option<Vec<String>>>(&done["deleted_reminders"])? {
         Some(names) if !names.is_empty() => format!("; deleted reminders: {}", names.join(", ")),
         _ => String::new(),
@@ -33,7 +35,9 @@ pub(super) fn revive(client: &Client, output: &Output, name: &str) -> Result {
 pub(super) fn delete(client: &Client, output: &Output, bird: &Confirmed) -> Result {
     let Confirmed { name, yes } = bird;
     output.confirm(*yes, format!("Delete {name}? Its stored state is erased for good."))?;
-    let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, NOT_STORED))?;
+    let done = client
+        .post("delete", name)
+        .map_err(|failure| failure.hint_for(Code::NotFound, NOT_STORED))?;
     output.result(&done, format!("deleted {name}"))
 }
 
@@ -80,20 +84,26 @@ pub(super) fn resume(
     output.confirm(*yes, question)?;
     let body = serde_json::json!({ "name": from, "to": to, "number": number.to_string() });
     let hint = "`flockctl bird FROM` shows its outbox";
-    let done = client.post_json("resume", &body).map_err(|it| it.hint_for(Code::NotFound, hint))?;
+    let done = client
+        .post_json("resume", &body)
+        .map_err(|failure| failure.hint_for(Code::NotFound, hint))?;
     let dropped: u64 = client.read(&done["dropped"])?;
     output.result(&done, format!("{from} goes on within 30 s; dropped messages: {dropped}"))
 }
 
 pub(super) fn undrain(client: &Client, output: &Output, name: &str) -> Result {
-    let done = client.post("undrain", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST));
+    let done = client
+        .post("undrain", name)
+        .map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_NEST));
     output.result(&done?, format!("{name} takes birds again"))
 }
 
 pub(super) fn forget(client: &Client, output: &Output, nest: &Confirmed) -> Result {
     let Confirmed { name, yes } = nest;
     output.confirm(*yes, format!("Forget {name}? If it still runs, its birds may run twice."))?;
-    let done = client.post("forget", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST));
+    let done = client
+        .post("forget", name)
+        .map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_NEST));
     output.result(&done?, format!("forgot {name}"))
 }
 

@@ -64,7 +64,7 @@ fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page<Value
             ("limit", &size),
         ];
         let query: Vec<_> =
-            query.iter().filter_map(|(key, it)| Some((*key, it.as_deref()?))).collect();
+            query.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))).collect();
         client.read(&client.get("birds", &query)?)
     };
     let mut all = read(&None, limit)?;
@@ -95,42 +95,42 @@ pub(super) fn exists(client: &Client, name: &str) -> Result<bool> {
 
 pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     let document = client.get("bird", &[("name", name)]);
-    let document = document.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
+    let document = document.map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
     let details: Bird = client.read(&document)?;
     if output.is_json {
         return output.json(&document);
     }
     let Bird { row: bird, grounded, labels, durable, instances, waits_for, .. } = &details;
-    let followers = instances.iter().find_map(|it| it.followers);
+    let followers = instances.iter().find_map(|instance| instance.followers);
     output.facts([
         ("name", Field::text(&bird.name)),
         ("species", Field::optional(bird.species.as_ref())),
         ("durable", Field::text(if *durable == Some(true) { "yes" } else { "no" })),
-        ("nest", Field::text(bird.nest.as_ref().map_or("", |it| it.as_str()))),
+        ("nest", Field::text(bird.nest.as_ref().map_or("", |nest| nest.as_str()))),
         ("state", Field::state(&bird.state)),
         ("last crash", Field::optional(grounded.as_ref())),
         ("waits for", Field::text(waits_for.join("; "))),
         ("labels", Field::text(labels.join(", "))),
         ("followers", Field::optional(followers)),
     ])?;
-    let instances = instances.iter().map(|it| {
-        let [queued, restarts] = [it.queued, it.restarts as usize].map(Field::number);
-        let last = Field::text(&it.last_restart);
-        vec![Field::text(&it.nest), Field::state(&it.state), queued, restarts, last]
+    let instances = instances.iter().map(|instance| {
+        let [queued, restarts] = [instance.queued, instance.restarts as usize].map(Field::number);
+        let last = Field::text(&instance.last_restart);
+        vec![Field::text(&instance.nest), Field::state(&instance.state), queued, restarts, last]
     });
     let heads = ["NEST", "STATE", "QUEUED", "RESTARTS", "LAST RESTART"];
     output.section("Instances", &heads, instances.collect())?;
     let reminders = details
         .reminders
         .iter()
-        .map(|it| vec![Field::text(time(it.due_ms)), Field::text(&it.name)]);
+        .map(|reminder| vec![Field::text(time(reminder.due_ms)), Field::text(&reminder.name)]);
     output.section("Reminders", &["DUE", "NAME"], reminders.collect())?;
     details.stored.iter().try_for_each(|kept| stored::show(client, output, kept))?;
-    let events = folded(&details.events, |it| (&it.nest, &it.line.text));
-    let events = events.into_iter().map(|(it, count)| {
+    let events = folded(&details.events, |event| (&event.nest, &event.line.text));
+    let events = events.into_iter().map(|(event, count)| {
         let times = if count > 1 { format!(" ({count} times)") } else { String::new() };
-        let text = it.line.text.clone() + &times;
-        [time(it.line.time_ms), it.nest.to_string(), text].map(Field::text).into()
+        let text = event.line.text.clone() + &times;
+        [time(event.line.time_ms), event.nest.to_string(), text].map(Field::text).into()
     });
     output.section("Events", &[], events.collect())?;
     if let Some(why) = &details.store_error {

@@ -20,12 +20,12 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Copies) -> Result {
 
 fn of_bird(client: &Client, output: &Output, name: &str) -> Result {
     let answer = client.get("copies", &[("name", name)]);
-    let answer = answer.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
+    let answer = answer.map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
     let OfBird { copies, more, withheld } = client.read(&answer)?;
     if output.is_json || copies.is_empty() {
         return output.result(&answer, format!("the store keeps no copy of {name}"));
     }
-    let rows = copies.iter().map(|it| fields(&it.head).into());
+    let rows = copies.iter().map(|copy| fields(&copy.head).into());
     output.table(&["COPY", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
     for KeptCopy { head, state, entries, more_entries } in copies {
         let rows = value_rows(&Values { state, entries: entries.unwrap_or_default() });
@@ -47,10 +47,11 @@ fn whole(client: &Client, output: &Output, name: &str, id: &str) -> Result {
         all.entries.extend(entries);
         Ok(())
     });
-    read.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_COPY))?;
-    match output.is_json {
-        true => output.json(&json!({ "state": all.state, "entries": all.entries })),
-        false => output.table(&["PLACE", "VALUE"], value_rows(&all)),
+    read.map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_COPY))?;
+    if output.is_json {
+        output.json(&json!({ "state": all.state, "entries": all.entries }))
+    } else {
+        output.table(&["PLACE", "VALUE"], value_rows(&all))
     }
 }
 
@@ -69,9 +70,9 @@ fn of_species(client: &Client, output: &Output, species: &str) -> Result {
         return Err(no_bird_of(species));
     }
     if !output.is_json && !all.birds.is_empty() {
-        let rows = all.birds.iter().map(|it| {
-            let bird = [Field::text(it.name.as_str()), Field::number(it.copies)];
-            bird.into_iter().chain(fields(&it.newest)).collect()
+        let rows = all.birds.iter().map(|summary| {
+            let bird = [Field::text(summary.name.as_str()), Field::number(summary.copies)];
+            bird.into_iter().chain(fields(&summary.newest)).collect()
         });
         output.table(&["BIRD", "COPIES", "NEWEST", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
     }
@@ -98,11 +99,11 @@ fn fields(head: &Head) -> [Field; 4] {
 }
 
 fn value_rows(values: &Values) -> Vec<Vec<Field>> {
-    let state = values.state.iter().map(|it| ("state".to_owned(), it));
-    let entries = values.entries.iter().map(|it| {
-        let map = it["map"].as_str().unwrap_or("map");
-        (format!("{map}[{}]", json_line(&it["key"])), &it["value"])
+    let state = values.state.iter().map(|state| ("state".to_owned(), state));
+    let entries = values.entries.iter().map(|entry| {
+        let map = entry["map"].as_str().unwrap_or("map");
+        (format!("{map}[{}]", json_line(&entry["key"])), &entry["value"])
     });
     let all = state.chain(entries);
-    all.map(|(place, it)| [place, json_line(it)].map(Field::text).into()).collect()
+    all.map(|(place, value)| [place, json_line(value)].map(Field::text).into()).collect()
 }

@@ -17,8 +17,9 @@ const POLL_EVERY: Duration = Duration::from_millis(400);
 
 pub(super) fn run(client: &Client, output: &Output, drain: &Drain) -> Result {
     let name = &drain.name;
-    let done =
-        client.post("drain", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST))?;
+    let done = client
+        .post("drain", name)
+        .map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_NEST))?;
     if !drain.wait {
         return output.result(&done, format!("{name} is handing its birds over"));
     }
@@ -34,7 +35,8 @@ fn wait(client: &Client, output: &Output, Drain { name, timeout, .. }: &Drain) -
     let mut most = 0;
     loop {
         let nests: Vec<Nest> = client.read(&client.get("nests", &[])?)?;
-        let Some(nest) = nests.iter().find(|it| it.name == *name && it.state != "down") else {
+        let Some(nest) = nests.iter().find(|nest| nest.name == *name && nest.state != "down")
+        else {
             let failure = Code::Refused.because(format!("{name} has ended during the drain"));
             return Err(failure.hint("`flockctl events` shows whether it has left or died"));
         };

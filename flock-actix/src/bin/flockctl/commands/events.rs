@@ -31,7 +31,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
     let (mut stream, mut position) = (client.events("")?, String::new());
     loop {
         while let Some(batch) = read_batch(&mut stream) {
-            batch.messages.iter().try_for_each(|it| print(client, output, wanted, it))?;
+            batch.messages.iter().try_for_each(|message| print(client, output, wanted, message))?;
             position = batch.position;
             if !wanted.follow {
                 return Ok(());
@@ -46,9 +46,9 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
         stream = loop {
             sleep(PAUSE);
             match client.events(&position) {
-                Err(it) if it.code == Code::Unreachable && lost.elapsed() < PATIENCE => {
+                Err(failure) if failure.code == Code::Unreachable && lost.elapsed() < PATIENCE => {
                     if !std::mem::replace(&mut has_told, true) {
-                        output.note(format!("{}; trying for two minutes", it.text));
+                        output.note(format!("{}; trying for two minutes", failure.text));
                     }
                 }
                 opened => break opened?,
@@ -59,7 +59,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
 
 /// The events with which a stream begins, oldest first.
 pub(super) fn recent(client: &Client) -> Result<Vec<Event>> {
-    let messages = read_batch(&mut client.events("")?).into_iter().flat_map(|it| it.messages);
+    let messages = read_batch(&mut client.events("")?).into_iter().flat_map(|batch| batch.messages);
     Ok(messages.filter_map(|message| serde_json::from_value(message).ok()).collect())
 }
 
@@ -70,7 +70,7 @@ pub(super) fn folded<'a, K: PartialEq>(
 ) -> Vec<(&'a Event, u64)> {
     let mut folded: Vec<(&Event, u64)> = Vec::new();
     for event in events {
-        let earlier = folded.iter().position(|(it, _)| key(it) == key(event));
+        let earlier = folded.iter().position(|(other, _)| key(other) == key(event));
         let count = earlier.map_or(0, |at| folded.remove(at).1);
         folded.push((event, count + 1));
     }
@@ -97,7 +97,7 @@ fn print(client: &Client, output: &Output, wanted: &Events, message: &Value) -> 
         return Ok(());
     }
     let Event { nest, line: Line { time_ms, text, level, bird, .. } } = client.read(message)?;
-    let bird = bird.as_ref().map(|it| it.as_str());
+    let bird = bird.as_ref().map(|name| name.as_str());
     let is_minor = Level::from_str(&level, true).is_ok_and(|level| level < wanted.level);
     if is_minor || (wanted.bird.is_some() && wanted.bird.as_deref() != bird) {
         Ok(())

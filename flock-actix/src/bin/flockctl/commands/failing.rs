@@ -24,15 +24,19 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         return output.line("no job, reminder or message fails");
     }
     let has_keys = work.iter().any(|work| work.limit_key.is_some());
-    let rows = work.into_iter().map(|it| {
-        let next =
-            it.next_attempt_ms.map(time).or(it.waits_for.map(|it| format!("waits for {it}")));
-        let attempts = Field::number(it.attempts.map_or("-".into(), |it| it.to_string()));
-        let work = format!("{} {}", it.kind, it.name);
+    let rows = work.into_iter().map(|item| {
+        let next = item
+            .next_attempt_ms
+            .map(time)
+            .or(item.waits_for.map(|what| format!("waits for {what}")));
+        let attempts =
+            Field::number(item.attempts.map_or("-".into(), |attempts| attempts.to_string()));
+        let work = format!("{} {}", item.kind, item.name);
         let [bird, work, type_name, next, error] =
-            [it.bird, work, it.type_name, next.unwrap_or_default(), it.error].map(Field::text);
+            [item.bird, work, item.type_name, next.unwrap_or_default(), item.error]
+                .map(Field::text);
         let mut row = vec![bird, work, type_name];
-        row.extend(has_keys.then(|| Field::text(it.limit_key.as_deref().unwrap_or("-"))));
+        row.extend(has_keys.then(|| Field::text(item.limit_key.as_deref().unwrap_or("-"))));
         row.extend([attempts, next, error]);
         row
     });
@@ -41,8 +45,9 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
     heads.extend(["ATTEMPTS", "NEXT ATTEMPT", "LAST ERROR"]);
     output.table(&heads, rows.collect())?;
     if more {
-        let all =
-            species.iter().map(|it| format!("{} of {}", count(it.birds as u64, "bird"), it.name));
+        let all = species
+            .iter()
+            .map(|species| format!("{} of {}", count(species.birds as u64, "bird"), species.name));
         output
             .note(format!("this is a part; work fails in {}", all.collect::<Vec<_>>().join(", ")));
     }
@@ -56,7 +61,8 @@ pub(super) fn retry(client: &Client, output: &Output, work: &Work) -> Result {
 pub(super) fn drop(client: &Client, output: &Output, wanted: &Work, yes: bool) -> Result {
     let Work { bird, species, kind, work, .. } = wanted;
     let parts = [("bird", bird), ("species", species), ("kind", kind), ("work", work)];
-    let parts = parts.iter().filter_map(|(name, it)| Some(format!(", {name} {}", it.as_ref()?)));
+    let parts =
+        parts.iter().filter_map(|(name, value)| Some(format!(", {name} {}", value.as_ref()?)));
     let which: String = parts.collect();
     output.confirm(yes, format!("Drop all failing work{which}? It is never tried again."))?;
     treat(client, output, ("drop", "dropped"), wanted)
@@ -65,8 +71,9 @@ pub(super) fn drop(client: &Client, output: &Output, wanted: &Work, yes: bool) -
 fn treat(client: &Client, output: &Output, (action, past): (&str, &str), work: &Work) -> Result {
     let Work { bird, species, kind, work, all } = work;
     let body = json!({ "bird": bird, "species": species, "kind": kind, "work": work, "all": all });
-    let done =
-        client.post_json(action, &body).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let done = client
+        .post_json(action, &body)
+        .map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
     let (changed, is_done): (u64, bool) =
         (client.read(&done["changed"])?, client.read(&done["done"])?);
     let rest = match (is_done, changed) {

@@ -10,14 +10,16 @@ use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document = client.get("flagged", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let document =
+        client.get("flagged", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
     let Flags { birds, more } = client.read(&document)?;
     let outcome = if birds.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) };
     if output.is_json || birds.is_empty() {
         return output.result(&document, "no bird is flagged").and(outcome);
     }
-    let row = |it: FlaggedBird| [it.name, it.species, it.flag.replace('_', " "), it.subject];
-    let rows = birds.into_iter().map(|it| row(it).map(Field::text).into());
+    let row =
+        |bird: FlaggedBird| [bird.name, bird.species, bird.flag.replace('_', " "), bird.subject];
+    let rows = birds.into_iter().map(|bird| row(bird).map(Field::text).into());
     output.table(&["BIRD", "SPECIES", "FLAG", "ABOUT"], rows.collect())?;
     if more {
         output.note("there may be more; they appear as these are lowered");
@@ -28,9 +30,10 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
 
 pub(super) fn lower(client: &Client, output: &Output, Unflag { name, species }: &Unflag) -> Result {
     let body =
-        name.as_ref().map_or_else(|| json!({ "species": species }), |it| json!({ "name": it }));
-    let done =
-        client.post_json("unflag", &body).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+        name.as_ref().map_or_else(|| json!({ "species": species }), |name| json!({ "name": name }));
+    let done = client
+        .post_json("unflag", &body)
+        .map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
     match client.read(&done["lowered"])? {
         0 => Err(Code::NotFound
             .because("there is no such flag to lower")

@@ -10,14 +10,15 @@ use crate::failure::{Code, Result};
 use crate::output::{Field, Output, json_line, time};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document = client.get("inbox", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let document =
+        client.get("inbox", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
     let methods: Vec<Method> = client.read(&document["methods"])?;
     if output.is_json || methods.is_empty() {
         return output.result(&document, "no row waits in the inbox");
     }
-    let rows = methods.into_iter().map(|it| {
-        let [rows, failing] = [it.rows, it.failing].map(Field::number);
-        vec![Field::text(it.name), rows, failing, Field::text(time(it.oldest_ms))]
+    let rows = methods.into_iter().map(|method| {
+        let [rows, failing] = [method.rows, method.failing].map(Field::number);
+        vec![Field::text(method.name), rows, failing, Field::text(time(method.oldest_ms))]
     });
     output.table(&["METHOD", "ROWS", "FAILING", "OLDEST"], rows.collect())
 }

@@ -9,7 +9,8 @@ use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document = client.get("jobs", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let document =
+        client.get("jobs", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
     let JobTypes { types, silent } = client.read(&document)?;
     if !silent.is_empty() && !output.is_json {
         output.note(format!("the jobs of these nests are missing: {}", silent.join(", ")));
@@ -17,20 +18,28 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
     if output.is_json || types.is_empty() {
         return output.result(&document, "no nest has a type of job");
     }
-    let oldest =
-        |it: &Option<Oldest>| {
-            Field::text(it.as_ref().map_or("-".into(), |it| {
-                format!("{} since {}", it.bird.as_str(), time(it.since_ms))
-            }))
-        };
-    let rows = types.iter().map(|it| {
-        let name =
-            Field::text(if it.paused { format!("{} (paused)", it.name) } else { it.name.clone() });
-        let [running, waiting] = [it.running, it.waiting].map(Field::number);
-        let mut row =
-            vec![name, running, waiting, oldest(&it.oldest_running), oldest(&it.oldest_waiting)];
-        let count = |it: Option<u64>| Field::number(it.map_or("-".into(), |it| it.to_string()));
-        row.extend([it.put_off, it.retrying, it.given_up].map(count));
+    let oldest = |job: &Option<Oldest>| {
+        Field::text(job.as_ref().map_or("-".into(), |job| {
+            format!("{} since {}", job.bird.as_str(), time(job.since_ms))
+        }))
+    };
+    let rows = types.iter().map(|job_type| {
+        let name = Field::text(if job_type.paused {
+            format!("{} (paused)", job_type.name)
+        } else {
+            job_type.name.clone()
+        });
+        let [running, waiting] = [job_type.running, job_type.waiting].map(Field::number);
+        let mut row = vec![
+            name,
+            running,
+            waiting,
+            oldest(&job_type.oldest_running),
+            oldest(&job_type.oldest_waiting),
+        ];
+        let count =
+            |jobs: Option<u64>| Field::number(jobs.map_or("-".into(), |jobs| jobs.to_string()));
+        row.extend([job_type.put_off, job_type.retrying, job_type.given_up].map(count));
         row
     });
     let heads = [
@@ -44,34 +53,35 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         "GIVEN UP",
     ];
     output.table(&heads, rows.collect())?;
-    let errors = types.iter().filter_map(|it| {
-        let LastError { text, time_ms } = it.last_error.as_ref()?;
-        Some(vec![Field::text(&it.name), Field::text(time(*time_ms)), Field::text(text)])
+    let errors = types.iter().filter_map(|job_type| {
+        let LastError { text, time_ms } = job_type.last_error.as_ref()?;
+        Some(vec![Field::text(&job_type.name), Field::text(time(*time_ms)), Field::text(text)])
     });
     output.section(
         "Errors since the last success",
         &["TYPE", "TIME", "LAST ERROR"],
         errors.collect(),
     )?;
-    let keys = types.iter().flat_map(|of| of.keys.iter().map(move |it| (of, it)));
-    let rows = keys.map(|(of, it)| {
+    let keys = types.iter().flat_map(|of| of.keys.iter().map(move |key| (of, key)));
+    let rows = keys.map(|(of, key)| {
         vec![
             Field::text(&of.name),
-            Field::text(&it.key),
-            Field::number(it.running),
-            Field::number(it.waiting),
+            Field::text(&key.key),
+            Field::number(key.running),
+            Field::number(key.waiting),
         ]
     });
     output.section("Busiest keys", &["TYPE", "KEY", "RUNNING", "WAITING"], rows.collect())
 }
 
 pub(super) fn pause(client: &Client, output: &Output, name: &str, is_paused: bool) -> Result {
-    let (action, sentence) = match is_paused {
-        true => ("pause-jobs", format!("paused {name}; attempts that run go on")),
-        false => ("resume-jobs", format!("resumed {name}")),
+    let (action, sentence) = if is_paused {
+        ("pause-jobs", format!("paused {name}; attempts that run go on"))
+    } else {
+        ("resume-jobs", format!("resumed {name}"))
     };
     output.result(
-        &client.post(action, name).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?,
+        &client.post(action, name).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?,
         sentence,
     )
 }
@@ -80,6 +90,8 @@ pub(super) fn restart(client: &Client, output: &Output, name: &str, job: Option<
     let hint = "check the bird's name, that it is durable, and that the nest isn't older than this command";
     let done = client.post_json("restart", &json!({ "name": name, "job": job }));
     let what = job.map_or_else(|| name.into(), |job| format!("the job {job} of {name}"));
-    output
-        .result(&done.map_err(|it| it.hint_for(Code::NotFound, hint))?, format!("restarted {what}"))
+    output.result(
+        &done.map_err(|failure| failure.hint_for(Code::NotFound, hint))?,
+        format!("restarted {what}"),
+    )
 }

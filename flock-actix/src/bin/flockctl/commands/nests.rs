@@ -12,7 +12,7 @@ pub(super) fn fresh_figures(nest: &Nest) -> Option<&Figures> {
 
 /// What the columns don't say.
 fn remarks(nest: &Nest) -> Vec<String> {
-    let labels = nest.labels.as_ref().filter(|it| !it.is_empty());
+    let labels = nest.labels.as_ref().filter(|labels| !labels.is_empty());
     let waits = nest.weight == 0 && nest.pending_weight > 0;
     let remarks = [
         nest.stale_reason.clone(),
@@ -36,14 +36,18 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
             Field::optional(nest.address.as_ref()),
             Field::number(nest.weight),
             Field::number(nest.birds),
-            Field::number(fresh_figures(nest).map(|it| it.queued.to_string()).unwrap_or_default()),
-            Field::optional(nest.figures.as_ref().map(|it| &it.version)),
-            Field::optional(nest.figures.as_ref().and_then(|it| it.app_version.as_ref())),
+            Field::number(
+                fresh_figures(nest).map(|figures| figures.queued.to_string()).unwrap_or_default(),
+            ),
+            Field::optional(nest.figures.as_ref().map(|figures| &figures.version)),
+            Field::optional(nest.figures.as_ref().and_then(|figures| figures.app_version.as_ref())),
         ]
     };
     let heads = ["NAME", "STATE", "ADDRESS", "WEIGHT", "BIRDS", "QUEUED", "FLOCK", "APP"];
     output.table(&heads, nests.iter().map(row).collect())?;
-    let remarks = nests.iter().map(|nest| (nest, remarks(nest))).filter(|(_, it)| !it.is_empty());
-    let rows = remarks.map(|(nest, it)| vec![Field::text(&nest.name), Field::text(it.join("; "))]);
+    let remarks =
+        nests.iter().map(|nest| (nest, remarks(nest))).filter(|(_, texts)| !texts.is_empty());
+    let rows =
+        remarks.map(|(nest, texts)| vec![Field::text(&nest.name), Field::text(texts.join("; "))]);
     output.section("Remarks", &[], rows.collect())
 }

@@ -29,7 +29,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
     }
     let post = |body: &Value| {
         let answer = client.post_json("restore", body);
-        answer.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_COPY))
+        answer.map_err(|failure| failure.hint_for(Code::NotFound, NO_SUCH_COPY))
     };
     let plan = post(&body)?;
     let report: Report = client.read(&plan)?;
@@ -48,7 +48,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
         body["expect"] = report.digest.into();
     }
     let hint = "run the command again to see the bird as it is now; --yes also restores one that keeps changing";
-    let done = post(&body).map_err(|it| it.hint_for(Code::Refused, hint))?;
+    let done = post(&body).map_err(|failure| failure.hint_for(Code::Refused, hint))?;
     let Report { undo, loses_changes, .. } = client.read(&done)?;
     if loses_changes == Some(true) && !output.is_json {
         output.note(AFTER_A_LOSS);
@@ -84,9 +84,10 @@ fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &R
 
 fn show(output: &Output, report: &Report) -> Result {
     let Differences { differences, more_differences, withheld } = &report.differences;
-    let rows = differences.iter().map(|it| {
-        let values = ["now", "restored"].map(|when| it.get(when).map_or("-".into(), json_line));
-        let place = it["place"].as_str().unwrap_or_default().to_owned();
+    let rows = differences.iter().map(|difference| {
+        let values =
+            ["now", "restored"].map(|when| difference.get(when).map_or("-".into(), json_line));
+        let place = difference["place"].as_str().unwrap_or_default().to_owned();
         [place].into_iter().chain(values).map(Field::text).collect()
     });
     if !differences.is_empty() {

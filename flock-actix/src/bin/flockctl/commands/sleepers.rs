@@ -36,10 +36,10 @@ pub(super) fn show(output: &Output, counts: &StoredBirds) -> Result {
     if counts.counting {
         output.note("the nest is still counting the birds in the store; ask again");
     }
-    let rows = counts.species.iter().filter(|it| it.figures.stored > 0).map(|it| {
-        let Count { stored, asleep, stopped } = it.figures;
+    let rows = counts.species.iter().filter(|species| species.figures.stored > 0).map(|species| {
+        let Count { stored, asleep, stopped } = species.figures;
         let [stored, asleep, stopped] = [stored, asleep, stopped].map(Field::number);
-        vec![Field::text(&it.name), stored, asleep, stopped]
+        vec![Field::text(&species.name), stored, asleep, stopped]
     });
     let title = format!("Birds in the store at {}", time(counts.time_ms.unwrap_or(0)));
     output.section(&title, &["SPECIES", "STORED", "ASLEEP", "STOPPED"], rows.collect())

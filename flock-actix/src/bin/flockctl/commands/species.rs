@@ -18,9 +18,10 @@ const SLOW_TOTAL: f64 = 1.0;
 const MAX_SLOW_METHODS: usize = 10;
 
 pub(super) fn show_failures(output: &Output, all: &[Species]) -> Result {
-    let messages =
-        all.iter().flat_map(|species| species.messages.iter().map(move |it| (species, it)));
-    let failing = messages.filter(|(_, it)| !it.figures.failures.is_empty());
+    let messages = all
+        .iter()
+        .flat_map(|species| species.messages.iter().map(move |message| (species, message)));
+    let failing = messages.filter(|(_, message)| !message.figures.failures.is_empty());
     let rows = failing.map(|(species, Named { name, figures })| {
         let [species, name, failures] =
             [&species.name, name, &tally(&figures.failures)].map(Field::text);
@@ -65,12 +66,14 @@ fn milliseconds(seconds: f64) -> String {
 }
 
 pub(super) fn suggest_staying_awake(output: &Output, all: &[Species]) -> Result {
-    let sleepy = all.iter().filter(|it| {
-        it.could_stay_awake && it.wakes >= MANY_WAKES && it.wakes > it.all.handled / 2
+    let sleepy = all.iter().filter(|species| {
+        species.could_stay_awake
+            && species.wakes >= MANY_WAKES
+            && species.wakes > species.all.handled / 2
     });
-    let rows = sleepy.map(|it| {
-        let name = it.renamed_to.as_ref().unwrap_or(&it.name);
-        vec![Field::text(name), Field::number(it.all.handled), Field::number(it.wakes)]
+    let rows = sleepy.map(|species| {
+        let name = species.renamed_to.as_ref().unwrap_or(&species.name);
+        vec![Field::text(name), Field::number(species.all.handled), Field::number(species.wakes)]
     });
     let title = "Most calls wake their bird (`Builder::stay_awake()` keeps birds in memory)";
     output.section(title, &["SPECIES", "HANDLED", "WAKES"], rows.collect())

@@ -37,13 +37,13 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         *nest_states.entry(nest.state.as_str()).or_default() += 1;
     }
     let figures = nests.iter().filter_map(fresh_figures);
-    for (state, birds) in figures.clone().flat_map(|it| &it.birds) {
+    for (state, birds) in figures.clone().flat_map(|figures| &figures.birds) {
         *bird_states.entry(state.as_str()).or_default() += *birds as u64;
     }
-    let moving: usize = figures.map(|it| it.moving + it.waiting_to_move).sum();
+    let moving: usize = figures.map(|figures| figures.moving + figures.waiting_to_move).sum();
 
-    let drained = nests.iter().filter(|it| it.state == "up" && it.weight == 0);
-    let drained: Vec<_> = drained.map(|it| it.name.as_str()).collect();
+    let drained = nests.iter().filter(|nest| nest.state == "up" && nest.weight == 0);
+    let drained: Vec<_> = drained.map(|nest| nest.name.as_str()).collect();
 
     if output.is_json {
         (document["flock"], document["moving"]) = (json!(flock), json!(moving));
@@ -72,12 +72,12 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         species::show_failures(output, &all_species)?;
         show_crashes(client, output)?;
         let stored: Option<_> = client.read(&sleepers::fetch(client, output))?;
-        stored.map_or(Ok(()), |it| sleepers::show(output, &it))?;
-        let busiest = cluster.busiest.iter().map(|it| {
-            let rate = Field::number(format!("{:.1}", it.handled_per_second));
-            let [name, nest] = [it.name.as_str(), it.nest.as_str()].map(Field::text);
-            let events = Field::number(format!("{:.1}", it.events_per_second));
-            vec![name, nest, rate, Field::number(it.queued), events]
+        stored.map_or(Ok(()), |counts| sleepers::show(output, &counts))?;
+        let busiest = cluster.busiest.iter().map(|bird| {
+            let rate = Field::number(format!("{:.1}", bird.handled_per_second));
+            let [name, nest] = [bird.name.as_str(), bird.nest.as_str()].map(Field::text);
+            let events = Field::number(format!("{:.1}", bird.events_per_second));
+            vec![name, nest, rate, Field::number(bird.queued), events]
         });
         let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED", "EVENTS/S"];
         output.section("Busiest birds", &heads, busiest.collect())?;
@@ -91,7 +91,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
 fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
     let row = |nests: &str, text: &str| vec![Field::text(nests), Field::text(text)];
     let Some(causes) = &cluster.causes else {
-        return cluster.problems.iter().map(|it| row(&it.nest, &it.text)).collect();
+        return cluster.problems.iter().map(|problem| row(&problem.nest, &problem.text)).collect();
     };
     let rows = causes.iter().map(|Cause { nests, text, error, effects, .. }| {
         let nests = match nests.len() {
@@ -99,8 +99,8 @@ fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
             many => format!("{many} nests"),
         };
         let mut sentences = vec![text.clone()];
-        sentences.extend(effects.iter().map(|it| format!("As a result, {it}")));
-        sentences.extend(error.iter().map(|it| format!("Last error: {it}")));
+        sentences.extend(effects.iter().map(|effect| format!("As a result, {effect}")));
+        sentences.extend(error.iter().map(|error| format!("Last error: {error}")));
         let join = |all: String, next| format!("{}. {next}", all.trim_end_matches('.'));
         row(&nests, &sentences.into_iter().reduce(join).unwrap_or_default())
     });
@@ -124,10 +124,10 @@ fn show_crashes(client: &Client, output: &Output) -> Result {
         output.note(format!("recent crashes are missing: {}", failure.text));
         Vec::new()
     });
-    let crashes = events.iter().filter(|it| matches!(&*it.line.kind, "Crashed" | "Grounded"));
-    let birds = folded(crashes, |it| &it.line.bird).into_iter().rev().take(MAX_CRASHES);
+    let crashes = events.iter().filter(|event| matches!(&*event.line.kind, "Crashed" | "Grounded"));
+    let birds = folded(crashes, |event| &event.line.bird).into_iter().rev().take(MAX_CRASHES);
     let rows = birds.map(|(last, _)| {
-        let name = last.line.bird.as_ref().map_or("", |it| it.as_str());
+        let name = last.line.bird.as_ref().map_or("", |name| name.as_str());
         [name, last.nest.as_str(), &time(last.line.time_ms)].map(Field::text).into()
     });
     let title = "Birds that have crashed (`flockctl bird NAME` says why)";

@@ -46,7 +46,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Res
         all = pass(client, output, wanted, true, all.read)?;
     }
     report(output, wanted, &all, true)?;
-    let hints = HINTS.iter().filter(|(cause, _)| all.left.iter().any(|it| it.cause == *cause));
+    let hints = HINTS.iter().filter(|(cause, _)| all.left.iter().any(|bird| bird.cause == *cause));
     match hints.map(|(_, hint)| *hint).collect::<Vec<_>>().join(". ") {
         hint if hint.is_empty() => Ok(()),
         hint => {
@@ -83,7 +83,7 @@ fn pass(
         let hint = "run the command again: it skips the birds that are undone";
         let answer = client
             .post_json("undo-upgrade", &body)
-            .map_err(|it| it.hint_for(Code::Unknown, hint))?;
+            .map_err(|failure| failure.hint_for(Code::Unknown, hint))?;
         let page: Page = client.read(&answer)?;
         (all.read, all.undone, all.next) =
             (all.read + page.read, all.undone + page.undone, page.next);
@@ -112,7 +112,8 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
     }
     if !losing.is_empty() {
         let head = if done { "HAS LOST ANSWERED CHANGES" } else { "LOSES ANSWERED CHANGES" };
-        output.table(&[head], losing.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
+        output
+            .table(&[head], losing.iter().map(|name| vec![Field::text(name.as_str())]).collect())?;
         output.note(if done { AFTER_A_LOSS } else { BEFORE_A_LOSS });
     }
     if !splitting.is_empty() {
@@ -121,11 +122,13 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
         } else {
             "LOSES ITS PART OF A TRANSACTION"
         };
-        output
-            .table(&[head], splitting.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
+        output.table(
+            &[head],
+            splitting.iter().map(|name| vec![Field::text(name.as_str())]).collect(),
+        )?;
     }
     if !left.is_empty() {
-        let rows = left.iter().map(|it| [it.name.as_str(), &it.why].map(Field::text).into());
+        let rows = left.iter().map(|bird| [bird.name.as_str(), &bird.why].map(Field::text).into());
         output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
     }
     for (map, version) in other_maps {

@@ -26,7 +26,7 @@ pub(super) fn remove(
     Confirmed { name, yes }: &Confirmed,
 ) -> Result {
     let all: Vec<Version> = client.read(&fetch(client)?)?;
-    let is_in_use = all.iter().any(|it| it.name == *name && it.in_use);
+    let is_in_use = all.iter().any(|view| view.name == *name && view.in_use);
     if is_in_use && !yes {
         output.note(format!(
             "A nest still has {name}, and fills it again. Until then, its queries fail."
@@ -35,11 +35,14 @@ pub(super) fn remove(
     }
     let done =
         client.post_json("remove-view", &json!({ "name": name, "force": is_in_use || *yes }));
-    let done =
-        done.map_err(|it| it.hint_for(Code::NotFound, "`flockctl views` lists their names"))?;
-    let outcome = match client.read(&done["done"])? {
-        true => format!("removed the rows of {name}"),
-        false => format!("the nest goes on removing {name}, as `flockctl views` shows"),
+    let done = done.map_err(|failure| {
+        failure.hint_for(Code::NotFound, "`flockctl views` lists their names")
+    })?;
+    let is_done: bool = client.read(&done["done"])?;
+    let outcome = if is_done {
+        format!("removed the rows of {name}")
+    } else {
+        format!("the nest goes on removing {name}, as `flockctl views` shows")
     };
     let refill = if is_in_use { "; a nest still has the view, and fills it again" } else { "" };
     output.result(&done, outcome + refill)
@@ -62,7 +65,7 @@ fn row(view: &Version) -> Vec<Field> {
     };
     let [name, version] = title(view);
     let [in_use, in_sql] =
-        [view.in_use, view.in_sql].map(|it| Field::text(if it { "yes" } else { "no" }));
+        [view.in_use, view.in_sql].map(|is_set| Field::text(if is_set { "yes" } else { "no" }));
     let (species, state) = (Field::text(&view.species), Field::state(&view.state));
     vec![name, version, species, state, Field::number(missing), in_use, in_sql]
 }

@@ -42,17 +42,17 @@ impl Copies<'_> {
         };
         let all: Option<Vec<_>> = heads.into_iter().map(listed).collect();
         let mut all = all.ok_or_else(|| self.unreadable())?;
-        sort_by_key(&mut all, |it| std::cmp::Reverse(it.head.made_at));
+        sort_by_key(&mut all, |copy| std::cmp::Reverse(copy.head.made_at));
         Ok(all)
     }
 
     pub(crate) async fn find(self, id: &str) -> Result<Option<Listed>, StoreError> {
-        Ok(self.list().await?.into_iter().find(|it| it.id.to_string() == id))
+        Ok(self.list().await?.into_iter().find(|copy| copy.id.to_string() == id))
     }
 
     /// Returns up to `most` entries, and all other parts.
     pub(crate) async fn parts(self, id: CopyId, most: usize) -> Result<Vec<Part>, StoreError> {
-        let [first, others, end] = [b"e", b"f", b"z"].map(|it| id.key(PART, &[it]));
+        let [first, others, end] = [b"e", b"f", b"z"].map(|kind| id.key(PART, &[kind]));
         let entries = self.between(first, &others, most).await?;
         self.decode(self.between(others, &end, usize::MAX).await?.into_iter().chain(entries))
     }
@@ -63,7 +63,7 @@ impl Copies<'_> {
         id: CopyId,
         after: &[u8],
     ) -> Result<(Vec<Part>, Option<Bytes>), StoreError> {
-        let [after, end] = [after, b"z"].map(|it| id.key(PART, &[it]));
+        let [after, end] = [after, b"z"].map(|suffix| id.key(PART, &[suffix]));
         let page = self.storage.reads.list_receipts(self.name, (&after, &end), PAGE).await?;
         let next = page.last().map(|(key, _)| key.slice(KIND_AT..));
         Ok((self.decode(page.into_iter())?, next))

@@ -41,9 +41,9 @@ impl Misfit {
     pub(super) fn of(found: &Json, expected: &dyn Expected, remedy: Remedy) -> Self {
         let (found, remedy) = match found {
             Json::Null => ("null".into(), Remedy::NotNull),
-            Json::Bool(it) => (it.to_string(), remedy),
-            Json::Number(it) => (cut(it), remedy),
-            Json::Text(it) => (format!("{:?}", cut(&it.text)), remedy),
+            Json::Bool(value) => (value.to_string(), remedy),
+            Json::Number(digits) => (cut(digits), remedy),
+            Json::Text(string) => (format!("{:?}", cut(&string.text)), remedy),
             Json::List(_) => ("a list".into(), remedy),
             Json::Object(_) => ("an object".into(), remedy),
         };
@@ -111,7 +111,7 @@ impl Display for Misfit {
             write!(f, "`{}`: ", self.path.strip_prefix('.').unwrap_or(&self.path))?;
         }
         f.write_str(&self.what)?;
-        self.remedy.map_or(Ok(()), |it| write!(f, ". {}", it.text()))
+        self.remedy.map_or(Ok(()), |remedy| write!(f, ". {}", remedy.text()))
     }
 }
 

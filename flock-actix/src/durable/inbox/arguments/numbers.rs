@@ -32,7 +32,7 @@ pub(super) fn whole<T: FromStr>(number: &str) -> Option<T> {
 /// The nearest float, unless the number is too large for one.
 pub(super) fn float<T: FromStr + Into<f64> + Copy>(number: &str) -> Option<T> {
     let is_infinity_of_sqlite = matches!(number.trim_start_matches('-'), "9e999" | "9.0e+999");
-    number.parse().ok().filter(|it: &T| (*it).into().is_finite() || is_infinity_of_sqlite)
+    number.parse().ok().filter(|float: &T| (*float).into().is_finite() || is_infinity_of_sqlite)
 }
 
 /// The float that PostgreSQL writes as this text, because JSON has no number for it.

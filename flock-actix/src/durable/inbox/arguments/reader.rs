@@ -50,8 +50,8 @@ impl<'de> Reader<'de> {
 
     fn integer<T: FromStr>(self) -> Option<T> {
         match self.unquoted() {
-            Json::Number(it) if self.converts() => numbers::whole(it),
-            Json::Number(it) if it != "-0" => it.parse().ok(),
+            Json::Number(digits) if self.converts() => numbers::whole(digits),
+            Json::Number(digits) if digits != "-0" => digits.parse().ok(),
             _ => None,
         }
     }
@@ -60,18 +60,18 @@ impl<'de> Reader<'de> {
     fn number<V: Visitor<'de>>(self, visitor: V, remedy: Remedy) -> Result<V::Value> {
         let Json::Number(number) = self.unquoted() else { return self.refuse(&visitor, remedy) };
         let read = match (number.parse(), number.parse(), numbers::float(number)) {
-            (Ok(it), _, _) => visitor.visit_u64(it),
-            (_, Ok(it @ ..0), _) => visitor.visit_i64(it),
-            (_, _, Some(it)) => visitor.visit_f64(it),
+            (Ok(unsigned), _, _) => visitor.visit_u64(unsigned),
+            (_, Ok(signed @ ..0), _) => visitor.visit_i64(signed),
+            (_, _, Some(float)) => visitor.visit_f64(float),
             _ => return self.refuse(&visitor, remedy),
         };
-        read.map_err(|it: Misfit| it.or_remedy(remedy))
+        read.map_err(|error: Misfit| error.or_remedy(remedy))
     }
 
     fn small_integer<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match (self.integer(), self.integer()) {
-            (Some(it), _) => visitor.visit_u64(it),
-            (_, Some(it)) => visitor.visit_i64(it),
+            (Some(unsigned), _) => visitor.visit_u64(unsigned),
+            (_, Some(signed)) => visitor.visit_i64(signed),
             _ => self.number(visitor, Remedy::Integer),
         }
     }
@@ -116,7 +116,7 @@ impl<'de> Reader<'de> {
 
 /// Whether the program has serde_json's feature `arbitrary_precision`, with which a `Value` keeps all digits.
 fn values_keep_digits() -> bool {
-    "1.00".parse::<serde_json::Number>().is_ok_and(|it| it.to_string() == "1.00")
+    "1.00".parse::<serde_json::Number>().is_ok_and(|number| number.to_string() == "1.00")
 }
 
 /// Defines each method as a call of the one after `=>`.
@@ -141,20 +141,22 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.json {
             Json::Null => visitor.visit_unit(),
-            Json::Bool(it) => visitor.visit_bool(*it),
+            Json::Bool(value) => visitor.visit_bool(*value),
             // An integer has no negative zero.
-            Json::Number(it)
+            Json::Number(digits)
                 if self.leniency == Leniency::WholeNumbers
-                    && numbers::whole::<i64>(it)
-                        .is_some_and(|n| n != 0 || !it.starts_with('-')) =>
+                    && numbers::whole::<i64>(digits)
+                        .is_some_and(|n| n != 0 || !digits.starts_with('-')) =>
             {
                 self.small_integer(visitor)
             }
-            Json::Number(it) if values_keep_digits() => {
-                serde_json::Deserializer::from_str(it).deserialize_any(visitor).map_err(Misfit::new)
+            Json::Number(digits) if values_keep_digits() => {
+                serde_json::Deserializer::from_str(digits)
+                    .deserialize_any(visitor)
+                    .map_err(Misfit::new)
             }
             Json::Number(_) => self.number(visitor, Remedy::OwnType),
-            Json::Text(it) => visitor.visit_borrowed_str(&it.text),
+            Json::Text(string) => visitor.visit_borrowed_str(&string.text),
             Json::List(items) => self.list(items, visitor),
             Json::Object(members) => self.object(members, visitor),
         }
@@ -166,23 +168,23 @@ impl<'de> Deserializer<'de> for Reader<'de> {
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match (self.unquoted(), self.convertible_text(), self.integer::<u8>()) {
-            (Json::Bool(it), _, _) => visitor.visit_bool(*it),
-            (_, Some(it @ ("t" | "f")), _) => visitor.visit_bool(it == "t"),
-            (_, _, Some(it @ (0 | 1))) if self.converts() => visitor.visit_bool(it == 1),
+            (Json::Bool(value), _, _) => visitor.visit_bool(*value),
+            (_, Some(letter @ ("t" | "f")), _) => visitor.visit_bool(letter == "t"),
+            (_, _, Some(bit @ (0 | 1))) if self.converts() => visitor.visit_bool(bit == 1),
             _ => self.refuse(&visitor, Remedy::Bool),
         }
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.integer() {
-            Some(it) => visitor.visit_u128(it),
+            Some(integer) => visitor.visit_u128(integer),
             None => self.refuse(&visitor, Remedy::Integer),
         }
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.integer() {
-            Some(it) => visitor.visit_i128(it),
+            Some(integer) => visitor.visit_i128(integer),
             None => self.refuse(&visitor, Remedy::Integer),
         }
     }
@@ -190,28 +192,28 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     /// By way of an `f64`, the number would be rounded twice.
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let float = match self.unquoted() {
-            Json::Number(it) => numbers::float(it),
+            Json::Number(digits) => numbers::float(digits),
             _ => self.convertible_text().and_then(numbers::named_float),
         };
         match float {
-            Some(it) => visitor.visit_f32(it),
+            Some(float) => visitor.visit_f32(float),
             None => self.refuse(&visitor, Remedy::Float),
         }
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.convertible_text().and_then(numbers::named_float) {
-            Some(it) => visitor.visit_f64(it),
+            Some(float) => visitor.visit_f64(float),
             None => self.number(visitor, Remedy::Float),
         }
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.json {
-            Json::Text(it) => visitor.visit_borrowed_str(&it.text),
+            Json::Text(string) => visitor.visit_borrowed_str(&string.text),
             // Any other number has several spellings.
-            Json::Number(it) if self.converts() && numbers::is_plain(it) => {
-                visitor.visit_borrowed_str(it)
+            Json::Number(digits) if self.converts() && numbers::is_plain(digits) => {
+                visitor.visit_borrowed_str(digits)
             }
             _ => self.refuse(&visitor, Remedy::Text),
         }
@@ -249,8 +251,8 @@ impl<'de> Deserializer<'de> for Reader<'de> {
         if let Json::List(items) = self.unquoted() {
             return self.list(items, visitor);
         }
-        let bytea = self.convertible_text().and_then(|it| it.strip_prefix("\\x"));
-        match bytea.and_then(|it| HEXLOWER_PERMISSIVE.decode(it.as_bytes()).ok()) {
+        let bytea = self.convertible_text().and_then(|text| text.strip_prefix("\\x"));
+        match bytea.and_then(|hex| HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()) {
             Some(bytes) => SeqDeserializer::new(bytes.into_iter()).deserialize_any(visitor),
             None => self.refuse(&visitor, Remedy::List),
         }
@@ -308,8 +310,8 @@ impl<'de> Deserializer<'de> for Reader<'de> {
                 }
                 _ => self.refuse(&visitor, Remedy::Variant),
             },
-            (Json::Text(it), _) | (_, Json::Text(it)) => {
-                visitor.visit_enum(it.text.as_str().into_deserializer())
+            (Json::Text(string), _) | (_, Json::Text(string)) => {
+                visitor.visit_enum(string.text.as_str().into_deserializer())
             }
             _ => self.refuse(&visitor, Remedy::Variant),
         }
@@ -327,7 +329,7 @@ impl<'de> SeqAccess<'de> for Items<'de> {
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
         let Some((index, json)) = self.items.next() else { return Ok(None) };
         let item = seed.deserialize(Reader { json, leniency: self.leniency });
-        item.map(Some).map_err(|it| it.in_item(index))
+        item.map(Some).map_err(|error| error.in_item(index))
     }
 }
 
@@ -349,7 +351,8 @@ impl<'de> MapAccess<'de> for Members<'de> {
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value> {
         let member = self.members.split_off_first();
         let (key, json) = member.ok_or_else(|| Misfit::custom("a value is missing"))?;
-        seed.deserialize(Reader { json, leniency: self.leniency }).map_err(|it| it.in_member(key))
+        seed.deserialize(Reader { json, leniency: self.leniency })
+            .map_err(|error| error.in_member(key))
     }
 }
 
@@ -375,11 +378,11 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
-        seed.deserialize(self.fields).map_err(|it| it.in_member(self.name))
+        seed.deserialize(self.fields).map_err(|error| error.in_member(self.name))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
-        self.fields.deserialize_seq(visitor).map_err(|it| it.in_member(self.name))
+        self.fields.deserialize_seq(visitor).map_err(|error| error.in_member(self.name))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -387,6 +390,8 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        self.fields.deserialize_struct("", fields, visitor).map_err(|it| it.in_member(self.name))
+        self.fields
+            .deserialize_struct("", fields, visitor)
+            .map_err(|error| error.in_member(self.name))
     }
 }

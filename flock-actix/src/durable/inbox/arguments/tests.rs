@@ -40,7 +40,7 @@ enum Untagged {
 struct Unit;
 
 fn argument<T: DeserializeOwned>(json: &str) -> Result<T, String> {
-    read::<One<T>>(&format!(r#"{{"x": {json}}}"#)).map(|it| it.x)
+    read::<One<T>>(&format!(r#"{{"x": {json}}}"#)).map(|one| one.x)
 }
 
 #[track_caller]
@@ -99,9 +99,10 @@ fn a_whole_number_is_an_integer_however_it_is_written() {
 
 #[test]
 fn floats_keep_each_bit() {
-    for bits in (0..20_000_u32).map(|it| xxh3_64(&it.to_le_bytes())) {
+    for bits in (0..20_000_u32).map(|seed| xxh3_64(&seed.to_le_bytes())) {
         let near_one = f64::from_bits(bits >> 12 | 1_f64.to_bits()) * 51.0;
-        for float in [f64::from_bits(bits), near_one].into_iter().filter(|it| it.is_finite()) {
+        for float in [f64::from_bits(bits), near_one].into_iter().filter(|float| float.is_finite())
+        {
             takes(float, &[&format!("{float:e}"), &format!("\"{float:?}\"")]);
             takes(Untagged::Float(float), &[&format!("{float:e}")]);
         }
@@ -189,6 +190,6 @@ fn an_error_leads_to_the_value_and_is_short() {
     for text in ["", "{", r#"{"x": 1} 2"#, r#"{"x": NaN}"#, r#"{"x": "\ud83d"}"#] {
         assert!(read::<One<u8>>(text).unwrap_err().contains("aren't JSON"), "{text}");
     }
-    let deep = ["[", "]"].map(|it| it.repeat(30_000)).concat();
+    let deep = ["[", "]"].map(|bracket| bracket.repeat(30_000)).concat();
     assert!(read::<Value>(&deep).unwrap_err().contains("127 levels"));
 }

@@ -8,7 +8,7 @@ const DAY: u64 = 86_400;
 pub(super) fn instant(text: &str) -> Option<Duration> {
     let (date, rest) = text.split_once(['T', ' '])?;
     let (time, zone) = rest.split_at(rest.find(['Z', '+', '-', ' '])?);
-    let time = clock(time).filter(|it| it.as_secs() < DAY)?;
+    let time = clock(time).filter(|time| time.as_secs() < DAY)?;
     let seconds = days_since_1970(date)? * DAY.cast_signed() - offset(zone.trim_start())?;
     let seconds = time.as_secs().checked_add_signed(seconds)?;
     Some(Duration::new(seconds, time.subsec_nanos()))
@@ -51,7 +51,7 @@ fn offset(zone: &str) -> Option<i64> {
         "" => 0,
         _ => below_sixty(rest.strip_prefix(':').unwrap_or(rest))?,
     };
-    let hours = number(hours).filter(|it| *it < 24)?;
+    let hours = number(hours).filter(|hours| *hours < 24)?;
     Some(sign * (hours * 3600 + minutes * 60).cast_signed())
 }
 
@@ -66,7 +66,7 @@ fn days_since_1970(date: &str) -> Option<i64> {
 }
 
 fn below_sixty(text: &str) -> Option<u64> {
-    number(text).filter(|it| text.len() == 2 && *it < 60)
+    number(text).filter(|value| text.len() == 2 && *value < 60)
 }
 
 /// Unlike `parse`, this takes no sign.

@@ -37,7 +37,7 @@ impl Json {
     }
 
     pub(super) fn text(&self) -> Option<&str> {
-        if let Self::Text(it) = self { Some(&it.text) } else { None }
+        if let Self::Text(string) = self { Some(&string.text) } else { None }
     }
 
     /// The value within a text that is JSON itself.

@@ -77,7 +77,7 @@ impl Granter {
         lock(&self.tables)
             .get_mut(job_type)
             .into_iter()
-            .for_each(|it| it.table.excuse(nest, standing));
+            .for_each(|kept| kept.table.excuse(nest, standing));
         self.news.notify_one();
     }
 
@@ -97,9 +97,9 @@ impl Granter {
 
     pub(super) fn take_duties(&self, members: &Members, now: i64) -> Duties {
         let mut tables = lock(&self.tables);
-        tables.retain(|_, it| {
-            it.reported_at.elapsed() < ABANDONED_AFTER
-                || it.table.with(Standing::Awaited).next().is_none()
+        tables.retain(|_, kept| {
+            kept.reported_at.elapsed() < ABANDONED_AFTER
+                || kept.table.with(Standing::Awaited).next().is_none()
         });
         let mut duties = Duties { has_tables: !tables.is_empty(), ..Duties::default() };
         for (job_type, kept) in tables.iter_mut() {
@@ -109,10 +109,12 @@ impl Granter {
                 kept.nudged.clear();
                 kept.table.forget_unused_keys(now);
             }
-            duties.readings.extend(kept.table.begin_reading().map(|it| (job_type.clone(), it)));
+            duties
+                .readings
+                .extend(kept.table.begin_reading().map(|epoch| (job_type.clone(), epoch)));
             kept.table.grant(now);
-            let nests = kept.table.to_nudge().into_iter().filter(|it| kept.nudged.insert(*it));
-            duties.nudges.extend(nests.map(|it| (job_type.clone(), it)));
+            let nests = kept.table.to_nudge().into_iter().filter(|nest| kept.nudged.insert(*nest));
+            duties.nudges.extend(nests.map(|nest| (job_type.clone(), nest)));
             duties.next_time = duties.next_time.into_iter().chain(kept.table.next_time()).min();
         }
         duties
@@ -121,9 +123,9 @@ impl Granter {
     /// Each type with a nest that ignores its limits.
     pub(crate) fn ignored(&self) -> Vec<(String, NestId)> {
         let tables = lock(&self.tables);
-        let all = tables
-            .iter()
-            .flat_map(|(name, it)| it.table.with(Standing::Ignores).map(|it| (name.clone(), it)));
+        let all = tables.iter().flat_map(|(name, kept)| {
+            kept.table.with(Standing::Ignores).map(|nest| (name.clone(), nest))
+        });
         all.collect()
     }
 

@@ -80,7 +80,7 @@ impl Journal {
 
     pub(crate) fn note_start(&self, key: &str, now: i64) {
         let mut starts = lock(&self.starts);
-        while starts.pop_front_if(|it| (now - it.at).abs() >= self.period).is_some() {}
+        while starts.pop_front_if(|start| (now - start.at).abs() >= self.period).is_some() {}
         starts.push_back(Start { at: now, key: KeyHash::of(key) });
         self.news.notify_one();
     }

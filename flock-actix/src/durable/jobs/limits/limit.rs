@@ -34,7 +34,7 @@ impl Limits {
 
     /// In microseconds. `None` without a rate.
     pub(super) fn longest_period(&self) -> Option<i64> {
-        self.flock.rate.into_iter().chain(self.key.rate).map(|it| it.period.into()).max()
+        self.flock.rate.into_iter().chain(self.key.rate).map(|rate| rate.period.into()).max()
     }
 
     /// What holds while two builds have different limits.
@@ -54,7 +54,7 @@ impl Limit {
         let rates = self.rate.into_iter().chain(other.rate);
         Self {
             at_once: self.at_once.into_iter().chain(other.at_once).min(),
-            rate: rates.max_by_key(|it| (it.period / it.count.max(1), it.period)),
+            rate: rates.max_by_key(|rate| (rate.period / rate.count.max(1), rate.period)),
         }
     }
 }

@@ -55,8 +55,11 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
     let has_limits = slots.kind.limits.has_any();
     loop {
         slots.is_talking.store(true, SeqCst);
-        let keys: Vec<_> =
-            slots.take_announcements().into_iter().map(|(key, it)| (key.to_string(), it)).collect();
+        let keys: Vec<_> = slots
+            .take_announcements()
+            .into_iter()
+            .map(|(key, until)| (key.to_string(), until))
+            .collect();
         if !keys.is_empty() {
             let request = || Request::PutOff { job_type: slots.name.into(), keys: keys.clone() };
             // A nest that doesn't answer must not hold up the reports.
@@ -70,7 +73,8 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
             continue;
         }
         slots.is_talking.store(false, SeqCst);
-        let pause = next_time.map(|it| span(it - now).clamp(Duration::from_millis(1), LOOK_EVERY));
+        let pause =
+            next_time.map(|time| span(time - now).clamp(Duration::from_millis(1), LOOK_EVERY));
         match pause.or((has_limits && slots.waiting() > 0).then_some(LOOK_EVERY)) {
             _ if slots.has_changes() => tokio::task::yield_now().await,
             Some(pause) => _ = timeout(pause, slots.news.notified()).await,
@@ -86,7 +90,7 @@ impl Reporter {
         let view = self.plane.view();
         let members = service::members(&view).hash;
         let granter = self.granter(&view);
-        let is_current = self.is_in_step && self.last == granter.map(|it| (it, members));
+        let is_current = self.is_in_step && self.last == granter.map(|nest| (nest, members));
         let is_overdue = !is_current || self.reported_at.elapsed() >= REPORT_EVERY;
         let is_needed = slots.has_changes() || (is_overdue && slots.waiting() > 0);
         if !slots.must_report.swap(false, SeqCst) && !is_needed {
@@ -113,7 +117,7 @@ impl Reporter {
             has_all,
             has_switched,
             has_journal: self.has_journal,
-            shares: shares.into_iter().map(|(key, it)| (key.to_string(), it)).collect(),
+            shares: shares.into_iter().map(|(key, share)| (key.to_string(), share)).collect(),
         };
         match service::ask(&self.plane, &self.storage, granter, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {
@@ -130,12 +134,16 @@ impl Reporter {
 
     /// All nests with the same view choose the same. A nest that leaves grants only if all do.
     fn granter(&mut self, view: &View) -> Option<NestId> {
-        self.unable.retain(|it| view.member(*it).is_some());
+        self.unable.retain(|nest| view.member(*nest).is_some());
         let seed = xxh3_64(self.slots.name.as_bytes());
-        let able = service::hosts(view).filter(|it| !self.unable.contains(&it.id));
-        let rank = |it: &&flock_proto::Member| {
-            (it.state != NestState::Up, xxh3_64_with_seed(it.name.as_str().as_bytes(), seed), it.id)
+        let able = service::hosts(view).filter(|member| !self.unable.contains(&member.id));
+        let rank = |member: &&flock_proto::Member| {
+            (
+                member.state != NestState::Up,
+                xxh3_64_with_seed(member.name.as_str().as_bytes(), seed),
+                member.id,
+            )
         };
-        able.min_by_key(rank).map(|it| it.id)
+        able.min_by_key(rank).map(|member| member.id)
     }
 }

@@ -31,11 +31,13 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// The nests that can run jobs.
 pub(super) fn hosts(view: &View) -> impl Iterator<Item = &Member> {
-    view.members().iter().filter(|it| it.profile.as_ref().is_some_and(|it| !it.durable.is_empty()))
+    view.members()
+        .iter()
+        .filter(|member| member.profile.as_ref().is_some_and(|profile| !profile.durable.is_empty()))
 }
 
 pub(super) fn members(view: &View) -> Members {
-    let mut states: Vec<_> = hosts(view).map(|it| (it.id, it.state as u8)).collect();
+    let mut states: Vec<_> = hosts(view).map(|member| (member.id, member.state as u8)).collect();
     sort_by(&mut states, Ord::cmp);
     let hash = states.iter().fold(0, |hash, (id, state)| xxh3_64_with_seed(&[*state], hash ^ id.0));
     Members { ids: states.into_iter().map(|(id, _)| id).collect(), hash }
@@ -65,9 +67,10 @@ pub(crate) async fn tell_others(
 ) {
     let old = storage.nests_before_format(WITH_LIMITS);
     let view = plane.view();
-    let others = hosts(&view).filter(|it| it.id != view.me() && !old.contains(&it.name));
+    let others =
+        hosts(&view).filter(|member| member.id != view.me() && !old.contains(&member.name));
     let mut calls = tokio::task::JoinSet::new();
-    for nest in others.map(|it| it.id) {
+    for nest in others.map(|member| member.id) {
         let plane = plane.clone();
         let storage = storage.clone();
         let request = request();
@@ -79,14 +82,14 @@ pub(crate) async fn tell_others(
 /// Answers another nest.
 pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8], reply: ReplyTo) {
     let request = codec::decode(body).or(Err(CallError::NotHeard));
-    let answer = request.map(|it| answer(plane, storage, it));
-    reply.send(answer.and_then(|it| {
-        codec::encode_args("", Format::Extended, &it).map_err(CallError::NotEncodable)
+    let answer = request.map(|request| answer(plane, storage, request));
+    reply.send(answer.and_then(|answer| {
+        codec::encode_args("", Format::Extended, &answer).map_err(CallError::NotEncodable)
     }));
 }
 
 fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> Answer {
-    let named = |name: &str| storage.jobs.types().iter().find(|it| it.name == name);
+    let named = |name: &str| storage.jobs.types().iter().find(|slots| slots.name == name);
     match request {
         Request::Report(report) => storage.jobs.granter.on_report(
             &report,
@@ -130,12 +133,13 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
         for (job_type, epoch) in duties.readings {
             plane.spawn(read_journal(plane.clone(), storage.clone(), job_type, epoch));
         }
-        let pause = duties
-            .next_time
-            .map_or(LOOK_EVERY, |it| span(it - now).clamp(Duration::from_millis(1), LOOK_EVERY));
-        match duties.has_tables {
-            true => _ = timeout(pause, granter.news.notified()).await,
-            false => granter.news.notified().await,
+        let pause = duties.next_time.map_or(LOOK_EVERY, |time| {
+            span(time - now).clamp(Duration::from_millis(1), LOOK_EVERY)
+        });
+        if duties.has_tables {
+            _ = timeout(pause, granter.news.notified()).await;
+        } else {
+            granter.news.notified().await;
         }
     }
 }

@@ -81,7 +81,7 @@ impl Table {
         if self.members == *members {
             return false;
         }
-        let gone = self.accounts.keys().filter(|it| !members.ids.contains(it));
+        let gone = self.accounts.keys().filter(|nest| !members.ids.contains(nest));
         for nest in gone.copied().collect::<Vec<_>>() {
             if !planted(Bug::LeakedSlots) {
                 self.clear(nest, &SortedSet::new(), now);
@@ -102,7 +102,9 @@ impl Table {
 
     pub(super) fn on_report(&mut self, report: &Report, now: i64) -> Answer {
         let nest = NestId(report.nest);
-        let is_next = |it: &&mut Account| it.number.map_or(report.has_all, |it| it < report.number);
+        let is_next = |account: &&mut Account| {
+            account.number.map_or(report.has_all, |last| last < report.number)
+        };
         let Some(account) = self.accounts.get_mut(&nest).filter(is_next) else {
             return Answer::NeedsAll;
         };
@@ -112,10 +114,18 @@ impl Table {
         account.limits = report.limits;
         account.at_once = report.at_once;
         account.lacks_journal = !report.has_journal;
-        let limits =
-            self.accounts.values().map(|it| it.limits).fold(Limits::NONE, Limits::stricter);
+        let limits = self
+            .accounts
+            .values()
+            .map(|account| account.limits)
+            .fold(Limits::NONE, Limits::stricter);
         if std::mem::replace(&mut self.limits, limits) != limits {
-            self.keys.keys().cloned().collect::<Vec<_>>().iter().for_each(|it| self.give_turns(it));
+            self.keys
+                .keys()
+                .cloned()
+                .collect::<Vec<_>>()
+                .iter()
+                .for_each(|key| self.give_turns(key));
         }
         if report.has_switched {
             self.past.doubt();
@@ -132,7 +142,7 @@ impl Table {
 
     /// Notes what a nest has answered in place of a report.
     pub(super) fn excuse(&mut self, nest: NestId, standing: Standing) {
-        self.accounts.get_mut(&nest).into_iter().for_each(|it| it.standing = standing);
+        self.accounts.get_mut(&nest).into_iter().for_each(|account| account.standing = standing);
     }
 
     /// Returns the epoch for which the journal must be read now, if it must. Each nest has written its
@@ -146,10 +156,11 @@ impl Table {
         if !self.past.end_reading(epoch) {
             return;
         }
-        let is_whole = starts.is_some() && !self.accounts.values().any(|it| it.lacks_journal);
+        let is_whole =
+            starts.is_some() && !self.accounts.values().any(|account| account.lacks_journal);
         self.knows_since = if is_whole { 0 } else { now };
-        let Some(starts) = starts.filter(|it| !it.is_empty()) else { return };
-        self.flock.recall(starts.iter().map(|it| it.at.min(now)), epoch.since);
+        let Some(starts) = starts.filter(|starts| !starts.is_empty()) else { return };
+        self.flock.recall(starts.iter().map(|start| start.at.min(now)), epoch.since);
         self.past.keep_for_keys(starts, self.limits.key.rate, now);
         for (key, tally) in self.keys.iter_mut() {
             tally.recall(self.past.take_starts_of(key), epoch.since);
@@ -190,8 +201,14 @@ impl Table {
 
     /// The nests from which the granter needs a report: to learn their shares, or to answer with their slots.
     pub(super) fn to_nudge(&self) -> Vec<NestId> {
-        let is_needed = |it: &Account| it.standing == Standing::Awaited || !it.promised.is_empty();
-        self.accounts.iter().filter(|(_, it)| is_needed(it)).map(|(nest, _)| *nest).collect()
+        let is_needed = |account: &Account| {
+            account.standing == Standing::Awaited || !account.promised.is_empty()
+        };
+        self.accounts
+            .iter()
+            .filter(|(_, account)| is_needed(account))
+            .map(|(nest, _)| *nest)
+            .collect()
     }
 
     /// Whether a job may begin without a further change, once the messages under way have arrived.
@@ -200,25 +217,29 @@ impl Table {
         let is_wanted = self
             .accounts
             .values()
-            .any(|it| it.standing == Standing::Reported && !it.turns.is_empty());
+            .any(|account| account.standing == Standing::Reported && !account.turns.is_empty());
         (is_wanted && (self.lacks_reports() || self.lacks_past()))
-            || self.accounts.values().any(|it| !it.promised.is_empty())
+            || self.accounts.values().any(|account| !account.promised.is_empty())
     }
 
     pub(super) fn with(&self, standing: Standing) -> impl Iterator<Item = NestId> {
-        self.accounts.iter().filter(move |(_, it)| it.standing == standing).map(|(nest, _)| *nest)
+        self.accounts
+            .iter()
+            .filter(move |(_, account)| account.standing == standing)
+            .map(|(nest, _)| *nest)
     }
 
     /// When a rate has room again for a job that waits.
     pub(super) fn next_time(&self) -> Option<i64> {
-        let is_wanted = self.accounts.values().any(|it| !it.turns.is_empty());
+        let is_wanted = self.accounts.values().any(|account| !account.turns.is_empty());
         let own = self.timers.first().map(|(time, _)| *time);
         own.into_iter().chain(self.flock_timer.filter(|_| is_wanted)).min()
     }
 
     pub(super) fn forget_unused_keys(&mut self, now: i64) {
         self.past.forget_old_starts(now);
-        let is_wanted = |key: &Key| self.accounts.values().any(|it| it.entries.contains_key(key));
+        let is_wanted =
+            |key: &Key| self.accounts.values().any(|account| account.entries.contains_key(key));
         self.keys.retain(|key, tally| !tally.is_unused(self.limits.key, now) || is_wanted(key));
     }
 
@@ -280,8 +301,8 @@ impl Table {
 
     /// Frees the slots of a nest, except for these keys.
     fn clear(&mut self, nest: NestId, kept: &SortedSet<&str>, now: i64) {
-        let keys = self.accounts.get(&nest).into_iter().flat_map(|it| it.entries.keys());
-        let keys: Vec<_> = keys.filter(|it| !kept.contains(&***it)).cloned().collect();
+        let keys = self.accounts.get(&nest).into_iter().flat_map(|account| account.entries.keys());
+        let keys: Vec<_> = keys.filter(|key| !kept.contains(&***key)).cloned().collect();
         keys.iter().for_each(|key| self.set_share(nest, key, Share::default(), now));
     }
 
@@ -289,14 +310,15 @@ impl Table {
         let Some(account) = self.accounts.get_mut(&nest) else { return };
         // No peer's numbers may overflow the sums.
         let [held, starting, wanted] =
-            [share.held, share.starting, share.wanted].map(|it| it.min(1 << 24));
+            [share.held, share.starting, share.wanted].map(|count| count.min(1 << 24));
         let entry = account.entries.entry(key.clone()).or_default();
         let old = *entry;
         entry.share = Share { held, starting, wanted };
         entry.promised = old.promised.min(wanted);
-        let [was_held, is_held] = [old, *entry].map(|it| (it.share.held + it.promised) as usize);
+        let [was_held, is_held] =
+            [old, *entry].map(|entry| (entry.share.held + entry.promised) as usize);
         let [was_starting, is_starting] =
-            [old, *entry].map(|it| (it.share.starting + it.promised) as usize);
+            [old, *entry].map(|entry| (entry.share.starting + entry.promised) as usize);
         if *entry == Entry::default() {
             account.entries.remove(key);
         }
@@ -314,7 +336,8 @@ impl Table {
     /// Call this when a key may have room again.
     fn give_turns(&mut self, key: &Key) {
         for account in self.accounts.values_mut() {
-            let wants_turn = |it: &&mut Entry| !it.has_turn && it.share.wanted > it.promised;
+            let wants_turn =
+                |entry: &&mut Entry| !entry.has_turn && entry.share.wanted > entry.promised;
             if let Some(entry) = account.entries.get_mut(key).filter(wants_turn) {
                 entry.has_turn = true;
                 account.turns.push_back(key.clone());

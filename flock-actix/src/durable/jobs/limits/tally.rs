@@ -41,30 +41,30 @@ impl Tally {
 
     /// Puts the journal's starts in place of those that were noted before this time.
     pub(super) fn recall(&mut self, starts: impl IntoIterator<Item = i64>, before: i64) {
-        self.starts.retain(|it| *it >= before);
+        self.starts.retain(|start| *start >= before);
         self.starts.extend(starts);
         self.starts.make_contiguous().sort_unstable();
     }
 
     pub(super) fn note_starts(&mut self, count: usize, limit: Limit, now: i64) {
-        let count = limit.rate.map_or(0, |it| count.min(it.count as usize));
+        let count = limit.rate.map_or(0, |rate| count.min(rate.count as usize));
         self.starts.extend(std::iter::repeat_n(now, count));
     }
 
     /// Whether another attempt may begin.
     pub(super) fn room(&mut self, limit: Limit, Times { now, knows_since }: Times) -> Room {
-        if limit.at_once.is_some_and(|it| self.held >= it) {
+        if limit.at_once.is_some_and(|at_once| self.held >= at_once) {
             return Room::Taken;
         }
         self.forget_old_starts(limit, now);
         let Some(Rate { count, period }) = limit.rate else { return Room::Free };
         let used = self.starts.len() + self.starting;
         let time = match used.checked_sub(count as usize) {
-            Some(excess) => self.starts.get(excess).map(|it| it + i64::from(period)),
+            Some(excess) => self.starts.get(excess).map(|start| start + i64::from(period)),
             // A granter that may lack starts spreads the attempts of its first period evenly.
             None => Some(knows_since + used as i64 * i64::from(period) / i64::from(count)),
         };
-        time.map_or(Room::Taken, |it| if it > now { Room::At(it) } else { Room::Free })
+        time.map_or(Room::Taken, |time| if time > now { Room::At(time) } else { Room::Free })
     }
 
     pub(super) fn is_unused(&mut self, limit: Limit, now: i64) -> bool {
@@ -74,9 +74,13 @@ impl Tally {
 
     fn forget_old_starts(&mut self, limit: Limit, now: i64) {
         // The clock may have been set back.
-        self.starts.iter_mut().rev().take_while(|it| **it > now).for_each(|it| *it = now);
-        let period = limit.rate.map_or(0, |it| it.period);
-        let old = self.starts.partition_point(|it| it + i64::from(period) <= now);
+        self.starts
+            .iter_mut()
+            .rev()
+            .take_while(|start| **start > now)
+            .for_each(|start| *start = now);
+        let period = limit.rate.map_or(0, |rate| rate.period);
+        let old = self.starts.partition_point(|start| start + i64::from(period) <= now);
         self.starts.drain(..old);
     }
 }

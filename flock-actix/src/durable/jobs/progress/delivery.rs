@@ -72,8 +72,8 @@ impl Delivery<'_> {
             _ => false,
         };
         let parts = self.turns.parts();
-        let job = parts.jobs.all().list.iter().find(|it| it.key == sender.key);
-        job.filter(|it| is_own(it) || planted(Bug::StaleReports)).cloned()
+        let job = parts.jobs.all().list.iter().find(|job| job.key == sender.key);
+        job.filter(|job| is_own(job) || planted(Bug::StaleReports)).cloned()
     }
 
     fn store(
@@ -85,8 +85,8 @@ impl Delivery<'_> {
     ) {
         let turns = self.turns;
         let limit = self.plane.settings.snapshot_bytes;
-        let length = |it: &StoredJob| {
-            it.checkpoint.as_ref().filter(|_| it.key != job.key).map_or(0, Bytes::len)
+        let length = |other: &StoredJob| {
+            other.checkpoint.as_ref().filter(|_| other.key != job.key).map_or(0, Bytes::len)
         };
         let bytes = value.len() + turns.parts().jobs.all().list.iter().map(length).sum::<usize>();
         if bytes > limit {
@@ -104,15 +104,20 @@ impl Delivery<'_> {
             since,
             Box::new(move |committed| {
                 let committed = committed.inspect_err(|_| channel.note_failed_commit());
-                let _ = stored.send(committed.map_err(|it| it.to_string()));
+                let _ = stored.send(committed.map_err(|error| error.to_string()));
             }),
         );
     }
 
     fn report(&self, job: &StoredJob, value: Bytes, is_first: bool, actor: &mut dyn AnyActor) {
         let Self { turns, handlers, plane, in_flight } = *self;
-        let job_type = handlers.named(&job.message).and_then(|it| it.job).map(|it| it.type_id);
-        let Some(handler) = job_type.and_then(|it| handlers.for_progress_of(it)) else { return };
+        let job_type = handlers
+            .named(&job.message)
+            .and_then(|handler| handler.job)
+            .map(|job_type| job_type.type_id);
+        let Some(handler) = job_type.and_then(|type_id| handlers.for_progress_of(type_id)) else {
+            return;
+        };
         // A panic here must not ground the bird, because Flock itself repeats the attempt.
         let _excuse = in_flight.excuses.begin();
         handlers.count(plane, || handler.id);

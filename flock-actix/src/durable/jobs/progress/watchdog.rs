@@ -35,7 +35,7 @@ impl CurrentInstance {
 
     /// A bird that is only busy isn't stuck.
     fn is_stuck(&self) -> bool {
-        self.0.borrow().upgrade().is_none_or(|it| it.0.is_held_up())
+        self.0.borrow().upgrade().is_none_or(|presence| presence.0.is_held_up())
     }
 }
 

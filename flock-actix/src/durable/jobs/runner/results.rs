@@ -28,12 +28,12 @@ impl JobRunner {
         job: StoredJob,
         result: JobResult,
     ) {
-        let marked = self.marked.extract_if(.., |it| it.original.key == job.key).next();
+        let marked = self.marked.extract_if(.., |marked| marked.original.key == job.key).next();
         if marked.is_none() && self.mark(&job, &result) {
             return;
         }
         let is_reported = matches!(job.stage, Stage::Ended { .. });
-        let stage = marked.as_ref().map_or(&job.stage, |it| &it.original.stage).clone();
+        let stage = marked.as_ref().map_or(&job.stage, |marked| &marked.original.stage).clone();
         let job = StoredJob { stage, ..job };
         let error = if self.attempts.begin_offer(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
@@ -87,8 +87,8 @@ impl JobRunner {
         let now = self.storage().clocks.earliest_time();
         for Marked { original, .. } in std::mem::take(&mut self.marked) {
             self.turns.change(|parts, _| {
-                let marked = parts.jobs.all().list.iter().find(|it| it.key == original.key);
-                if let Some(job) = marked.and_then(|it| steps::unmarked(it, original, now)) {
+                let marked = parts.jobs.all().list.iter().find(|job| job.key == original.key);
+                if let Some(job) = marked.and_then(|job| steps::unmarked(job, original, now)) {
                     parts.jobs.replace(job);
                 }
             });
@@ -117,7 +117,8 @@ impl JobRunner {
     }
 
     fn report_result(&self, job: &StoredJob, result: &JobResult) {
-        let Some(failure) = result.as_ref().err().filter(|it| it.kind != FailureKind::Cancelled)
+        let Some(failure) =
+            result.as_ref().err().filter(|failure| failure.kind != FailureKind::Cancelled)
         else {
             return;
         };

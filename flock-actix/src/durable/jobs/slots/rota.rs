@@ -122,7 +122,7 @@ impl Rota {
 
     /// Whether the ticket has its slot. If not, this task is woken when it has.
     pub(super) fn poll(&mut self, ticket: Ticket, key: &str, waker: &Waker) -> bool {
-        let waiter = self.lines.get_mut(key).and_then(|it| it.waiters.get_mut(&ticket));
+        let waiter = self.lines.get_mut(key).and_then(|line| line.waiters.get_mut(&ticket));
         waiter.map(|(_, own)| own.clone_from(waker)).is_none()
     }
 
@@ -130,7 +130,7 @@ impl Rota {
         let Some(holder) = self.holders.get_mut(&ticket) else { return };
         holder.stage = Held::Running { since: now };
         let key = &holder.applicant.key;
-        self.lines.get_mut(key).into_iter().for_each(|it| it.starting -= 1);
+        self.lines.get_mut(key).into_iter().for_each(|line| line.starting -= 1);
         if self.limits.has_rate() {
             self.changed.insert(key.clone());
         }
@@ -138,7 +138,7 @@ impl Rota {
 
     /// Notes how an attempt has ended. Returns whether its slot must rest before it [leaves](Self::leave).
     pub(super) fn must_rest(&mut self, ticket: Ticket, key: &str, has_failed: bool) -> bool {
-        let own = self.lines.get_mut(key).map(|it| &mut it.failures_in_a_row);
+        let own = self.lines.get_mut(key).map(|line| &mut line.failures_in_a_row);
         let counts = own.into_iter().chain([&mut self.failures_in_a_row]).map(|count| {
             *count = if has_failed { count.saturating_add(1) } else { 0 };
             *count
@@ -194,7 +194,7 @@ impl Rota {
                 .cloned()
                 .collect::<SortedSet<_>>()
                 .iter()
-                .for_each(|it| self.on_change(it));
+                .for_each(|key| self.on_change(key));
         }
     }
 
@@ -214,8 +214,8 @@ impl Rota {
     pub(super) fn take_shares(&mut self, wants_all: bool) -> Vec<(Key, Share)> {
         let mut keys = SortedSet::new();
         if wants_all {
-            keys.extend(self.holders.values().map(|it| it.applicant.key.clone()));
-            self.changed = self.lines.keys().filter(|it| !keys.contains(*it)).cloned().collect();
+            keys.extend(self.holders.values().map(|holder| holder.applicant.key.clone()));
+            self.changed = self.lines.keys().filter(|key| !keys.contains(*key)).cloned().collect();
         }
         keys.extend(std::iter::from_fn(|| self.changed.pop_first()).take(MAX_SHARES));
         keys.into_iter().map(|key| (key.clone(), self.share_of(&key))).collect()
@@ -240,7 +240,7 @@ impl Rota {
     pub(super) fn has_enough_of(&self, queue: Queue, has_many_keys: bool) -> bool {
         // The search of another type may cover this queue, too.
         let is_enough = !(has_many_keys && self.limits.key.has_any() && self.wants_more());
-        is_enough && self.waiting_by_queue.get(&queue).is_some_and(|it| *it >= self.at_once)
+        is_enough && self.waiting_by_queue.get(&queue).is_some_and(|count| *count >= self.at_once)
     }
 
     pub(super) const fn is_paused(&self) -> bool {
@@ -250,8 +250,9 @@ impl Rota {
     /// Whether jobs pile up while most slots wait for the commit of a new job. Slow attempts or an old backlog
     /// don't count, because refusing calls wouldn't help them.
     pub(super) fn lags(&self, now: i64) -> bool {
-        let waits_for_commit = |it: &&Holder| {
-            it.stage == Held::Starting && now.saturating_sub(it.applicant.started_at) < NEW_FOR
+        let waits_for_commit = |holder: &&Holder| {
+            holder.stage == Held::Starting
+                && now.saturating_sub(holder.applicant.started_at) < NEW_FOR
         };
         self.turns.len() > self.at_once
             && self.holders.values().filter(waits_for_commit).count() > self.at_once / 2
@@ -264,8 +265,8 @@ impl Rota {
 
     /// Each attempt that runs, with the time at which it began.
     pub(super) fn running(&self) -> impl Iterator<Item = (&Applicant, i64)> {
-        self.holders.values().filter_map(|it| match it.stage {
-            Held::Running { since } => Some((&it.applicant, since)),
+        self.holders.values().filter_map(|holder| match holder.stage {
+            Held::Running { since } => Some((&holder.applicant, since)),
             Held::Starting | Held::Resting => None,
         })
     }
@@ -274,12 +275,12 @@ impl Rota {
     pub(super) fn has_waiter(&self, key: &str, bird: &BirdName) -> bool {
         self.lines
             .get(key)
-            .is_some_and(|line| line.waiters.values().any(|(it, _)| it.bird == *bird))
+            .is_some_and(|line| line.waiters.values().any(|(applicant, _)| applicant.bird == *bird))
     }
 
     #[cfg(feature = "testing")]
     pub(super) fn has_resting_slot(&self) -> bool {
-        self.holders.values().any(|it| it.stage == Held::Resting)
+        self.holders.values().any(|holder| holder.stage == Held::Resting)
     }
 
     fn share_of(&self, key: &str) -> Share {
@@ -378,16 +379,21 @@ mod tests {
         let mut rota = Rota::new(1, Limits::default());
         let [running, new, old] = [5, 9, 1].map(|time| enter_job(&mut rota, "acme", time));
         rota.leave(running, &"acme".into());
-        assert_eq!([new, old].map(|it| rota.poll(it, "acme", Waker::noop())), [false, true]);
+        assert_eq!(
+            [new, old].map(|ticket| rota.poll(ticket, "acme", Waker::noop())),
+            [false, true]
+        );
     }
 
     #[test]
     fn keys_take_turns_and_leave_nothing_behind() {
         let mut rota = Rota::new(1, Limits::default());
         let mut all: Vec<_> =
-            ["a", "a", "a", "b", "c", "b"].map(|it| (enter(&mut rota, it), it)).into();
+            ["a", "a", "a", "b", "c", "b"].map(|key| (enter(&mut rota, key), key)).into();
         let mut order = String::new();
-        while let Some(at) = all.iter().position(|(it, key)| rota.poll(*it, key, Waker::noop())) {
+        while let Some(at) =
+            all.iter().position(|(ticket, key)| rota.poll(*ticket, key, Waker::noop()))
+        {
             let (ticket, key) = all.remove(at);
             order += key;
             rota.leave(ticket, &key.into());
@@ -399,7 +405,7 @@ mod tests {
     #[test]
     fn a_slot_rests_after_many_failures_of_its_key_even_if_other_keys_succeed() {
         let mut rota = Rota::new(8, Limits::default());
-        let [dead, sound] = ["dead", "sound"].map(|it| enter(&mut rota, it));
+        let [dead, sound] = ["dead", "sound"].map(|key| enter(&mut rota, key));
         for _ in 0..FAILURES_BEFORE_REST {
             assert!(!rota.must_rest(dead, "dead", true) && !rota.must_rest(sound, "sound", false));
         }

@@ -35,7 +35,8 @@ impl Waiters {
         applicant: impl FnOnce() -> Applicant,
         task: &Context<'_>,
     ) -> Option<Slot> {
-        let at = self.all.iter().position(|(it, _)| Arc::ptr_eq(&it.of, slots) && *it.key == *key);
+        let at =
+            self.all.iter().position(|(slot, _)| Arc::ptr_eq(&slot.of, slots) && *slot.key == *key);
         let at = at.unwrap_or_else(|| {
             self.all.push((slots.enter(applicant(), task.waker()), false));
             self.all.len() - 1
@@ -52,7 +53,7 @@ impl Waiters {
 
     /// Whether the bird has a place for which it should stay awake.
     pub(crate) fn are_worth_keeping(&self) -> bool {
-        self.all.iter().any(|(it, _)| !it.of.is_paused() && it.of.waiting() <= MAX_KEPT_AWAKE)
+        self.all.iter().any(|(slot, _)| !slot.of.is_paused() && slot.of.waiting() <= MAX_KEPT_AWAKE)
     }
 
     pub(crate) const fn is_empty(&self) -> bool {

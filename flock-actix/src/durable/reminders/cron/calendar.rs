@@ -56,8 +56,8 @@ impl Cron {
         let zone = (self.zone.len() <= MAX_TEXT).then(|| zones::find(&self.zone)).flatten();
         let zone = zone.ok_or_else(|| CronError::Zone(self.zone.clone()))?;
         let start = Timestamp::from_second(time.div_euclid(1_000_000))
-            .map(|it| jiff::ZonedDateTime::new(it, zone));
-        let next = start.ok().and_then(|it| pattern.find_next_occurrence(&it, false).ok());
+            .map(|timestamp| jiff::ZonedDateTime::new(timestamp, zone));
+        let next = start.ok().and_then(|start| pattern.find_next_occurrence(&start, false).ok());
         let next = next.ok_or_else(|| self.wrong("no day matches"))?;
         // Here and not in `new`, which a schedule from the store doesn't pass.
         if let Some(warning) = surprises::find(&self.expression, &pattern.pattern) {
@@ -71,7 +71,8 @@ impl Cron {
             return Err(self.wrong(format!("it has more than {MAX_TEXT} bytes")));
         }
         // To croner, only `*` itself leaves the day or the weekday open.
-        let fields = self.expression.split(' ').map(|it| if it == "*/1" { "*" } else { it });
+        let fields =
+            self.expression.split(' ').map(|field| if field == "*/1" { "*" } else { field });
         let mut fields: Vec<_> = fields.collect();
         let hour = match fields[..] {
             [name] if name.starts_with('@') => None,

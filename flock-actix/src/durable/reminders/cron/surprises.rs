@@ -51,7 +51,7 @@ impl Field<'_> {
         let Self { text, unit, cycle, size, values } = self;
         let step = text.split(',').find_map(|part| {
             let (range, step) = part.split_once('/')?;
-            let step = step.parse::<u16>().ok().filter(|it| *it > 1)?;
+            let step = step.parse::<u16>().ok().filter(|step| *step > 1)?;
             // Months differ in length, so no step fits them all.
             let fits = size.is_multiple_of(step) && *unit != "day";
             // Whoever writes the end of a range knows that the step ends there.
@@ -69,8 +69,8 @@ impl Field<'_> {
 fn quartz_weekday(day: &str, weekday: &str) -> Option<String> {
     // The number after `#` or `/` is no weekday.
     let ranges = weekday.split(',').filter_map(|part| part.split(['#', '/']).next());
-    let numbers = ranges.flat_map(|it| it.split(|c: char| !c.is_ascii_digit()));
-    let numbers: Vec<usize> = numbers.filter_map(|it| it.parse().ok()).collect();
+    let numbers = ranges.flat_map(|range| range.split(|c: char| !c.is_ascii_digit()));
+    let numbers: Vec<usize> = numbers.filter_map(|number| number.parse().ok()).collect();
     if day != "?" || numbers.is_empty() || numbers.contains(&0) {
         return None;
     }

@@ -43,7 +43,8 @@ impl Gate {
     }
 
     pub(crate) fn on_lent_write_accepted(self: &Arc<Self>) {
-        let bytes = lock(&self.state).flight.as_ref().map_or(0, |it| it.write.row.record.len());
+        let bytes =
+            lock(&self.state).flight.as_ref().map_or(0, |flight| flight.write.row.record.len());
         self.clone().on_committed(&[true]);
         if let Some(lineage) = self.lineage().filter(|_| !planted(Bug::NoWitness)) {
             self.storage.history.note_commit(lineage, bytes);
@@ -69,7 +70,7 @@ impl Entrant for Gate {
     }
 
     fn waits_since(&self) -> Option<Time> {
-        lock(&self.state).flight.as_ref().map(|it| it.since)
+        lock(&self.state).flight.as_ref().map(|flight| flight.since)
     }
 
     fn obstacle(&self) -> Option<&'static str> {
@@ -83,15 +84,15 @@ impl Entrant for Gate {
         let mut state = lock(&self.state);
         state.is_queued = false;
         if accepted != [true] {
-            state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
+            state.flight.iter_mut().for_each(|flight| flight.may_have_landed = flight.is_in_doubt);
             // The marker that the write builds on may have expired, so it is tried on no row, too.
             let first =
                 state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
-            if first.and_then(|it| it.write.seen.take()).is_none() {
+            if first.and_then(|flight| flight.write.seen.take()).is_none() {
                 let has_rows = state
                     .flight
                     .as_ref()
-                    .is_some_and(|it| !it.write.changes.required_rows.is_empty());
+                    .is_some_and(|flight| !flight.write.changes.required_rows.is_empty());
                 state.closed.get_or_insert_with(if has_rows { row_is_gone } else { superseded });
             }
         } else if let Some(flight) = state.flight.take() {
@@ -115,7 +116,7 @@ impl Entrant for Gate {
         state.is_queued = false;
         if let Some(flight) = &mut state.flight {
             flight.is_in_doubt |=
-                error.is_some_and(|it| it.kind() == StoreErrorKind::OutcomeUnknown);
+                error.is_some_and(|error| error.kind() == StoreErrorKind::OutcomeUnknown);
             flight.may_have_landed = flight.is_in_doubt;
         }
         self.advance_to(state, place);
@@ -129,7 +130,8 @@ impl Entrant for Gate {
 
     fn fails_alone(&self, successes: u32) -> bool {
         let mut state = lock(&self.state);
-        let before = state.flight.as_mut().and_then(|it| it.failed_alone.replace(successes));
+        let before =
+            state.flight.as_mut().and_then(|flight| flight.failed_alone.replace(successes));
         before.is_some_and(|before| before != successes)
     }
 

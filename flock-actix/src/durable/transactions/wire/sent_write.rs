@@ -53,7 +53,9 @@ struct SentView {
 struct SentRow(Bytes, Bytes, String);
 
 impl SentWrite {
-    pub(in crate::durable::transactions) fn new(Write { seen, row, changes, group: _ }: Write) -> Self {
+    pub(in crate::durable::transactions) fn new(
+        Write { seen, row, changes, group: _ }: Write,
+    ) -> Self {
         // Each field is named, so that a new one can't be forgotten. Rows of the inbox have turns of their own.
         let Changes {
             clears_entries,
@@ -76,7 +78,10 @@ impl SentWrite {
             cleared_ranges,
             trashed_ranges,
             entries,
-            receipts: receipts.into_iter().map(|(key, receipt)| (key, receipt.value, receipt.life)).collect(),
+            receipts: receipts
+                .into_iter()
+                .map(|(key, receipt)| (key, receipt.value, receipt.life))
+                .collect(),
             kept_views: match kept {
                 Kept::None => Some(Vec::new()),
                 Kept::Only(views) => Some(views.iter().map(|view| view.0).collect()),
@@ -89,11 +94,14 @@ impl SentWrite {
 
     /// The bytes of its record, entries, receipts and view rows.
     pub(in crate::durable::transactions) fn size(&self) -> usize {
-        let entries =
-            self.entries.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let entries = self
+            .entries
+            .iter()
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
         let receipts = self.receipts.iter().map(|(key, value, _)| key.len() + value.len());
         let sources = self.views.iter().flat_map(|view| &view.sources).map(|(source, rows)| {
-            source.len() + rows.iter().map(|row| row.0.len() + row.1.len() + row.2.len()).sum::<usize>()
+            source.len()
+                + rows.iter().map(|row| row.0.len() + row.1.len() + row.2.len()).sum::<usize>()
         });
         self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
     }

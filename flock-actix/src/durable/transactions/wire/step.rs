@@ -19,11 +19,23 @@ pub(in crate::durable::transactions) enum Step {
     /// Answered with a `KeyState` for each key.
     LookUp(Vec<Bytes>),
     /// Runs a method. All earlier members that use the bird have ended. Answered with a `MethodAnswer`.
-    Call { member: usize, outcomes: MemberOutcomes, call: MethodCall, form: Form },
+    Call {
+        member: usize,
+        outcomes: MemberOutcomes,
+        call: MethodCall,
+        form: Form,
+    },
     /// Asks for the bird's write, which is to contain these receipts. Answered with [`Handed`].
-    HandOver { outcomes: MemberOutcomes, receipts: Vec<KeyedAnswer>, form: Form },
+    HandOver {
+        outcomes: MemberOutcomes,
+        receipts: Vec<KeyedAnswer>,
+        form: Form,
+    },
     /// Ends a round that only reads. Answered with an optional `Checked`.
-    Check { outcomes: MemberOutcomes, form: Form },
+    Check {
+        outcomes: MemberOutcomes,
+        form: Form,
+    },
     /// Extends the bird's lease.
     Renew,
     End(Verdict),
@@ -61,7 +73,11 @@ struct SoleHandOver {
 
 impl Step {
     /// Encodes this step for the hold with this ticket.
-    pub(in crate::durable::transactions) fn with_encoded<R>(self, ticket: u64, then: impl FnOnce(&[u8]) -> R) -> R {
+    pub(in crate::durable::transactions) fn with_encoded<R>(
+        self,
+        ticket: u64,
+        then: impl FnOnce(&[u8]) -> R,
+    ) -> R {
         with_encoded(&(ticket, SentStep::from(self)), then)
     }
 }
@@ -75,9 +91,14 @@ impl From<Step> for SentStep {
                 Self::MemberCall { member, outcomes, call }
             }
             Step::HandOver { outcomes, mut receipts, form: OneMember } => {
-                Self::HandOver(SoleHandOver { undoes: outcomes.kept.is_empty(), receipt: receipts.pop() })
+                Self::HandOver(SoleHandOver {
+                    undoes: outcomes.kept.is_empty(),
+                    receipt: receipts.pop(),
+                })
             }
-            Step::HandOver { outcomes, receipts, form: SeveralMembers } => Self::HandOverAll(outcomes, receipts),
+            Step::HandOver { outcomes, receipts, form: SeveralMembers } => {
+                Self::HandOverAll(outcomes, receipts)
+            }
             Step::Check { form: OneMember, .. } => Self::Check,
             Step::Check { outcomes, form: SeveralMembers } => Self::CheckAll(outcomes),
             Step::LookUp(keys) => Self::LookUp(keys),
@@ -106,7 +127,9 @@ impl From<SentStep> for Step {
                 let receipts = Vec::from_iter(receipt);
                 Self::HandOver { outcomes: of_sole_member(undoes), receipts, form: OneMember }
             }
-            SentStep::HandOverAll(outcomes, receipts) => Self::HandOver { outcomes, receipts, form: SeveralMembers },
+            SentStep::HandOverAll(outcomes, receipts) => {
+                Self::HandOver { outcomes, receipts, form: SeveralMembers }
+            }
             SentStep::Check => Self::Check { outcomes: of_sole_member(false), form: OneMember },
             SentStep::CheckAll(outcomes) => Self::Check { outcomes, form: SeveralMembers },
             SentStep::LookUp(keys) => Self::LookUp(keys),
@@ -146,7 +169,8 @@ impl Form {
         match self {
             Self::OneMember => |_, answer| {
                 let write: SentWrite = read_answer(answer)?;
-                let changed_by = if write.may_change_bird() { Members::only(0) } else { Members::default() };
+                let changed_by =
+                    if write.may_change_bird() { Members::only(0) } else { Members::default() };
                 Ok(Handed::Write(write, changed_by))
             },
             Self::SeveralMembers => |_, answer| read_answer(answer),

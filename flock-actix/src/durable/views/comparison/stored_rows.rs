@@ -38,7 +38,7 @@ impl StoredRows<'_> {
         let mut read = Read { view: self.version, positions, take: Take::First(ROWS_AT_ONCE) };
         loop {
             let found = self.views.read(self.flock, &read).await?;
-            let Some(found) = found.filter(|it| it.missing == 0) else { return Ok(false) };
+            let Some(found) = found.filter(|found| found.missing == 0) else { return Ok(false) };
             let Some(last) = found.rows.last() else { return Ok(true) };
             read.positions.start = [&last.position[..], &[0]].concat().into();
             found.rows.into_iter().for_each(&mut visit);
@@ -55,17 +55,17 @@ impl StoredRows<'_> {
                 defaulted: BTreeSet::new(),
                 obstacle: None,
             });
-            found.in_all_rows.retain(|it| fields.contains_key(it));
+            found.in_all_rows.retain(|name| fields.contains_key(name));
             let read = reread(view, &row.value).map_err(|why| found.obstacle = Some(why));
             for (name, value) in field_digests(&read.unwrap_or_default()) {
-                match value.is_some() && !fields.contains_key(&name) {
-                    true if view.is_table => _ = found.defaulted.insert(name),
+                if value.is_none() || fields.contains_key(&name) {
+                    continue;
+                }
+                if view.is_table {
+                    found.defaulted.insert(name);
+                } else {
                     // A caller couldn't tell this default from a value that the view has computed.
-                    true => {
-                        found.obstacle =
-                            Some(format!("make `{name}` an `Option` without a default"))
-                    }
-                    false => {}
+                    found.obstacle = Some(format!("make `{name}` an `Option` without a default"));
                 }
             }
         };
@@ -76,5 +76,5 @@ impl StoredRows<'_> {
 
 /// A stored row as a query of this view returns it.
 pub(in crate::durable::views) fn reread(view: &OwnView, stored: &[u8]) -> Result<Bytes, String> {
-    caught(|| (view.decoders.row)(stored)).map_err(|it| format!("reading a row {it}"))?
+    caught(|| (view.decoders.row)(stored)).map_err(|panic| format!("reading a row {panic}"))?
 }

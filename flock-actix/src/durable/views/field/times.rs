@@ -11,10 +11,10 @@ const TYPES: [(&str, &[&str]); 4] = [
 /// Says how a field of JSON with this `type_name` gets a column of its own, if its author expects one.
 pub(super) fn advice(type_name: &str) -> Option<String> {
     let mut paths = type_name.split(['<', '>']);
-    let path = paths.find(|it| !it.ends_with("::Option") && !it.ends_with("::Reverse"))?;
+    let path = paths.find(|path| !path.ends_with("::Option") && !path.ends_with("::Reverse"))?;
     let (krate, _) = path.split_once("::")?;
     let (_, name) = path.rsplit_once("::")?;
-    TYPES.iter().find(|(it, names)| *it == krate && names.contains(&name))?;
+    TYPES.iter().find(|(known, names)| *known == krate && names.contains(&name))?;
     let usable = match krate {
         "jiff" => "a `SystemTime`, or a `Timestamp`, `ZonedDateTime` or `Date` of jiff 1 (not 0.2)",
         "chrono" => "a `SystemTime`, or a `DateTime<Utc>` or `NaiveDate` of chrono 0.4",

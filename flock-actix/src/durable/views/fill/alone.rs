@@ -30,9 +30,9 @@ impl Fill {
                 return Ok(None);
             }
             let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
-            let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
+            let keys = Record::decode(&row.record).map(|record| self.source.keys(&record)).ok();
             let bird = Preview::new(row, 0, None);
-            let (rows, bird) = self.source.apart(|it| (it.bird(&bird), bird)).await?;
+            let (rows, bird) = self.source.apart(|source| (source.bird(&bird), bird)).await?;
             match rows {
                 Some(Ok(_)) if self.source.map().is_some() => {
                     self.source.fill_empty(name, claim).await.map(|_| None)
@@ -99,7 +99,7 @@ impl Fill {
                 let made = part
                     .entries
                     .iter_mut()
-                    .map(|it| Made { value: it.value.clone(), rows: &mut it.rows })
+                    .map(|entry| Made { value: entry.value.clone(), rows: &mut entry.rows })
                     .collect();
                 withdrawn::keep_fields(&self.source, made).await?;
                 let has_claim =

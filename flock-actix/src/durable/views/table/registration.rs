@@ -25,7 +25,7 @@ impl Registration {
 /// Sorted by name, because the linker's order differs between builds.
 pub(crate) fn tables_of(species: TypeId) -> impl Iterator<Item = fn() -> Definition> {
     let mut own: Vec<_> =
-        inventory::iter::<Registration>().filter(|it| it.species == species).collect();
-    own.sort_unstable_by_key(|it| it.name);
-    own.into_iter().map(|it| it.definition)
+        inventory::iter::<Registration>().filter(|table| table.species == species).collect();
+    own.sort_unstable_by_key(|table| table.name);
+    own.into_iter().map(|table| table.definition)
 }

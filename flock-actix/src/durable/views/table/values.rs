@@ -34,7 +34,9 @@ pub trait AnyValue<T> {
         T: Copyable,
     {
         let encoded = codec::encode_for("a field", Format::Extended, value);
-        encoded.and_then(|it| codec::decode(&it.0)).map_err(|it| it.text().to_owned())
+        encoded
+            .and_then(|encoded| codec::decode(&encoded.0))
+            .map_err(|error| error.text().to_owned())
     }
 
     /// Without `ViewKey`. No query can have a condition on such a value.

@@ -62,12 +62,14 @@ pub(super) async fn find(
         &[(inbox, Type::TEXT), (calls, Type::TEXT), (&checks_users, Type::BOOL)];
     let Some(row) = db.query_typed(EXPOSED, values).await?.pop() else { return Ok(None) };
     let all: Vec<&[u8]> = row.try_get(0)?;
-    let mut roles: Vec<_> = all.iter().take(NAMED).map(|it| String::from_utf8_lossy(it)).collect();
+    let mut roles: Vec<_> =
+        all.iter().take(NAMED).map(|role| String::from_utf8_lossy(role)).collect();
     roles.extend((all.len() > NAMED).then(|| format!("and {} more", all.len() - NAMED).into()));
     let views: &str = row.try_get(1)?;
-    let allow = match row.try_get(2)? {
-        true => "give it a policy on flock_inbox that is `true`",
-        false => "grant it the same on flock_inbox",
+    let allow = if row.try_get(2)? {
+        "give it a policy on flock_inbox that is `true`"
+    } else {
+        "grant it the same on flock_inbox"
     };
     Ok(Some(format!(
         "these roles are locked out of the table flock_inbox, but can insert or delete calls to birds through \

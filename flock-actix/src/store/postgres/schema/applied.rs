@@ -44,14 +44,14 @@ struct Trace {
 
 impl Applied {
     pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Self, Failure> {
-        let conditions: Vec<_> = TRACES.iter().map(|it| it.condition.as_str()).collect();
+        let conditions: Vec<_> = TRACES.iter().map(|trace| trace.condition.as_str()).collect();
         let sql = format!("SELECT ARRAY[({}) IS TRUE]", conditions.join(") IS TRUE, ("));
         Ok(Self(db.query_typed_one(&sql, &[]).await?.try_get(0)?))
     }
 
     /// Whether a nest can use the migration: it has all its tables, views and functions, even if it isn't whole.
     pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
-        let can_do_without = |it: Object| it.is_trigger() || it.kind == Kind::Index;
+        let can_do_without = |object: Object| object.is_trigger() || object.kind == Kind::Index;
         self.is_begun(migration) && self.missing(migration).all(can_do_without)
     }
 
@@ -66,20 +66,26 @@ impl Applied {
     /// The migrations of these parts that aren't whole, in their order. A part with half a migration always counts,
     /// since nests without views rely on the triggers for views.
     pub(in crate::store::postgres) fn pending(&self, parts: &[Part]) -> Vec<Migration> {
-        let all = || Migration::ALL.iter().copied().filter(|it| !self.is_whole(*it));
-        let halves: Vec<_> = all().filter(|it| self.is_begun(*it)).map(Migration::part).collect();
-        all().filter(|it| parts.contains(&it.part()) || halves.contains(&it.part())).collect()
+        let all = || Migration::ALL.iter().copied().filter(|migration| !self.is_whole(*migration));
+        let halves: Vec<_> =
+            all().filter(|migration| self.is_begun(*migration)).map(Migration::part).collect();
+        all()
+            .filter(|migration| {
+                parts.contains(&migration.part()) || halves.contains(&migration.part())
+            })
+            .collect()
     }
 
     /// The step that applies the migration, or the rest of it.
     pub(in crate::store::postgres) fn step(&self, migration: Migration) -> Step {
-        let required = self.traces(migration).filter(|(it, _)| it.is_required());
-        let conditions: Vec<_> = required.map(|(it, _)| it.condition.as_str()).collect();
+        let required = self.traces(migration).filter(|(trace, _)| trace.is_required());
+        let conditions: Vec<_> = required.map(|(trace, _)| trace.condition.as_str()).collect();
         Step {
             title: format!("the migration {}", migration.name()),
-            sql: match self.is_begun(migration) {
-                true => self.refusal(migration).unwrap_or_else(|| self.rest(migration)),
-                false => migration.sql().into(),
+            sql: if self.is_begun(migration) {
+                self.refusal(migration).unwrap_or_else(|| self.rest(migration))
+            } else {
+                migration.sql().into()
             },
             is_done: conditions.join("\n        AND "),
         }
@@ -90,11 +96,11 @@ impl Applied {
         let mut sql =
             String::from("-- The store has a part of this migration. This is the rest.\n");
         for statement in statements::split(migration.sql()) {
-            if statement.creates.is_none_or(|it| missing.contains(&it)) {
+            if statement.creates.is_none_or(|object| missing.contains(&object)) {
                 sql += statement.sql;
             }
         }
-        if missing.iter().any(|it| it.is_trigger()) {
+        if missing.iter().any(|object| object.is_trigger()) {
             sql += migration.arrears();
         }
         sql
@@ -104,7 +110,8 @@ impl Applied {
     /// would hide the loss of its rows.
     fn refusal(&self, migration: Migration) -> Option<String> {
         let mut objects = self.objects(migration);
-        let (table, _) = objects.find(|(it, is_found)| it.kind == Kind::Table && !is_found)?;
+        let (table, _) =
+            objects.find(|(object, is_found)| object.kind == Kind::Table && !is_found)?;
         let (later, _) = objects.find(|(_, is_found)| *is_found)?;
         let complaint = literal(&format!(
             "{:?} already exists, but the table {} doesn't. Restore that table. If it never had rows, drop the \
@@ -117,24 +124,27 @@ impl Applied {
     }
 
     fn missing(&self, migration: Migration) -> impl Iterator<Item = Object> {
-        self.objects(migration).filter_map(|(it, is_found)| (!is_found).then_some(it))
+        self.objects(migration).filter_map(|(object, is_found)| (!is_found).then_some(object))
     }
 
     fn objects(&self, migration: Migration) -> impl Iterator<Item = (Object, bool)> {
-        self.traces(migration).filter_map(|(it, is_found)| Some((it.object?, is_found)))
+        self.traces(migration).filter_map(|(trace, is_found)| Some((trace.object?, is_found)))
     }
 
     fn traces(&self, migration: Migration) -> impl Iterator<Item = (&'static Trace, bool)> {
-        let own = TRACES.iter().enumerate().filter(move |(_, it)| it.migration == migration);
+        let own = TRACES.iter().enumerate().filter(move |(_, trace)| trace.migration == migration);
         own.map(|(at, trace)| (trace, self.0.get(at) == Some(&true)))
     }
 }
 
 impl Trace {
     fn all_of(migration: Migration) -> impl Iterator<Item = Self> {
-        let objects = statements::split(migration.sql()).filter_map(|it| it.creates);
-        let objects =
-            objects.map(move |it| Self { migration, object: Some(it), condition: it.exists() });
+        let objects = statements::split(migration.sql()).filter_map(|statement| statement.creates);
+        let objects = objects.map(move |object| Self {
+            migration,
+            object: Some(object),
+            condition: object.exists(),
+        });
         objects.chain(migration.marks().map(move |condition| Self {
             migration,
             object: None,
@@ -144,6 +154,6 @@ impl Trace {
 
     /// An administrator may replace an index with another, and building it again would stop all commits.
     fn is_required(&self) -> bool {
-        self.object.is_none_or(|it| it.kind != Kind::Index)
+        self.object.is_none_or(|object| object.kind != Kind::Index)
     }
 }

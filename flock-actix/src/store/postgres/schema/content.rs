@@ -36,9 +36,10 @@ impl Content {
             check_format(format)?;
             return Ok(Self::Store);
         }
-        match db.query_typed_one(IS_PARTLY_EMPTIED, &[]).await?.try_get(0)? {
-            true => Err(partly_emptied().into()),
-            false => Ok(Self::Emptied),
+        if db.query_typed_one(IS_PARTLY_EMPTIED, &[]).await?.try_get(0)? {
+            Err(partly_emptied().into())
+        } else {
+            Ok(Self::Emptied)
         }
     }
 }

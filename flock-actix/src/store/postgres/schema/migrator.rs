@@ -75,7 +75,7 @@ impl Migrator {
         };
         self.refresh(db).await?;
         let mut state = lock(&self.0);
-        state.postponed.retain(|it| it.part != part);
+        state.postponed.retain(|earlier| earlier.part != part);
         state.postponed.extend(postponed);
         if !state.parts.contains(&part) {
             state.parts.push(part);
@@ -89,7 +89,8 @@ impl Migrator {
             return Ok(());
         }
         let now = Instant::now();
-        let due = lock(&self.0).postponed.iter().find(|it| it.until <= now).map(|it| it.part);
+        let due =
+            lock(&self.0).postponed.iter().find(|retry| retry.until <= now).map(|retry| retry.part);
         match due {
             Some(part) => self.use_part(db, part).await,
             None => self.refresh(db).await,
@@ -113,13 +114,18 @@ impl Migrator {
         let pending = state.applied.pending(&state.parts);
         let mut sentences = Vec::new();
         if !pending.is_empty() {
-            let postponed =
-                state.postponed.iter().find(|it| pending.iter().any(|one| one.part() == it.part));
+            let postponed = state
+                .postponed
+                .iter()
+                .find(|retry| pending.iter().any(|one| one.part() == retry.part));
             let cause = match postponed {
-                Some(it) => {
-                    format!("It tries again after the error \"{}\". Wait, or apply", it.why)
+                Some(retry) => {
+                    format!("It tries again after the error \"{}\". Wait, or apply", retry.why)
                 }
-                None if pending.iter().all(|it| !state.parts.contains(&it.part())) => {
+                None if pending
+                    .iter()
+                    .all(|migration| !state.parts.contains(&migration.part())) =>
+                {
                     "As the tables' owner, apply".into()
                 }
                 None => "Its user may not run their DDL. As the tables' owner, apply".into(),
@@ -143,7 +149,7 @@ impl Migrator {
 pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
     let mut applied = Applied::find(db).await?;
     // Asks first, because the server would log each refusal.
-    if part.migrations().all(|it| applied.is_whole(it))
+    if part.migrations().all(|migration| applied.is_whole(migration))
         || !db.query_typed_one(MAY_CREATE, &[]).await?.try_get::<_, bool>(0)?
     {
         return Ok(());
@@ -166,7 +172,7 @@ pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
 
 fn describe(applied: &Applied, pending: Vec<Migration>) -> String {
     let (halves, absent): (Vec<_>, Vec<_>) =
-        pending.into_iter().partition(|it| applied.is_begun(*it));
+        pending.into_iter().partition(|migration| applied.is_begun(*migration));
     let groups = [("the store has only a part of", halves), ("this nest does without", absent)];
     let groups = groups.into_iter().filter(|(_, migrations)| !migrations.is_empty());
     let clauses =
@@ -176,5 +182,5 @@ fn describe(applied: &Applied, pending: Vec<Migration>) -> String {
 
 fn names(mut migrations: Vec<Migration>) -> String {
     migrations.dedup();
-    migrations.iter().map(|it| it.name()).collect::<Vec<_>>().join(", ")
+    migrations.iter().map(|migration| migration.name()).collect::<Vec<_>>().join(", ")
 }

@@ -49,7 +49,7 @@ fn without_comment(line: &str) -> &str {
 
 impl Object {
     fn created_by(sql: &'static str) -> Option<Self> {
-        let head = sql.lines().map(without_comment).find(|it| !it.is_empty())?;
+        let head = sql.lines().map(without_comment).find(|line| !line.is_empty())?;
         let mut words = head.strip_prefix("CREATE ")?.split([' ', '(']);
         let kind = words.next()?;
         let name = words.next()?;
@@ -58,7 +58,7 @@ impl Object {
             "INDEX" => Kind::Index,
             "VIEW" => Kind::View,
             "FUNCTION" => Kind::Function,
-            "TRIGGER" => Kind::Trigger { table: words.skip_while(|it| *it != "ON").nth(1)? },
+            "TRIGGER" => Kind::Trigger { table: words.skip_while(|word| *word != "ON").nth(1)? },
             _ => return None,
         };
         Some(Self { kind, name })

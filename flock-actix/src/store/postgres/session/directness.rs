@@ -27,7 +27,7 @@ async fn id_from_login(client: &Client) -> Option<i32> {
     let mut request = Vec::new();
     let recorder = Stream(join(repeat(b'S'), &mut request));
     client.cancel_token().cancel_query_raw(recorder, Unencrypted).await.ok()?;
-    let mut words = request.as_chunks().0.iter().skip_while(|it| **it != CANCEL_REQUEST);
+    let mut words = request.as_chunks().0.iter().skip_while(|word| **word != CANCEL_REQUEST);
     words.nth(1).copied().map(i32::from_be_bytes)
 }
 

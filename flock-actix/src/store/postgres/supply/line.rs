@@ -44,7 +44,7 @@ impl Line {
 
     /// Returns whether this ticket gets one of the `idle` connections now.
     pub(super) fn serve(&mut self, ticket: u64, idle: usize, now: Instant) -> bool {
-        let is_served = |hold| self.served.values().any(|(it, _)| *it == hold);
+        let is_served = |hold| self.served.values().any(|(served, _)| *served == hold);
         let leaves_one = idle > 1 || is_served(Hold::Brief);
         let may_begin = |hold| match hold {
             Hold::Brief => true,
@@ -52,7 +52,9 @@ impl Line {
             Hold::Hours => leaves_one,
         };
         let mut first = self.waiting.iter().filter(|(_, (hold, _))| may_begin(*hold)).take(idle);
-        let Some((_, &(hold, since))) = first.find(|(it, _)| **it == ticket) else { return false };
+        let Some((_, &(hold, since))) = first.find(|(waiting, _)| **waiting == ticket) else {
+            return false;
+        };
         self.waiting.remove(&ticket);
         self.served.insert(ticket, (hold, now));
         self.waited += now - since;
@@ -99,7 +101,8 @@ mod tests {
         let now = Instant::now();
         let mut line = Line::default();
         let [index, query, second_query, commit] =
-            [Hold::Hours, Hold::Seconds, Hold::Seconds, Hold::Brief].map(|it| line.enter(it, now));
+            [Hold::Hours, Hold::Seconds, Hold::Seconds, Hold::Brief]
+                .map(|hold| line.enter(hold, now));
         assert!(!line.serve(index, 1, now));
         assert!(!line.serve(commit, 1, now), "the query was first");
         assert!(line.serve(query, 1, now));

@@ -47,7 +47,7 @@ impl Vacancies {
 
 impl Room {
     pub(super) fn new(open: usize, Vacancies(free): Vacancies) -> Self {
-        let most = free.map(|it| open.saturating_add_signed(it as isize).saturating_sub(KEPT));
+        let most = free.map(|free| open.saturating_add_signed(free as isize).saturating_sub(KEPT));
         Self { most, is_tight: false }
     }
 

@@ -153,13 +153,13 @@ async fn add_rows(db: &Client, rows: &[&ViewRow]) -> Result<u64, Failure> {
     let sql = "INSERT INTO flock_view_rows (view_id, name, source, number, place, value, columns)
                SELECT * FROM unnest($1, $2, $3, $4, $5, $6, $7::jsonb[]) ON CONFLICT DO NOTHING";
     let values: &Values<'_> = &[
-        (&column(rows, |it| it.view), Type::INT8_ARRAY),
-        (&column(rows, |it| it.piece.name.as_str()), Type::TEXT_ARRAY),
-        (&column(rows, |it| &it.piece.key[..]), Type::BYTEA_ARRAY),
-        (&column(rows, |it| it.number), Type::INT4_ARRAY),
-        (&column(rows, |it| &it.place[..]), Type::BYTEA_ARRAY),
-        (&column(rows, |it| &it.piece.value[..]), Type::BYTEA_ARRAY),
-        (&column(rows, |it| &it.columns), Type::TEXT_ARRAY),
+        (&column(rows, |row| row.view), Type::INT8_ARRAY),
+        (&column(rows, |row| row.piece.name.as_str()), Type::TEXT_ARRAY),
+        (&column(rows, |row| &row.piece.key[..]), Type::BYTEA_ARRAY),
+        (&column(rows, |row| row.number), Type::INT4_ARRAY),
+        (&column(rows, |row| &row.place[..]), Type::BYTEA_ARRAY),
+        (&column(rows, |row| &row.piece.value[..]), Type::BYTEA_ARRAY),
+        (&column(rows, |row| &row.columns), Type::TEXT_ARRAY),
     ];
     Ok(db.execute_typed(sql, values).await?)
 }
@@ -168,9 +168,9 @@ async fn add_gaps(db: &Client, gaps: &[&ViewGap]) -> Result<u64, Failure> {
     let sql = "INSERT INTO flock_view_gaps (view_id, name, error)
                SELECT * FROM unnest($1, $2, $3) ON CONFLICT DO NOTHING";
     let values: &Values<'_> = &[
-        (&column(gaps, |it| it.view), Type::INT8_ARRAY),
-        (&column(gaps, |it| it.name.as_str()), Type::TEXT_ARRAY),
-        (&column(gaps, |it| &it.error), Type::TEXT_ARRAY),
+        (&column(gaps, |gap| gap.view), Type::INT8_ARRAY),
+        (&column(gaps, |gap| gap.name.as_str()), Type::TEXT_ARRAY),
+        (&column(gaps, |gap| &gap.error), Type::TEXT_ARRAY),
     ];
     Ok(db.execute_typed(sql, values).await?)
 }

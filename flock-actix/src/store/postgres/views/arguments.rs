@@ -118,14 +118,16 @@ impl<'a> Commit<'a> {
             if *kind.1 != Kept::All && !kinds.contains(&kind) {
                 kinds.push(kind);
             }
-            all.kinds.push((1..).zip(&kinds).find(|(_, it)| **it == kind).map_or(0, |(at, _)| at));
+            all.kinds
+                .push((1..).zip(&kinds).find(|(_, known)| **known == kind).map_or(0, |(at, _)| at));
             for (view, rows) in &changes.views.rows {
                 let owner = (place, *view, row.name.as_str());
-                match rows.is_whole {
-                    true => all.put.whole(owner, &rows.sources),
-                    false => {
-                        rows.sources.iter().for_each(|(it, rows)| all.put.source(owner, it, rows))
-                    }
+                if rows.is_whole {
+                    all.put.whole(owner, &rows.sources);
+                } else {
+                    rows.sources
+                        .iter()
+                        .for_each(|(source, rows)| all.put.source(owner, source, rows));
                 }
             }
         }

@@ -19,7 +19,8 @@ pub(super) async fn rows(
     flock: &str,
     read: &Read,
 ) -> Result<Option<Found>, Failure> {
-    let [low, high] = [&read.positions.start, &read.positions.end].map(|it| HEXLOWER.encode(it));
+    let [low, high] =
+        [&read.positions.start, &read.positions.end].map(|bound| HEXLOWER.encode(bound));
     let (flock, ViewId(view)) = (literal(flock), read.view);
     let sql = format!(
         "SELECT missing, total
@@ -58,14 +59,14 @@ async fn select_in_time(db: &Client, sql: &str) -> Result<Option<SimpleQueryRow>
     );
     let messages = db.simple_query(&sql).await?.into_iter();
     let mut of_query =
-        messages.skip_while(|it| !matches!(it, SimpleQueryMessage::CommandComplete(_)));
-    Ok(of_query.find_map(|it| match it {
+        messages.skip_while(|message| !matches!(message, SimpleQueryMessage::CommandComplete(_)));
+    Ok(of_query.find_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some(row),
         _ => None,
     }))
 }
 
 fn number(row: &SimpleQueryRow, column: usize) -> Result<u64, Failure> {
-    let number = row.try_get(column)?.and_then(|it| it.parse().ok());
+    let number = row.try_get(column)?.and_then(|text| text.parse().ok());
     Ok(number.ok_or_else(|| damaged("a count of a view is no number"))?)
 }

@@ -58,7 +58,7 @@ pub(super) async fn show(db: Db, flock: &str, view: &Declaration) -> Result<(), 
         literal(view.name)
     );
     let Err(error) = db.batch_execute(&sql).await else { return Ok(()) };
-    let names = database_views.each_ref().map(|it| it.name.as_str());
+    let names = database_views.each_ref().map(|view| view.name.as_str());
     Err(holders::explain(&db, error.into(), Obstacle::Readers(&names)).await)
 }
 
@@ -70,7 +70,7 @@ pub(in crate::store::postgres) async fn pending(
     view: &Declaration,
 ) -> Result<Option<Vec<Step>>, Failure> {
     let database_views = DIALECT.views(flock, view)?;
-    let [whole, partial] = database_views.each_ref().map(|it| it.name.as_str());
+    let [whole, partial] = database_views.each_ref().map(|view| view.name.as_str());
     let mut step = Step {
         title: format!("the database views {whole} and {partial}"),
         sql: String::new(),
@@ -80,11 +80,13 @@ pub(in crate::store::postgres) async fn pending(
         ),
     };
     if !step.is_done(db).await? {
-        for (it, is_checked) in database_views.iter().zip([true, false]) {
-            let digest = db.query_typed_one("SELECT md5($1)", &[(&it.query, Type::TEXT)]).await?;
-            let signature = literal(&[it.mark.as_str(), digest.try_get(0)?, suffix(view)].concat());
-            let (_, query) = source_and_query(it, is_checked);
-            let name = &it.name;
+        for (database_view, is_checked) in database_views.iter().zip([true, false]) {
+            let digest =
+                db.query_typed_one("SELECT md5($1)", &[(&database_view.query, Type::TEXT)]).await?;
+            let signature =
+                literal(&[database_view.mark.as_str(), digest.try_get(0)?, suffix(view)].concat());
+            let (_, query) = source_and_query(database_view, is_checked);
+            let name = &database_view.name;
             let _ = writeln!(step.sql, "CREATE VIEW \"{name}\" AS\n    {query};");
             let _ = writeln!(step.sql, "COMMENT ON VIEW \"{name}\" IS {signature};");
         }
@@ -110,14 +112,15 @@ pub(in crate::store::postgres) async fn pending(
 fn create_or_change(flock: &str, view: &Declaration, database_views: &[DatabaseView; 2]) -> String {
     let columns = view.columns.iter();
     let columns: Vec<_> = columns
-        .map(|it| json!({ "name": it.name, "key": it.key(), "sql": DIALECT.select_item(it) }))
+        .map(|column| json!({ "name": column.name, "key": column.key(), "sql": DIALECT.select_item(column) }))
         .collect();
     let mut sql = String::new();
-    for (it, is_checked) in database_views.iter().zip([true, false]) {
-        let (source, query) = source_and_query(it, is_checked);
+    for (database_view, is_checked) in database_views.iter().zip([true, false]) {
+        let (source, query) = source_and_query(database_view, is_checked);
         let wanted = json!({
             "flock": flock, "view": view.name, "id": view.id.0, "columns": columns,
-            "name": it.name, "mark": it.mark, "signed": it.query, "query": query, "source": source,
+            "name": database_view.name, "mark": database_view.mark, "signed": database_view.query,
+            "query": query, "source": source,
             "is_checked": is_checked, "versions": versions(view), "suffix": suffix(view),
         });
         let wanted = literal(&wanted.to_string());
@@ -128,7 +131,7 @@ fn create_or_change(flock: &str, view: &Declaration, database_views: &[DatabaseV
 }
 
 fn versions(view: &Declaration) -> Vec<i64> {
-    view.versions().map(|it| it.0).collect()
+    view.versions().map(|id| id.0).collect()
 }
 
 /// Ends the view's comment. Versions 0.1.4 and 0.1.5 then take it for an administrator's, and keep the
@@ -140,9 +143,10 @@ const fn suffix(view: &Declaration) -> &'static str {
 /// From version 16 on, PostgreSQL makes the check for missing birds a condition of an outer join, where it runs
 /// only for a matching row. It doesn't if the view has a second source.
 fn source_and_query(view: &DatabaseView, is_checked: bool) -> (String, String) {
-    let source = match is_checked {
-        true => view.source.replacen("FROM ", "FROM (SELECT OFFSET 0) AS once, ", 1),
-        false => view.source.clone(),
+    let source = if is_checked {
+        view.source.replacen("FROM ", "FROM (SELECT OFFSET 0) AS once, ", 1)
+    } else {
+        view.source.clone()
     };
     let query = view.query.replace(&view.source, &source);
     (source, query)

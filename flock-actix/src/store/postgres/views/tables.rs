@@ -35,7 +35,7 @@ impl ViewTables {
 
     /// A failover can lose the tables, and a permission can be revoked. Commits go on without them.
     pub(in crate::store::postgres) fn on_failure(&self, failure: &Failure) {
-        if self.are_usable() && failure.code().is_some_and(|it| it.code().starts_with("42")) {
+        if self.are_usable() && failure.code().is_some_and(|state| state.code().starts_with("42")) {
             *lock(&self.0) = Finding::Unusable;
         }
     }
@@ -72,8 +72,10 @@ impl ViewTables {
         match self.find(db).await {
             Err(Failure::Store(why)) if writes.iter().any(needs_views) => {
                 let text = format!("the transaction's birds have views, but on this nest {why}");
-                let birds =
-                    writes.iter().filter(|it| needs_views(it)).map(|it| it.row.name.clone());
+                let birds = writes
+                    .iter()
+                    .filter(|write| needs_views(write))
+                    .map(|write| write.row.name.clone());
                 Err(StoreError::views_forbidden(text).due_to(birds).into())
             }
             Err(Failure::Store(_)) => Ok(false),

@@ -168,12 +168,15 @@ pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(
                     format!("{name} is the name of another table or view. Rename one of the two");
                 return Err(StoreError::misconfigured(text).into());
             }
-            Some(found) if view.versions().any(|it| reads(&found, it)) => {
+            Some(found) if view.versions().any(|id| reads(&found, id)) => {
                 let sql = "SELECT name FROM pragma_table_info(?1) WHERE cid > 0 ORDER BY cid";
                 let present = select(db, sql, [&name], |row| Ok(row.get::<_, String>(0)?))?;
                 let is_wider = present.len() > view.columns.len()
-                    && view.versions().all(|it| reads(&found, it))
-                    && view.columns.iter().all(|it| found.contains(&DIALECT.select_item(it)));
+                    && view.versions().all(|id| reads(&found, id))
+                    && view
+                        .columns
+                        .iter()
+                        .all(|column| found.contains(&DIALECT.select_item(column)));
                 let wanted = create(format!("SELECT {} {source}", widened(&present, view)));
                 if !is_wider && found != wanted {
                     replace(db, &name, &wanted)?;
@@ -196,13 +199,13 @@ fn reads(definition: &str, ViewId(id): ViewId) -> bool {
 fn widened(present: &[String], view: &Declaration) -> String {
     let mut items = vec!["r.name AS bird".to_owned()];
     for name in present {
-        items.push(match view.columns.iter().find(|it| it.name == name) {
+        items.push(match view.columns.iter().find(|column| column.name == name) {
             Some(column) => DIALECT.select_item(column),
             None => format!("NULL AS \"{}\"", name.replace('"', "\"\"")),
         });
     }
-    let new = view.columns.iter().filter(|it| !present.iter().any(|name| name == it.name));
-    items.extend(new.map(|it| DIALECT.select_item(it)));
+    let new = view.columns.iter().filter(|column| !present.iter().any(|name| name == column.name));
+    items.extend(new.map(|column| DIALECT.select_item(column)));
     items.join(", ")
 }
 
@@ -232,9 +235,10 @@ pub(super) fn remove(
     let values = (view.0, REMOVED_AT_ONCE);
     let is_done =
         integer(db.execute(rows, values)?.max(db.execute(gaps, values)?)) < REMOVED_AT_ONCE;
-    let sql = match is_done {
-        true => "DELETE FROM flock_views WHERE id = ?1",
-        false => "UPDATE flock_views SET is_active = 0, is_shown = 0 WHERE id = ?1",
+    let sql = if is_done {
+        "DELETE FROM flock_views WHERE id = ?1"
+    } else {
+        "UPDATE flock_views SET is_active = 0, is_shown = 0 WHERE id = ?1"
     };
     db.execute(sql, [view.0])?;
     Ok(is_done)

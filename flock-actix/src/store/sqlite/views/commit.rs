@@ -21,18 +21,21 @@ pub(in crate::store::sqlite) fn with_views(
         return commit();
     }
     let has_triggers = triggers::are_on(db)?;
-    let set_keeping = |is_keeping: bool| match has_triggers {
-        true => {
+    let set_keeping = |is_keeping: bool| {
+        if has_triggers {
             db.prepare_cached("UPDATE flock_view_format SET is_keeping = ?1")?.execute([is_keeping])
+        } else {
+            Ok(0)
         }
-        false => Ok(0),
     };
     set_keeping(true)?;
     let accepted = commit()?;
     set_keeping(false)?;
     for view in catalog::list(db, flock)? {
         let mut rows = Writer::new(db, view.id)?;
-        for (Write { row, changes, .. }, _) in writes.iter().zip(&accepted).filter(|(_, it)| **it) {
+        for (Write { row, changes, .. }, _) in
+            writes.iter().zip(&accepted).filter(|(_, is_accepted)| **is_accepted)
+        {
             match changes.views.rows.get(&view.id) {
                 _ if row.status == Status::Deleted
                     && trash::has_any(db, flock, row.name.as_str())? =>
@@ -43,9 +46,10 @@ pub(in crate::store::sqlite) fn with_views(
                 _ if !view.is_active || row.species != view.species => {}
                 _ if !changes.views.kept.contains(view.id) => rows.gap(&row.name, None)?,
                 Some(new) if new.is_whole => rows.whole(&row.name, &new.sources)?,
-                Some(new) => {
-                    new.sources.iter().try_for_each(|(it, new)| rows.source(&row.name, it, new))?
-                }
+                Some(new) => new
+                    .sources
+                    .iter()
+                    .try_for_each(|(source, new)| rows.source(&row.name, source, new))?,
                 None => {}
             }
         }

@@ -116,7 +116,7 @@ pub(super) fn read(db: &Connection, flock: &str, read: &Read) -> Result<Option<F
         Take::Count => {
             let count: i64 = db
                 .prepare_cached(&format!("SELECT count(*) {rows}"))?
-                .query_row(values, |it| it.get(0))?;
+                .query_row(values, |row| row.get(0))?;
             return Ok(Some(Found { rows: Vec::new(), count: count.cast_unsigned(), missing }));
         }
     };
@@ -161,7 +161,7 @@ pub(super) fn fill(
             db.prepare_cached(sql)?.execute((view.0, filler, from, to, integer(left)))? == 1;
     }
     let mut writer = Writer::new(db, view)?;
-    let rows_in = birds.first().and_then(|it| it.rows_in);
+    let rows_in = birds.first().and_then(|bird| bird.rows_in);
     let mut target = Writer::if_active(db, flock, rows_in.unwrap_or(view))?;
     let fill = |BirdFill { name, basis, rows, .. }: &BirdFill| {
         let holds = match *basis {
@@ -171,7 +171,7 @@ pub(super) fn fill(
         };
         match rows {
             Ok(rows) if holds => {
-                target.iter_mut().try_for_each(|it| it.whole(name, rows))?;
+                target.iter_mut().try_for_each(|target| target.whole(name, rows))?;
                 if rows_in.is_some() {
                     set_claim(db, view, name, None)?;
                 }
@@ -220,7 +220,9 @@ pub(super) fn fill_entries(
     let mut target = Writer::if_active(db, flock, rows_in.unwrap_or(view))?;
     for entry in entries {
         if unchanged.exists((flock, name.as_str(), &entry.key[..], &entry.value[..]))? {
-            target.iter_mut().try_for_each(|it| it.source(name, &entry.key, &entry.rows))?;
+            target
+                .iter_mut()
+                .try_for_each(|target| target.source(name, &entry.key, &entry.rows))?;
         }
     }
     set_claim(db, view, name, *next_claim)

@@ -29,9 +29,12 @@ pub(super) async fn run(output: &Output, wanted: Export) -> Result {
         }
     }
     let summary = format!("exported {}", header.summary());
-    let write_to = async |to: &mut dyn Write| match wanted.plain {
-        true => plain::write(output, &session, &header, to).await,
-        false => write(output, &session, &header, to).await,
+    let write_to = async |to: &mut dyn Write| {
+        if wanted.plain {
+            plain::write(output, &session, &header, to).await
+        } else {
+            write(output, &session, &header, to).await
+        }
     };
     let Some(path) = named(&wanted.file) else {
         write_to(&mut io::stdout().lock()).await?;
@@ -93,7 +96,8 @@ pub(super) async fn each_item(
     tables: &[Table],
     mut visit: impl FnMut(&str, Item) -> Result,
 ) -> Result {
-    let rows = header.flocks.values().flat_map(|counts| tables.iter().map(|it| counts.of(*it)));
+    let rows =
+        header.flocks.values().flat_map(|counts| tables.iter().map(|table| counts.of(*table)));
     let bar = output.progress("exporting", rows.sum());
     for (flock, counts) in &header.flocks {
         // A store of the first format lacks two of the tables, which count as empty.
@@ -125,7 +129,9 @@ struct PartialFile {
 impl PartialFile {
     fn create(path: &Path) -> Result<Self> {
         let partial = path.with_added_extension("partial");
-        if let Some(taken) = [path, &partial].into_iter().find(|it| it.symlink_metadata().is_ok()) {
+        if let Some(taken) =
+            [path, &partial].into_iter().find(|path| path.symlink_metadata().is_ok())
+        {
             let failure = Code::Refused.because(format!("{} exists", taken.display()));
             return Err(failure.hint("remove it, or choose another name"));
         }

@@ -33,7 +33,10 @@ pub(super) async fn run(output: &Output, wanted: Import) -> Result {
         session.create_inbox(flock).await?;
     }
     let copied = copy(output, &mut input, &session, &header, wanted.accept_damaged).await;
-    copied.map_err(|it| Failure { text: format!("nothing was imported: {}", it.text), ..it })?;
+    copied.map_err(|failure| Failure {
+        text: format!("nothing was imported: {}", failure.text),
+        ..failure
+    })?;
     session.commit().await?;
     let summary = format!("imported {}", header.summary());
     output.result(&json!({ "done": true, "flocks": header.flocks }), summary)
@@ -133,7 +136,7 @@ struct Batch {
 
 impl Batch {
     fn takes(&self, row: &Parsed) -> bool {
-        let is_alike = self.items.first().is_some_and(|it| it.table() == row.item.table());
+        let is_alike = self.items.first().is_some_and(|first| first.table() == row.item.table());
         is_alike
             && self.flock == row.flock
             && self.items.len() < BATCH_ROWS
@@ -158,7 +161,9 @@ impl Batch {
             return Err(Code::Refused.because(text).hint(IF_DAMAGED));
         }
         let written = session.write(&flock, &items).await.map_err(Failure::from);
-        written
-            .map_err(|it| Failure { text: format!("lines {first} to {last}: {}", it.text), ..it })
+        written.map_err(|failure| Failure {
+            text: format!("lines {first} to {last}: {}", failure.text),
+            ..failure
+        })
     }
 }

@@ -84,8 +84,9 @@ impl Input {
     pub(super) fn row(&mut self) -> Result<Option<Parsed>> {
         let Some(text) = self.line(MAX_LINE)? else { return Ok(None) };
         let text = self.checked(text)?;
-        let mut structure =
-            text.bytes().filter(|it| !it.is_ascii_alphanumeric() && !matches!(it, b'+' | b'/'));
+        let mut structure = text
+            .bytes()
+            .filter(|byte| !byte.is_ascii_alphanumeric() && !matches!(byte, b'+' | b'/'));
         if text.len() > MAX_STRUCTURE && structure.nth(MAX_STRUCTURE).is_some() {
             return Err(self.fault("it isn't a row of an export"));
         }

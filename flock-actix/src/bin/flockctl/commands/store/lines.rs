@@ -113,16 +113,16 @@ pub(super) struct Base64(Bytes);
 
 impl Header {
     pub(super) fn new(flocks: BTreeMap<String, Counts>) -> Self {
-        let has_inbox = flocks.values().any(|it| it.inbox_rows > 0);
+        let has_inbox = flocks.values().any(|counts| counts.inbox_rows > 0);
         Self { flock_export: if has_inbox { FORMAT } else { WITHOUT_INBOX }, flocks }
     }
 
     pub(super) fn has_views(&self) -> bool {
-        self.flocks.values().any(|it| it.views > 0)
+        self.flocks.values().any(|counts| counts.views > 0)
     }
 
     pub(super) fn total(&self) -> u64 {
-        self.flocks.values().fold(0, |sum, it| sum.saturating_add(it.total()))
+        self.flocks.values().fold(0, |sum, counts| sum.saturating_add(counts.total()))
     }
 
     /// For example: `hotel (3 birds, 0 entries, 1 receipt)`.
@@ -161,7 +161,9 @@ impl Line {
                 Self::ViewGap { flock, view_id: view.to_string(), name, error }
             }
             Item::InboxRow(InboxRow { id, bird, method, args, inserted_at, setback }) => {
-                let error = setback.filter(|it| it.retry_at.is_none()).map(|it| it.error);
+                let error = setback
+                    .filter(|failure| failure.retry_at.is_none())
+                    .map(|failure| failure.error);
                 let key = Base64(Bytes::copy_from_slice(&id.key));
                 Self::InboxRow { flock, bird, method, args, key, inserted_at, error }
             }
@@ -207,7 +209,7 @@ impl Line {
                 let key = key.0[..]
                     .try_into()
                     .map_err(|_| "the key of an inbox row must have 16 bytes")?;
-                let setback = error.filter(|it| !it.is_empty());
+                let setback = error.filter(|error| !error.is_empty());
                 let setback = setback.map(|error| Setback {
                     error,
                     failures: 1,
@@ -244,7 +246,7 @@ impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let bytes = BASE64.decode(String::deserialize(deserializer)?.as_bytes());
         bytes
-            .map(|it| Self(it.into()))
+            .map(|bytes| Self(bytes.into()))
             .map_err(|why| de::Error::custom(format!("bad base64: {why}")))
     }
 }

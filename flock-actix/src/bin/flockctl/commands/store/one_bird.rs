@@ -48,7 +48,7 @@ pub(in crate::commands) fn bird_in_export(
                 if bytes > MAX_BYTES {
                     return Err(input.fault("the bird has more entries than any bird can"));
                 }
-                entries.push([key, value].map(|it| BASE64.encode(&it)));
+                entries.push([key, value].map(|bytes| BASE64.encode(&bytes)));
             }
             Item::Receipt(Piece { name: owner, key, .. }, _) if owner.as_str() == name => {
                 receipts.push(BASE64.encode(&key));
