@@ -1,11 +1,11 @@
-//! Tells which of two instances of a bird has changed its state since they parted.
+//! Tells which of two instances of a bird has changed its state since they diverged.
 //!
-//! Each instance of a species that migrates begins a *branch*: at a snapshot of an earlier instance, or
-//! at what `hatch` has built. A state carries its last branches along. The *common ancestor* of two
-//! states is the snapshot at which the first of them left their last common branch. Without such a
-//! branch, each state is compared with the result of its own `hatch`.
+//! This works like the merge base in Git. Each instance of a species that migrates begins a branch, either at a
+//! snapshot of an earlier instance or at the state that `hatch` has built. A state carries its last branches along.
+//! The common ancestor of two states is the snapshot at which the first of them left their last common branch.
+//! Without such a branch, each state is compared with the result of its own `hatch`.
 //!
-//! States are compared by their digests. Counting messages would take reads for changes.
+//! States are compared by their digests. Counting messages instead would mistake reads for changes.
 
 use serde::{Deserialize, Serialize};
 
@@ -75,8 +75,8 @@ impl Ancestry {
     }
 }
 
-/// One of the states between which a heal chooses.
-pub(crate) struct Candidate {
+/// The state of one instance. After a partition, one such state is chosen to survive.
+pub(crate) struct CandidateState {
     ancestry: Ancestry,
     digest: Option<StateDigest>,
     was_frozen: bool,
@@ -86,11 +86,11 @@ pub(crate) struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Verdict {
     pub(crate) rival_wins: bool,
-    /// How the other state has changed.
+    /// The changes of the losing state, which are lost.
     pub(crate) lost: Difference,
 }
 
-impl Candidate {
+impl CandidateState {
     /// Without a snapshot, the state counts as changed.
     pub(crate) fn new(ancestry: Ancestry, snapshot: Option<&[u8]>) -> Self {
         Self { ancestry, digest: snapshot.map(StateDigest::of), was_frozen: false }
@@ -130,7 +130,7 @@ impl Candidate {
             .is_some_and(|last| earlier.any(|branch| branch.id == last.id))
     }
 
-    /// How this state has changed since it parted from `other`.
+    /// How this state has changed since it diverged from `other`.
     fn change_beside(&self, other: &Self) -> Difference {
         for (at, branch) in self.ancestry.branches.iter().enumerate().rev() {
             let mut others = other.ancestry.branches.iter();

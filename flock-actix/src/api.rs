@@ -5,7 +5,7 @@
 //! - `bulk`: starts, stops or revives many birds with one call.
 //! - `stored`: stops, deletes and lists the birds that a store keeps. `repairs`: visits and patches them.
 //! - `request`: the type of the requests to start, stop or revive birds.
-//! - `info`: reports on birds and nests. `late_wakes`: finds a bird that has just woken elsewhere.
+//! - `info`: reports on birds and nests. `recent_wakes`: finds a bird that has just woken elsewhere.
 //! - `losses`: tells when a bird has lost its state.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
 //! - `topic`: publishes and subscribes by name.
@@ -18,12 +18,12 @@ pub(crate) mod builder;
 pub(crate) mod bulk;
 pub(crate) mod flock;
 pub(crate) mod info;
-mod late_wakes;
 pub(crate) mod leave;
 pub(crate) mod losses;
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;
+mod recent_wakes;
 pub(crate) mod repairs;
 pub(crate) mod request;
 mod stored;

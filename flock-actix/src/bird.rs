@@ -215,8 +215,9 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// struct there. It goes silently with its holder: an `Option` that becomes `None`, a removed entry or
     /// element, or another variant.
     ///
-    /// In these cases its place is lost. The commit then keeps a copy of the old value, and the nest reports
-    /// [`Problem::FieldDropped`](crate::Problem::FieldDropped), unless the field is nil or an empty collection:
+    /// In the following cases, Flock can't tell where to put the field back. The commit then keeps a copy of the old
+    /// value, and the nest reports [`Problem::FieldDropped`](crate::Problem::FieldDropped), unless the field is nil
+    /// or an empty collection:
     ///
     /// - It is in an element of a list, a set or a tuple, and that element changes or has an equal.
     /// - [`StoredMap::insert`](crate::StoredMap::insert) replaces its entry, or the value is
@@ -524,40 +525,40 @@ macro_rules! bird {
         let _ = <$crate::__private::Probe<()>>::$constant;
         <$crate::__private::Probe<$of>>::$constant
     }};
-    (@habit migrates) => {
+    (@option migrates) => {
         const MIGRATION: Option<$crate::__private::Migration<Self>> =
             Some($crate::__private::Migration::new());
     };
-    (@habit durable) => {
+    (@option durable) => {
         const DURABLE: bool = true;
     };
-    (@habit rehatches) => {
+    (@option rehatches) => {
         const REHATCHES: bool = true;
     };
-    (@habit supervised) => {
+    (@option supervised) => {
         const RESTART: ::core::option::Option<$crate::__private::Restart<Self>> =
             Some($crate::__private::actix::dev::ContextFut::restart);
     };
-    (@habit fenced) => {
+    (@option fenced) => {
         const FENCED: bool = true;
     };
     (@marker durable $b:ty) => {
         impl $crate::Durable for $b {}
     };
     (@marker $other:ident $b:ty) => {};
-    ($b:ty $(, $habit:ident)* { $($rest:tt)* }) => {
-        $crate::bird!(@bird $b, $crate::__private::last_segment(stringify!($b)), [$($habit)*],
+    ($b:ty $(, $option:ident)* { $($rest:tt)* }) => {
+        $crate::bird!(@bird $b, $crate::__private::last_segment(stringify!($b)), [$($option)*],
             { $($rest)* });
     };
-    ($b:ty as $species:literal $(, $habit:ident)* { $($rest:tt)* }) => {
-        $crate::bird!(@bird $b, $species, [$($habit)*], { $($rest)* });
+    ($b:ty as $species:literal $(, $option:ident)* { $($rest:tt)* }) => {
+        $crate::bird!(@bird $b, $species, [$($option)*], { $($rest)* });
     };
-    ($b:ty as $now:literal formerly $first:literal $(formerly $also:literal)* $(, $habit:ident)*
+    ($b:ty as $now:literal formerly $first:literal $(formerly $also:literal)* $(, $option:ident)*
         { $($rest:tt)* }) => {
-        $crate::bird!(@bird $b, $first, now $now $(also $also)*, [$($habit)*], { $($rest)* });
+        $crate::bird!(@bird $b, $first, now $now $(also $also)*, [$($option)*], { $($rest)* });
     };
     // `#[species]` enters here, and appends the handlers of its methods.
-    (@bird $b:ty, $species:expr, $(now $now:literal $(also $also:literal)*,)? [$($habit:ident)*],
+    (@bird $b:ty, $species:expr, $(now $now:literal $(also $also:literal)*,)? [$($option:ident)*],
         { $($m:ty $(as $name:literal $(alias $alias:literal)*)?),* $(,)? } $($methods:tt)*) => {
         impl $crate::__private::SpeciesInfo for $b {
             const SPECIES: &'static str = $species;
@@ -567,7 +568,7 @@ macro_rules! bird {
             )?
             const ID_PREFIX: ::core::option::Option<&'static str> =
                 $crate::bird!(@probe $b, ID_PREFIX);
-            $($crate::bird!(@habit $habit);)*
+            $($crate::bird!(@option $option);)*
             const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
             const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
             const TRY_CHIRP: fn(&$crate::__private::actix::Addr<Self>) -> bool =
@@ -586,7 +587,7 @@ macro_rules! bird {
                 $($methods)*
             ];
         }
-        $($crate::bird!(@marker $habit $b);)*
+        $($crate::bird!(@marker $option $b);)*
         impl $crate::Hears<$crate::Chirp> for $b {
             const NAME: &'static str = "flock.chirp";
             const ID: $crate::__private::MessageId =

@@ -3,13 +3,13 @@
 // For contributors:
 //
 // - `scan`: reads the store page by page.
-// - `examination`: judges what one bird has stored.
-// - `rereading`: finds a default or an upgrade that varies.
-// - `reader`: the types of one species.
-// - `views`: what becomes of each view.
+// - `bird_check`: checks the stored values of one bird.
+// - `rereading`: finds a default or an upgrade that gives another value each time.
+// - `reader`: decodes the stored values of one species.
+// - `views`: what a deploy does to each view.
 // - `report`: what was found.
 
-mod examination;
+mod bird_check;
 pub(crate) mod reader;
 mod report;
 mod rereading;
@@ -35,10 +35,9 @@ use crate::versions::{OldState, rollback};
 /// A check that hasn't begun. Await it on a tokio runtime.
 ///
 /// It decodes each stored state, entry, item, argument, reminder, job and outbox message, and runs their
-/// [upgrades](crate::Versioned) in memory, there and back. It compares each changed view with its stored
-/// rows. It hatches no bird, so it learns the types of states and maps
-/// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state),
-/// [`map`](Self::map) and [`log`](Self::log).
+/// [upgrades](crate::Versioned) and downgrades in memory. It compares each changed view with its stored
+/// rows. It hatches no bird, so it learns the types of states and maps from `#[derive(Hatch)]`. For a species
+/// without that, name them with [`state`](Self::state), [`map`](Self::map) and [`log`](Self::log).
 ///
 /// It also decodes the checkpoints of each job that [declares their type](crate::jobs::Job::CHECKPOINT).
 ///
@@ -138,7 +137,7 @@ impl Check {
         let mut build = self.build.map_err(refusal)?;
         let lacking = || refusal("the check needs a store; call `Builder::store`".to_owned());
         let store = self.store.ok_or_else(lacking)?.into_store()?;
-        scan::patiently(|| store.open_for_reading()).await?;
+        scan::with_retries(|| store.open_for_reading()).await?;
         // The scan reports a store whose views can't be read.
         if let Ok(views) = widening::fit(&build.views, &*store, &self.flock).await {
             build.views = views;

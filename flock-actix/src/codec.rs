@@ -12,13 +12,14 @@
 //!
 //! - `format`: the format's marker bytes, limits and errors.
 //! - `write`: encodes messages and answers. `read`: decodes all values. `convert`: decodes a value as another type.
-//! - `kept`: encodes the values that nests store.
+//! - `storable`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
-//! - `likeness`: tells whether two encoded states are the same. `patch`: merges JSON into one.
+//! - `state_digest`: tells whether two encoded states are the same. `patch`: merges JSON into one.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
-//! - `unknown`: keeps such fields when the value is written again. `value_type`: a type without its name.
-//! - `supplied`: finds the fields that a default or an upgrade has supplied.
+//! - `unknown`: keeps such fields when the value is written again.
+//! - `value_type`: decodes values without naming their type.
+//! - `supplied`: finds the fields whose values come from a default or an upgrade.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
 pub(crate) mod as_json;
@@ -26,12 +27,12 @@ mod convert;
 mod digest;
 mod floats;
 mod format;
-mod kept;
-mod likeness;
 mod loss;
 mod merge;
 mod patch;
 mod read;
+mod state_digest;
+mod storable;
 mod supplied;
 #[cfg(test)]
 mod tests;
@@ -48,14 +49,16 @@ pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
 pub(crate) use crate::codec::digest::{digest, field_digests};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
-pub(crate) use crate::codec::kept::{Kept, encode_and_read_back, encode_args, keep};
-pub(crate) use crate::codec::likeness::{Difference, StateDigest};
-pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
+pub(crate) use crate::codec::loss::{Loss, Rename, SuspectPayload, decode_embedded};
 pub(crate) use crate::codec::merge::with_fields_of;
 pub(crate) use crate::codec::patch::Merge;
-pub(crate) use crate::codec::read::notes::{Doubts, Watch};
+pub(crate) use crate::codec::read::notes::{HintCollector, LossHints};
 pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};
+pub(crate) use crate::codec::state_digest::{Difference, StateDigest};
+pub(crate) use crate::codec::storable::{
+    StorableValue, encode_and_read_back, encode_args, encode_for_storage,
+};
 pub(crate) use crate::codec::supplied::Supplied;
 pub(crate) use crate::codec::unknown::{Merged, Unknown};
 pub(crate) use crate::codec::value_type::ValueType;

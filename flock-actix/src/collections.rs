@@ -38,19 +38,19 @@ pub(crate) fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) 
 }
 
 fn swaps_that_sort(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, usize)> {
-    // For each place, where the item that belongs there comes from.
+    // For each position, where the item that belongs there comes from.
     let mut sources = Vec::from_iter(0..len);
     sources.sort_by(|a, b| compare(*a, *b));
     let mut swaps = Vec::new();
     for start in 0..len {
-        // Moves the item at `start` along its cycle. A finished place becomes its own source.
-        let mut place = start;
-        while sources[place] != start {
-            let source = std::mem::replace(&mut sources[place], place);
-            swaps.push((place, source));
-            place = source;
+        // Moves the item at `start` along its cycle. A finished position becomes its own source.
+        let mut position = start;
+        while sources[position] != start {
+            let source = std::mem::replace(&mut sources[position], position);
+            swaps.push((position, source));
+            position = source;
         }
-        sources[place] = place;
+        sources[position] = position;
     }
     swaps
 }

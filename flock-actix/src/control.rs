@@ -6,10 +6,10 @@
 //! - `pending_requests`: the requests that the core hasn't answered yet.
 //! - `events`: distributes events to the log and to readers.
 //! - `directory`: passes the store's table of nests to the core and the links.
-//! - `lost_store`: leaves the durable birds to other nests while only this one can't use the store.
-//! - `registry_news`: tells that a bird may have fallen asleep, on any nest.
+//! - `lost_store`: hands the durable birds to other nests while this nest is the only one that can't use the store.
+//! - `registry_changes`: tells that a bird may have fallen asleep, on any nest.
 //! - `loss_watches`: finds out when birds lose their states. `epoch_server`: answers its questions.
-//! - `reunion`: notices that a partition begins to heal.
+//! - `partition_heal`: notices that a partition begins to heal.
 //! - `revivals`: revives grounded birds after a pause.
 //! - `status`: what health checks need to know about the core.
 
@@ -20,8 +20,8 @@ pub(crate) mod events;
 pub(crate) mod loss_watches;
 pub(crate) mod lost_store;
 pub(crate) mod nest_actor;
+pub(crate) mod partition_heal;
 mod pending_requests;
-mod registry_news;
-pub(crate) mod reunion;
+mod registry_changes;
 pub(crate) mod revivals;
 pub(crate) mod status;

@@ -12,23 +12,23 @@
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
-//! - `capacity`: raises a mailbox. `backlogs`: sends a raised mailbox after its bird.
+//! - `capacity`: enlarges a mailbox. `backlogs`: forwards the messages of an enlarged mailbox when its bird moves.
 //! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
 //! - `decode`: binds the references in messages and answers to this nest.
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
-//! - `builds`: moves a bird to a build of the program that can read its message whole.
+//! - `builds`: moves a bird to a build of the program that can decode all of its message.
 //! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
-//! - `tries`: the messages of transactions that don't wait for a held bird.
+//! - `hold_state`: whether a transaction holds a bird, and the two messages that don't wait for such a bird.
 //! - `service`: calls to a nest itself, and the interface of the layer that answers them.
 //! - `recipients`: messages to plain actors on other nests, and to groups.
 //!
 //! When something goes wrong:
 //!
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
-//! - `ageing`: the entries without an instance, which `deadlines` checks.
+//! - `inactive_entries`: the entries without an instance, which `deadlines` checks.
 //! - `relay`: forwards calls between other nests. `forwarded`: tracks them.
-//! - `unproven`: sends back the calls of members that may have another store.
+//! - `unproven`: sends back the calls of members that haven't yet proved that they share this nest's store.
 //!
 //! Birds:
 //!
@@ -39,15 +39,15 @@
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
-//! - `epoch`: since when a bird has kept its state.
+//! - `epoch`: identifies the period since a bird last lost its state.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
 //! The nest:
 //!
 //! - `settings`: what the `Builder` has set. `members`: the other nests, and this one's id.
-//! - `stamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
+//! - `timestamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
 //! - `side_thread`: runs user code that belongs to no bird.
-//! - `pulse`: notices that this process was frozen. `gauges`: how long work waits here.
+//! - `freeze_detector`: notices that this process was frozen. `gauges`: how long work waits here.
 //!
 //! For operators:
 //!
@@ -56,7 +56,6 @@
 //! - `dropped_fields`: the stored fields that this build drops.
 //! - `missing_labels`: finds the labels that birds need and no nest has.
 
-mod ageing;
 mod backlogs;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
@@ -79,8 +78,11 @@ pub(crate) mod field_rules;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 mod forwarded;
+pub(crate) mod freeze_detector;
 mod gauges;
 pub(crate) mod handled;
+pub(crate) mod hold_state;
+mod inactive_entries;
 pub(crate) mod inbox;
 pub(crate) mod instances;
 pub(crate) mod losses;
@@ -88,7 +90,6 @@ pub(crate) mod members;
 pub(crate) mod missing_labels;
 pub(crate) mod orders;
 pub(crate) mod pending_calls;
-pub(crate) mod pulse;
 pub(crate) mod receive;
 pub(crate) mod recipients;
 mod relay;
@@ -100,10 +101,9 @@ pub(crate) mod settings;
 pub(crate) mod shutdown;
 pub(crate) mod side_thread;
 pub(crate) mod species;
-pub(crate) mod stamps;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
-pub(crate) mod tries;
+pub(crate) mod timestamps;
 mod unproven;
 
 use std::collections::VecDeque;
@@ -113,26 +113,26 @@ use std::sync::{Arc, Mutex, OnceLock};
 use actix::Recipient;
 use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
 
-use crate::delivery::ageing::Ageing;
 use crate::delivery::backlogs::Backlogs;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::envelope::WaitingBytes;
 use crate::delivery::forwarded::Forwarded;
+use crate::delivery::freeze_detector::FreezeDetector;
+use crate::delivery::inactive_entries::InactiveEntries;
 use crate::delivery::instances::{Instances, StartInstances};
 use crate::delivery::losses::Losses;
 use crate::delivery::members::Members;
 use crate::delivery::pending_calls::PendingCalls;
-use crate::delivery::pulse::Pulse;
 use crate::delivery::send::Parked;
 use crate::delivery::service::Service;
 use crate::delivery::settings::Settings;
 use crate::delivery::shutdown::Shutdown;
 use crate::delivery::side_thread::SideThread;
 use crate::delivery::species::{Species, SpeciesTable};
-use crate::delivery::stamps::Stamps;
 use crate::delivery::stored_names::BirdStore;
-use crate::delivery::unproven::Unproven;
+use crate::delivery::timestamps::Timestamps;
+use crate::delivery::unproven::UnprovenMembers;
 use crate::memory::Budget;
 use crate::overload::shedder::Shedder;
 use crate::runtime::clock::Clock;
@@ -149,16 +149,16 @@ pub(crate) struct DataPlane {
     pub(crate) nest: Arc<dyn NestHandle>,
     pub(crate) wall: Clock,
     pub(crate) members: Members,
-    pub(crate) stamps: Stamps,
+    pub(crate) timestamps: Timestamps,
     pub(crate) shutdown: Shutdown,
     pub(crate) side: SideThread,
     pub(crate) losses: Losses,
     pub(crate) recipients: recipients::Recipients,
     forwarded: Forwarded,
-    pub(crate) pulse: Pulse,
+    pub(crate) freeze_detector: FreezeDetector,
     pub(crate) epochs: epoch::Epochs,
     pub(crate) memory: Arc<Budget>,
-    /// Set if this nest sheds a rush.
+    /// Set if this nest sheds load.
     pub(crate) shedder: Option<Arc<Shedder>>,
     pub(crate) gauges: gauges::Gauges,
     pub(crate) table: BirdTable,
@@ -176,10 +176,10 @@ pub(crate) struct DataPlane {
     pub(crate) backlogs: Backlogs,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
-    ageing: Ageing,
+    inactive_entries: InactiveEntries,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
-    pub(crate) unproven: Unproven,
+    pub(crate) unproven: UnprovenMembers,
     pub(crate) stats: stats::Stats,
     pub(crate) builds: builds::Builds,
     pub(crate) dropped_fields: dropped_fields::DroppedFields,
@@ -212,13 +212,13 @@ impl DataPlane {
             nest,
             wall,
             members: Members::new(view),
-            stamps: Stamps::default(),
+            timestamps: Timestamps::default(),
             shutdown: Shutdown::default(),
             side: SideThread::default(),
             losses: Losses::default(),
             recipients: Default::default(),
             forwarded: Forwarded::default(),
-            pulse: Pulse::default(),
+            freeze_detector: FreezeDetector::default(),
             epochs: Default::default(),
             table: BirdTable::new(),
             links: OnceLock::new(),
@@ -230,9 +230,9 @@ impl DataPlane {
             parked: Mutex::default(),
             backlogs: Backlogs::default(),
             waiting_bytes: WaitingBytes::default(),
-            ageing: Ageing::new(),
+            inactive_entries: InactiveEntries::new(),
             waiting: AtomicUsize::new(0),
-            unproven: Unproven::default(),
+            unproven: UnprovenMembers::default(),
             stats: stats::Stats::default(),
             builds: Default::default(),
             dropped_fields: Default::default(),
@@ -257,7 +257,7 @@ impl DataPlane {
 
     #[inline]
     pub(crate) fn hlc(&self) -> Hlc {
-        self.stamps.own()
+        self.timestamps.own()
     }
 
     #[inline]

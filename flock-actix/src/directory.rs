@@ -10,12 +10,12 @@
 //!
 //! - `listing`: what one reading of the table shows.
 //! - `row_id`: what the id of a row says about its nest.
-//! - `standing`: whether the nests of the store have accepted this one.
-//! - `upkeep`: reports renewals and expiry that fail.
+//! - `acceptance`: whether the nests of the store have accepted this one.
+//! - `upkeep`: reports failures to renew this nest's row, and to remove expired data.
 
+pub(crate) mod acceptance;
 mod listing;
 pub(crate) mod row_id;
-pub(crate) mod standing;
 mod upkeep;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,8 +26,8 @@ use flock_proto::NestName;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::directory::acceptance::Acceptance;
 pub(crate) use crate::directory::listing::Listing;
-use crate::directory::standing::Standing;
 use crate::directory::upkeep::Upkeep;
 use crate::runtime::lock;
 use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture};
@@ -51,7 +51,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// How long a handshake waits for the store. Both nests may wait in turn, and a handshake has 3 s.
 const PROVE_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long a nest that ends waits for the removal of its row. A row that stays does no harm.
+/// How long a nest that shuts down waits for the removal of its row. A row that stays does no harm.
 const WITHDRAW_WITHIN: Duration = Duration::from_secs(1);
 
 /// The longest span for [`Directory::lost_nests`].
@@ -67,7 +67,7 @@ pub(crate) struct Directory {
     entered: OnceLock<Instant>,
     /// When this nest is last known to have written to the store.
     written: Mutex<Instant>,
-    pub(crate) standing: Mutex<Standing>,
+    pub(crate) acceptance: Mutex<Acceptance>,
     pub(crate) upkeep: Mutex<Upkeep>,
     /// Whether the row was withdrawn. Locked during each write, so that no renewal overtakes the
     /// withdrawal.
@@ -88,10 +88,10 @@ pub(crate) struct Directory {
 
 /// Whether a peer's row is in this nest's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proof {
+pub(crate) enum StoreProof {
     Found,
     Missing,
-    /// The store is away or slow, or the row has yet to be renewed.
+    /// The store is unavailable or slow, or the row has yet to be renewed.
     Postponed,
 }
 
@@ -103,7 +103,7 @@ impl Directory {
             row,
             entered: OnceLock::new(),
             written: Mutex::new(Instant::now()),
-            standing: Mutex::default(),
+            acceptance: Mutex::default(),
             upkeep: Mutex::default(),
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
@@ -145,12 +145,12 @@ impl Directory {
         *known = members;
     }
 
-    /// Notes that the store has just taken a write of this nest.
+    /// Notes that a write of this nest has just succeeded.
     pub(crate) fn note_write(&self) {
         *lock(&self.written) = Instant::now();
     }
 
-    /// The time since the store has last taken a write of this nest, which tries every two seconds.
+    /// The time since this nest's last successful write to the store. It attempts one every two seconds.
     pub(crate) fn unwritten_for(&self) -> Duration {
         lock(&self.written).elapsed()
     }
@@ -192,7 +192,7 @@ impl Directory {
     /// Renews this nest's row, reads the table and removes old rows, for ever. Passes each reading
     /// to `on_listing`.
     pub(crate) async fn maintain(&self, mut on_listing: impl FnMut(&Listing)) {
-        // Only at debug level. An absent store is reported by the commits that it delays.
+        // Only at debug level. If the store is unavailable, the commits that wait for it report that.
         let log = |result: Result<(), StoreError>| {
             if let Err(error) = result {
                 tracing::debug!(%error, "can't use the store's table of nests");
@@ -231,15 +231,16 @@ impl Directory {
     /// Looks for the row with this id. Needs [`maintain`](Self::maintain) to run, but doesn't call
     /// the store itself, so the control thread may await it.
     ///
-    /// Unless the check `is_mutual`, the row must have been written since this nest started.
-    pub(crate) async fn prove(&self, id: u64, is_mutual: bool) -> Proof {
+    /// `is_mutual` says that the peer also checks for this nest's row. If it doesn't, its row must have been
+    /// written since this nest started.
+    pub(crate) async fn prove(&self, id: u64, is_mutual: bool) -> StoreProof {
         let is_found = || match (self.listing(), self.entered.get()) {
             (listing, _) if is_mutual => listing.has(id),
             (listing, Some(&entered)) => listing.written_after(entered).any(|row| row.id == id),
             (_, None) => false,
         };
         if is_found() {
-            return Proof::Found;
+            return StoreProof::Found;
         }
         // Only a reading that begins now counts. The row may be younger than the one in progress.
         let begun = self.readings.load(Ordering::SeqCst);
@@ -255,9 +256,9 @@ impl Directory {
             }
         };
         match timeout(PROVE_WITHIN, next).await {
-            _ if is_found() => Proof::Found,
-            Ok(true) if !self.listing().has(id) => Proof::Missing,
-            _ => Proof::Postponed,
+            _ if is_found() => StoreProof::Found,
+            Ok(true) if !self.listing().has(id) => StoreProof::Missing,
+            _ => StoreProof::Postponed,
         }
     }
 
@@ -288,7 +289,7 @@ impl Directory {
         let listing = rows.map(|rows| Arc::new(Listing::new(rows, &self.row, begun)));
         if let Ok(listing) = &listing {
             *lock(&self.listing) = listing.clone();
-            lock(&self.standing).on_listing(listing.addresses(), begun);
+            lock(&self.acceptance).on_listing(listing.addresses(), begun);
         }
         *lock(&self.last_reading) = (number, listing.is_ok());
         self.reading_finished.notify_waiters();

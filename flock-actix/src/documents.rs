@@ -33,13 +33,14 @@ pub mod stored;
 #[cfg(feature = "http")]
 pub mod work;
 
-/// One piece of work that fails. A client reads texts where a nest has types: a row of the inbox may have
-/// an invalid name, and a later version may have more kinds.
+/// One piece of work that fails. The type parameters let a client read plain strings where a nest uses its own types:
+/// a row of the inbox may have an invalid name, and a later version may have more kinds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailingWork<Name = String, Kind = String, Awaited = String> {
     pub bird: Name,
     pub kind: Kind,
-    /// The name of the job or the reminder, or the receiver of the message, also if that returns.
+    /// The name of the job or the reminder, or the receiver of the message, also if the message is being returned to
+    /// its sender.
     pub name: String,
     /// Tells it from the bird's other work of its kind: a job's key, a message's number, or a reminder's name.
     pub id: String,

@@ -1,22 +1,22 @@
 //! The engine of durable birds: their state is committed to a store before their answers leave.
 //!
-//! Two types lead into it from `supervision` and `bird`:
+//! `supervision` and `bird` use it through two types:
 //!
-//! - `door::Engine` stands between actix and one instance. Read that file first.
+//! - `engine::Engine` is the interface between actix and one instance. Read that file first.
 //! - `life::stored_bird::StoredBird` loads the row before each instance, and waits for its last commit.
 //!
-//! The way of a call, from the bird's mailbox to the store:
+//! The path of a call, from the bird's mailbox to the store:
 //!
 //! - `calls`: admits a message, recognises the repeat of a keyed call, and holds the answer.
-//! - `turns`: seals what one run of the bird's code has changed, or discards it. Only this folder's
-//!   siblings can reach a *participant* of turns.
+//! - `turns`: seals what one run of the bird's code has changed, or discards it. Each part of a bird that a turn can
+//!   change is a participant of turns. Only code within `durable` can reach the participants.
 //! - `storage`: commits the changes of many birds together, and reads rows.
 //!
-//! Each feature has a folder with its API, its stored form, its participant and its runner:
+//! Each feature has a folder with its API, its stored form, its participant and the code that runs its work:
 //!
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
 //! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`, `unique_values`.
-//! - `absence`: the users whom a bird expects. It keeps them as reminders.
+//! - `absence`: tells a bird when a user whom it expects is absent. The expectations are stored as reminders.
 //! - `patches`: an operator's changes to a state or an entry.
 //!
 //! `repair`, `inspector` and `monitor` use a feature only through its module `operators`.
@@ -27,18 +27,20 @@
 //! - `format`: the record, the receipts and the column `wake_at`.
 //! - `sleepers`: finds and wakes the birds that exist only in the store.
 //! - `signals`: Flock's own messages to a bird. `bird_store`: what `delivery` asks of the storage.
-//! - `handle`: what `Hatching` and feeds hold of an engine. `alarm`: the timer of reminders and jobs.
-//! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
+//! - `handle`: the handles through which `Hatching` and feeds reach an engine. `alarm`: the timer of reminders and
+//!   jobs.
+//! - `failing`: a bird's stored work that keeps failing, as operators see it. `retry`: the retry logic that all kinds
+//!   of work share.
 //! - `deaths`: pauses work that kills its process.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
-//! - `strays`: the stored birds that no call reaches. `flags`: birds that operators must look at.
+//! - `unreachable_birds`: the stored birds that no call reaches. `flags`: birds that operators must look at.
 
 pub(crate) mod absence;
 mod alarm;
 mod bird_store;
 pub(crate) mod calls;
 pub(crate) mod deaths;
-pub(crate) mod door;
+pub(crate) mod engine;
 pub(crate) mod failing;
 pub(crate) mod flags;
 pub(crate) mod format;
@@ -56,11 +58,11 @@ pub(crate) mod signals;
 pub(crate) mod sleepers;
 pub(crate) mod state;
 pub(crate) mod storage;
-pub(crate) mod strays;
 mod tasks;
 pub(crate) mod transactions;
 mod turns;
 pub(crate) mod unique_values;
+pub(crate) mod unreachable_birds;
 pub(crate) mod views;
 mod warnings;
 
@@ -70,7 +72,7 @@ use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::tasks::Tasks;
-use crate::durable::views::upkeep::OwnViews;
+use crate::durable::views::maintenance::OwnViews;
 use crate::runtime::threads::Executors;
 
 /// Gives the nest its store, and starts the tasks of the storage and of each feature.
@@ -82,8 +84,8 @@ pub(crate) fn start(
     views: OwnViews,
 ) {
     let tasks = Tasks { plane, core, storage, thread: threads.at(None) };
-    // A single worker loads and commits for itself, and each saves two changes of thread. Among several
-    // workers, one that is blocked must not hold up the others.
+    // With a single worker thread, commits and the reads for hatches run on that thread, which saves two thread
+    // switches for each. With several workers they run elsewhere, so that one blocked worker can't delay the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), tasks.thread);
     views.start(tasks);
     flags::upkeep::start(tasks);

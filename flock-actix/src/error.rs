@@ -49,7 +49,7 @@ pub use crate::error::transactions::{Taken, TransactionRefusal};
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
 
-/// What the reasons why a turn can't be stored say about its effect.
+/// The words with which an error says that a turn couldn't be stored, and has no effect.
 pub(crate) const UNDONE: &str = "the change is undone";
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
@@ -401,8 +401,9 @@ pub enum CallError {
         "the nest that runs the bird has a build in which the bird doesn't accept this message"
     )]
     NotHeard,
-    /// The bird crashed while handling the call. What the handler did before the crash isn't
-    /// undone, except for the last turn's changes to a [`Stored`](crate::Stored) state. The restarted bird handles the other calls in its mailbox.
+    /// The bird crashed while handling the call. What the handler did before the crash isn't undone, except for the
+    /// last turn's changes to a [`Stored`](crate::Stored) state. The restarted bird handles the other calls in its
+    /// mailbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
     /// The bird crashed too often. It isn't restarted until [`Flock::revive`](crate::Flock::revive)
@@ -553,9 +554,9 @@ pub enum CallError {
     /// A [transaction](crate::transactions), or a call within one, is refused. Nothing has changed.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),
-    /// The method of a [keyed call](crate::Outgoing::once) or in a [transaction](crate::transactions) has
-    /// returned an `Err` that may pass. Nothing has changed, and the key is unused. Flock doesn't repeat the
-    /// call, because the cause can last for hours. Repeat it later, with the same key.
+    /// The method of a [keyed call](crate::Outgoing::once) or in a [transaction](crate::transactions) has returned an
+    /// `Err` whose cause may be temporary. Nothing has changed, and the key is unused. Flock doesn't repeat the call,
+    /// because the cause can last for hours. Repeat it later, with the same key.
     ///
     /// That applies to any `Err` that a method returns after Flock has refused it one of these:
     ///

@@ -7,26 +7,26 @@
 
 // For contributors. The files below carry events and presence lists, as `publisher` describes.
 //
-// Uses `delivery`, which knows feeds only as its `Service`.
+// Uses `delivery`, which reaches feeds only through its trait `Service`.
 //
 // On the bird's nest:
 //
 // - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
 // - `presence`: who is present in a feed.
 // - `joining`: handles the call with which a follower begins, and admits or refuses the follower.
-// - `locating`: tells a socket how far the feed is.
+// - `locating`: tells a WebSocket the feed's current position.
 // - `pull_server`: queues the items that another nest pulls.
-// - `departures`: when the flock has last lost a nest.
+// - `departures`: the time at which a nest last left the flock or died.
 // - `row_checks`: makes followed durable birds check their rows after a partition.
 //
 // On the follower's nest:
 //
 // - `pull_client`: pulls from another nest's pull server.
-// - `replica`: this nest's end of a subscription, with one ring of records for all its followers.
+// - `replica`: this nest's end of a subscription, with one ring buffer of records for all its followers.
 // - `follower`: one follower, and how it reads.
 // - `follow_calls`: makes and repeats the calls of the followers.
-// - `pending_joins`: brings such a call together with its cursor in a replica.
-// - `upstream`: what a socket's follower asks of its feed later.
+// - `pending_joins`: matches such a call with its cursor in a replica.
+// - `upstream`: the later requests of a WebSocket's follower to its feed.
 // - `streams`: ends the followers that serve browsers when the web server shuts down.
 //
 // On both:
@@ -81,9 +81,9 @@ use crate::feeds::streams::Streams;
 
 pub use public::*;
 
-/// How long a nest may be missing from this nest's view before it has ever been there. A call can
-/// arrive before the news that its nest has joined.
-const INTRODUCED_WITHIN: Duration = Duration::from_secs(2);
+/// How long a peer that has never been in this nest's member list still counts as alive. Its call can arrive before
+/// the news that it has joined.
+const NEW_PEER_GRACE: Duration = Duration::from_secs(2);
 
 /// All feeds of this nest's birds, and all followers on this nest.
 #[derive(Default)]
@@ -102,7 +102,7 @@ pub(crate) struct Feeds {
     pub(crate) counts: FeedCounts,
 }
 
-/// The figures for metrics.
+/// The counters and gauges for metrics.
 #[derive(Default)]
 pub(crate) struct FeedCounts {
     /// The followers on this nest.
@@ -169,12 +169,13 @@ impl Service for Feeds {
 /// The nest at the other end of a session.
 struct Peer {
     id: NestId,
+    /// The end of [`NEW_PEER_GRACE`]. Reset to zero once the peer has been seen as a member.
     is_gone_after: Time,
 }
 
 impl Peer {
     fn new(id: NestId, now: Time) -> Self {
-        Self { id, is_gone_after: now + INTRODUCED_WITHIN }
+        Self { id, is_gone_after: now + NEW_PEER_GRACE }
     }
 
     /// Whether the nest has left the flock or is known to be dead.

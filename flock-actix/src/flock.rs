@@ -52,14 +52,14 @@ use crate::transport::Links;
 pub struct Flock {
     parts: Arc<NestParts>,
     /// `None` in the handles that birds get, so that a bird doesn't keep its own nest running.
-    keeper: Option<Arc<Keeper>>,
+    shutdown_guard: Option<Arc<ShutdownGuard>>,
 }
 
 /// Shuts the nest down when it is dropped. All handles that keep the nest running share one
-/// `Keeper`.
-struct Keeper(Arc<NestParts>);
+/// `ShutdownGuard`.
+struct ShutdownGuard(Arc<NestParts>);
 
-impl Drop for Keeper {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
         self.0.shut_down();
     }
@@ -71,19 +71,19 @@ impl Flock {
     pub(crate) fn new(parts: NestParts) -> Self {
         let parts = Arc::new(parts);
         let _ = parts.plane.whole.set(Arc::<NestParts>::downgrade(&parts));
-        Self { keeper: Some(Arc::new(Keeper(parts.clone()))), parts }
+        Self { shutdown_guard: Some(Arc::new(ShutdownGuard(parts.clone()))), parts }
     }
 
     /// Makes a handle that doesn't keep the nest running.
-    pub(crate) fn without_keeper(&self) -> Self {
-        Self { parts: self.parts.clone(), keeper: None }
+    pub(crate) fn without_shutdown_guard(&self) -> Self {
+        Self { parts: self.parts.clone(), shutdown_guard: None }
     }
 
     /// Makes such a handle to the nest of a data plane. `None` if that nest is gone.
     #[cfg(feature = "ws")]
     pub(crate) fn of(plane: &DataPlane) -> Option<Self> {
         let parts = plane.whole.get()?.upgrade()?.downcast().ok()?;
-        Some(Self { parts, keeper: None })
+        Some(Self { parts, shutdown_guard: None })
     }
 
     pub(crate) const fn parts(&self) -> &Arc<NestParts> {
@@ -118,7 +118,7 @@ impl Flock {
     /// Waits for the nest's threads to end. Returns at once if the caller is a bird, or runs on one
     /// of these threads, because it would be waiting for itself.
     pub(crate) async fn ended(&self) {
-        if self.keeper.is_some() && !self.parts.threads.are_here() {
+        if self.shutdown_guard.is_some() && !self.parts.threads.are_here() {
             self.parts.ended().await;
         }
     }

@@ -7,7 +7,7 @@
 //! - `hosts`: under which names the page may be opened.
 //! - `actions`: the requests that change the flock.
 //! - `calls`: an operator's call to a bird. `patches`: an operator's change of its values.
-//! - `restores`: kept copies, restores, and taking back an upgrade.
+//! - `restores`: kept copies, restores, and undoing an upgrade.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
 //! - `page/`: the files of the live page.
@@ -69,7 +69,7 @@ impl Flock {
     ///
     /// The scope doesn't keep the nest running.
     pub fn http_scope(&self, path: &str) -> Scope {
-        self.parts().site.clone().mount(self.without_keeper(), path)
+        self.parts().site.clone().mount(self.without_shutdown_guard(), path)
     }
 
     /// Returns the address of the server that [`Builder::http`](crate::Builder::http) has started.

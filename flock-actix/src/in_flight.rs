@@ -2,12 +2,12 @@
 //! answer isn't ready yet.
 //!
 //! - `open_calls`: counts those calls, for an instance that ends.
-//! - `excuses`: whether a crash has interrupted a message that Flock itself repeats.
-//! - `blame`: whether a follower's repeated message has caused a crash.
+//! - `crash_exemptions`: whether a crash has interrupted a message that Flock itself repeats.
+//! - `panic_watch`: whether a follower's repeated message has caused a crash.
 
-pub(crate) mod blame;
-pub(crate) mod excuses;
+pub(crate) mod crash_exemptions;
 mod open_calls;
+pub(crate) mod panic_watch;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -21,13 +21,13 @@ use tokio::sync::{Notify, oneshot};
 use crate::ancestry::Ancestry;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::CallInfo;
+use crate::delivery::freeze_detector::FreezeCount;
 use crate::delivery::inbox::Pick;
-use crate::delivery::pulse::Thaw;
 use crate::delivery::reply::AnswerTo;
 use crate::error::CallError;
-use crate::in_flight::blame::Blame;
-use crate::in_flight::excuses::Excuses;
+use crate::in_flight::crash_exemptions::CrashExemptions;
 use crate::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
+use crate::in_flight::panic_watch::PanicWatch;
 use crate::runtime::tasks::spawn_local;
 
 /// The [`InFlight`] of one instance, created when it is first needed. Most birds never need it,
@@ -40,28 +40,28 @@ pub(crate) type LazyInFlight = OnceCell<Rc<InFlight>>;
 pub(crate) struct InFlight {
     pub(crate) open: OpenCalls,
     /// Whether the instance ended without a crash.
-    gentle: Cell<bool>,
-    cut: Cell<bool>,
+    ended_without_crash: Cell<bool>,
+    is_interrupted: Cell<bool>,
     /// Whether the bird's state may have changed since the last checkpoint. Set when the bird
     /// handles a message or completes an asynchronous answer.
     pub(crate) touched: Cell<bool>,
     /// Which messages the instance still takes while it ends.
     pub(crate) admits: Cell<Admits>,
-    /// When the instance began to hatch. Set only if its species rehatches.
-    pub(crate) thaw: Cell<Thaw>,
-    cut_short: Notify,
+    /// How often the process had been frozen when the instance began to hatch. Set only if its species rehatches.
+    pub(crate) thaw: Cell<FreezeCount>,
+    on_interrupt: Notify,
     /// The task to wake when an asynchronous answer is ready.
     pub(crate) on_answer: Cell<Option<Waker>>,
     /// Snapshots from duplicate instances of this bird, for example from the other side of a
     /// network partition. They are merged before the next message is handled.
     pub(crate) merges: RefCell<Vec<BirdState>>,
-    /// Those that the species hasn't merged, and that may replace its state when this instance has ended.
+    /// The snapshots that the species hasn't merged, and that may replace its state when this instance has ended.
     pub(crate) rivals: RefCell<Vec<BirdState>>,
     /// Set only if the species migrates.
     pub(crate) ancestry: RefCell<Ancestry>,
     /// Set during the first turn of a follower's repeated message.
-    pub(crate) blame: Cell<Option<Rc<Blame>>>,
-    pub(crate) excuses: Excuses,
+    pub(crate) panic_watch: Cell<Option<Rc<PanicWatch>>>,
+    pub(crate) crash_exemptions: CrashExemptions,
 }
 
 /// Which messages an instance takes from its mailbox while it ends.
@@ -71,7 +71,7 @@ pub(crate) enum Admits {
     Nothing,
     /// Only the reminders that were fired at this instance.
     Reminders,
-    /// All but the messages of which a call is still open from an earlier round.
+    /// All but the messages of which a call is still open from an earlier round of `supervision::drain`.
     QuickMessages,
     Everything,
 }
@@ -79,27 +79,27 @@ pub(crate) enum Admits {
 impl InFlight {
     /// Spawns a task that awaits `answer` and passes it to `answer_to`. `guards`, such as the
     /// handler's span, are dropped then.
-    pub(crate) fn follow<R: Serialize + DeserializeOwned + 'static>(
+    pub(crate) fn answer_later<R: Serialize + DeserializeOwned + 'static>(
         self: &Rc<Self>,
         message: MessageId,
         answer: oneshot::Receiver<R>,
         answer_to: AnswerTo<R>,
         guards: impl Sized + 'static,
     ) {
-        let flight = self.begin_call(message);
+        let guard = self.begin_call(message);
         spawn_local(async move {
             let _guards = guards;
-            answer_to.finish(flight.answer(async { answer.await.ok() }).await);
+            answer_to.finish(guard.answer(async { answer.await.ok() }).await);
         });
     }
 
     /// Counts a call with this message as in progress until the returned guard is dropped.
-    pub(crate) fn begin_call(self: &Rc<Self>, message: MessageId) -> Flight {
-        Flight(self.clone(), self.open.begin(message))
+    pub(crate) fn begin_call(self: &Rc<Self>, message: MessageId) -> InFlightGuard {
+        InFlightGuard(self.clone(), self.open.begin(message))
     }
 
     /// Like [`Self::begin_call`], for work that isn't a call.
-    pub(crate) fn begin(self: &Rc<Self>) -> Flight {
+    pub(crate) fn begin(self: &Rc<Self>) -> InFlightGuard {
         self.begin_call(NO_MESSAGE)
     }
 
@@ -115,7 +115,7 @@ impl InFlight {
 
     /// Whether the process was frozen since the instance began to hatch.
     pub(crate) fn was_frozen(&self, entry: &BirdEntry) -> bool {
-        entry.home.pulse.thaw(entry.home.now()) != self.thaw.get()
+        entry.home.freeze_detector.freeze_count(entry.home.now()) != self.thaw.get()
     }
 
     /// Whether an ending instance takes this message. `is_firing` says if it is a fired reminder.
@@ -124,7 +124,8 @@ impl InFlight {
             Admits::Nothing => Pick::Stop,
             _ if is_firing => Pick::Take,
             Admits::Reminders => Pick::Skip,
-            // The sender of a cast can't wait for it, and relies on its order.
+            // Casts must keep their order, and their sender can't wait for one before it sends the next. So nothing
+            // may overtake a cast.
             Admits::QuickMessages if self.open.is_slow(info.message) => {
                 if info.is_call {
                     Pick::Skip
@@ -139,49 +140,49 @@ impl InFlight {
     /// Records that the instance ended without a crash. Callers whose answers are lost from now on
     /// get `Interrupted` instead of `Crashed`.
     pub(crate) fn ended(&self) {
-        self.gentle.set(true);
+        self.ended_without_crash.set(true);
     }
 
     /// Takes [`Self::ended`] back, because a supervised actor starts again.
     pub(crate) fn resumed(&self) {
-        self.gentle.set(false);
+        self.ended_without_crash.set(false);
     }
 
     /// Fails all calls in progress with `Interrupted`.
-    pub(crate) fn cut(&self) {
-        self.gentle.set(true);
-        self.cut.set(true);
-        self.cut_short.notify_waiters();
+    pub(crate) fn interrupt_calls(&self) {
+        self.ended_without_crash.set(true);
+        self.is_interrupted.set(true);
+        self.on_interrupt.notify_waiters();
     }
 }
 
 /// A guard that counts one call as in progress.
-pub(crate) struct Flight(Rc<InFlight>, GroupId);
+pub(crate) struct InFlightGuard(Rc<InFlight>, GroupId);
 
-impl Flight {
-    /// Waits for the call's answer, unless the instance cuts its calls short. `sent` resolves to
-    /// `None` if the handler was dropped.
+impl InFlightGuard {
+    /// Waits for the call's answer, unless the instance interrupts its calls. `sent` resolves to `None` if the
+    /// handler was dropped.
     pub(crate) async fn answer<R>(
         &self,
         sent: impl Future<Output = Option<R>>,
     ) -> Result<R, CallError> {
         let Self(in_flight, _) = self;
-        let cut = async {
-            if !in_flight.cut.get() {
-                in_flight.cut_short.notified().await;
+        let interruption = async {
+            if !in_flight.is_interrupted.get() {
+                in_flight.on_interrupt.notified().await;
             }
         };
         tokio::select! {
             biased;
             answer = sent => answer.ok_or_else(|| {
-                if in_flight.gentle.get() { CallError::Interrupted } else { CallError::Crashed }
+                if in_flight.ended_without_crash.get() { CallError::Interrupted } else { CallError::Crashed }
             }),
-            () = cut => Err(CallError::Interrupted),
+            () = interruption => Err(CallError::Interrupted),
         }
     }
 }
 
-impl Drop for Flight {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let Self(in_flight, group) = self;
         in_flight.open.finish(*group);

@@ -4,7 +4,7 @@
 //!
 //! - `report`: the figures of this nest.
 //! - `overview`: combines the reports of all nests.
-//! - `symptom`: a problem as a report has it. `causes` combines those of all nests.
+//! - `symptom`: one nest's problem, in the form that a report carries. `causes` combines those of all nests.
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
 //! - `stored`: what the store keeps about one bird.
@@ -61,9 +61,9 @@ use crate::runtime::tasks::{self, BoxFuture};
 /// How long another nest may take to answer a query.
 const DEADLINE: Duration = Duration::from_millis(500);
 
-/// How long a request for this nest's own client works on the store, before it makes do with a part or
-/// with older figures.
-const STORE_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a request for this nest's own client works on the store, before it returns a partial result or older
+/// figures.
+const STORE_TIME_BUDGET: Duration = Duration::from_secs(1);
 
 /// How long a request waits for a store that doesn't answer. The live page gives up after 5 s.
 pub(crate) const STORE_DEADLINE: Duration = Duration::from_secs(3);
@@ -75,12 +75,12 @@ const MAX_SCANS: usize = 2;
 const MAX_QUERIES: usize = 256;
 
 /// The maximum size of a query or answer in bytes.
-const MAX_POST: usize = 4 << 20;
+const MAX_MESSAGE: usize = 4 << 20;
 
 /// A message between the inspectors of two nests, sent as JSON. The number pairs an answer with its
 /// query.
 #[derive(Serialize, Deserialize)]
-enum Post {
+enum PeerMessage {
     Query(u64, Query),
     Answer(u64, Value),
 }
@@ -99,7 +99,7 @@ pub(crate) enum Query {
     },
     Failing,
     Jobs,
-    /// This and the next four are only for nests that have a store. The lists have names of species.
+    /// This and the next four are only for nests that have a store. Each `Vec<String>` has the names of species.
     Sleepers(birds::Search, Vec<String>),
     StoredCounts(Vec<String>),
     Views,
@@ -116,7 +116,7 @@ pub(crate) enum Query {
 
 /// Why there is no answer from a nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Absent {
+pub(crate) enum NoAnswer {
     #[error("didn't answer in time")]
     Silent,
     #[error("was built without the feature `http`")]
@@ -138,7 +138,7 @@ pub(crate) struct State {
     store_scans: Semaphore,
     stored_counts: Cached<stored_counts::Counts>,
     /// Held during each step of a view's removal, and the pause after it.
-    pub(crate) removal_turn: tokio::sync::Mutex<()>,
+    pub(crate) removal_lock: tokio::sync::Mutex<()>,
     reporter: Arc<tokio::sync::Mutex<report::Reporter>>,
     reports: tokio::sync::Mutex<overview::Reports>,
     /// The nest's weight before the API drained it, or 0 if the API hasn't drained it.
@@ -156,7 +156,7 @@ impl State {
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
             store_scans: Semaphore::new(MAX_SCANS),
             stored_counts: Cached::default(),
-            removal_turn: tokio::sync::Mutex::default(),
+            removal_lock: tokio::sync::Mutex::default(),
             reporter: Arc::default(),
             reports: tokio::sync::Mutex::default(),
             weight: AtomicU32::new(0),
@@ -168,31 +168,31 @@ impl State {
 impl Inspector {
     /// Receives queries and answers from other nests on the data thread, until the thread ends.
     pub(crate) fn listen(self) {
-        let (posts, mut received) = mpsc::channel(4096);
+        let (sender, mut received) = mpsc::channel(4096);
         let Some(thread) = self.flock.plane().side.thread.get().cloned() else { return };
-        let _ = self.flock.core().posts.set(posts);
+        let _ = self.flock.core().posts.set(sender);
         let queries = Arc::new(Semaphore::new(MAX_QUERIES));
         thread.spawn(async move {
             while let Some((from, body)) = received.recv().await {
-                self.on_post(from, &body, &queries);
+                self.on_message(from, &body, &queries);
             }
         });
     }
 
-    fn on_post(&self, from: NestId, body: &[u8], queries: &Arc<Semaphore>) {
-        match (body.len() <= MAX_POST).then(|| serde_json::from_slice(body)) {
-            Some(Ok(Post::Answer(number, answer))) => {
+    fn on_message(&self, from: NestId, body: &[u8], queries: &Arc<Semaphore>) {
+        match (body.len() <= MAX_MESSAGE).then(|| serde_json::from_slice(body)) {
+            Some(Ok(PeerMessage::Answer(number, answer))) => {
                 if let Some(waiting) = lock(&self.state.waiting).remove(&(from, number)) {
                     let _ = waiting.send(answer);
                 }
             }
-            Some(Ok(Post::Query(number, query))) => {
+            Some(Ok(PeerMessage::Query(number, query))) => {
                 let Ok(permit) = queries.clone().try_acquire_owned() else { return };
                 let this = self.clone();
                 tasks::spawn(async move {
                     let answer = tokio::time::timeout(DEADLINE, this.answer(query, true)).await;
                     if let Ok(Some(answer)) = answer {
-                        this.post(from, &Post::Answer(number, answer));
+                        this.send(from, &PeerMessage::Answer(number, answer));
                     }
                     drop(permit);
                 });
@@ -201,8 +201,8 @@ impl Inspector {
         }
     }
 
-    fn post(&self, to: NestId, post: &Post) {
-        if let Ok(body) = serde_json::to_vec(post) {
+    fn send(&self, to: NestId, message: &PeerMessage) {
+        if let Ok(body) = serde_json::to_vec(message) {
             self.flock.plane().nest.submit(Input::Post { to, body: body.into() });
         }
     }
@@ -212,7 +212,7 @@ impl Inspector {
         &self,
         view: &'a View,
         query: impl Fn(NestId) -> Query,
-    ) -> Vec<(&'a Member, Result<T, Absent>)> {
+    ) -> Vec<(&'a Member, Result<T, NoAnswer>)> {
         let ask = |member: &Member| self.ask_for_json(member.id, query(member.id));
         let questions: Vec<_> = view.members().iter().map(ask).collect();
         let answers = join_all(questions).await;
@@ -223,24 +223,24 @@ impl Inspector {
         &self,
         nest: NestId,
         query: Query,
-    ) -> Result<T, Absent> {
+    ) -> Result<T, NoAnswer> {
         parse_answer(self.ask_for_json(nest, query).await)
     }
 
-    fn ask_for_json(&self, nest: NestId, query: Query) -> BoxFuture<'_, Result<Value, Absent>> {
+    fn ask_for_json(&self, nest: NestId, query: Query) -> BoxFuture<'_, Result<Value, NoAnswer>> {
         tasks::erased(async move {
             if nest == self.flock.plane().me() {
-                return self.answer(query, false).await.ok_or(Absent::Silent);
+                return self.answer(query, false).await.ok_or(NoAnswer::Silent);
             }
             let answer = tokio::time::timeout(DEADLINE, self.ask_peer(nest, query)).await;
-            answer.map_err(|_| Absent::Silent)?
+            answer.map_err(|_| NoAnswer::Silent)?
         })
     }
 
     /// Asks a nest with the store, if possible this one. Returns the default if there is none.
     async fn ask_store<T: DeserializeOwned + Default>(&self, query: Query) -> Result<T, String> {
         let plane = self.flock.plane();
-        let nest = self.flock.storage().map(|_| plane.me()).or_else(|| self.keeper(None));
+        let nest = self.flock.storage().map(|_| plane.me()).or_else(|| self.durable_host(None));
         let Some(nest) = nest else { return Ok(T::default()) };
         let answer =
             tokio::time::timeout(STORE_DEADLINE, self.ask::<Result<T, String>>(nest, query));
@@ -248,10 +248,10 @@ impl Inspector {
         answer.map_err(|why| format!("a nest with the store {why}"))?
     }
 
-    async fn ask_peer(&self, peer: NestId, query: Query) -> Result<Value, Absent> {
+    async fn ask_peer(&self, peer: NestId, query: Query) -> Result<Value, NoAnswer> {
         let features = self.flock.inspect(move |nest| nest.features_of(peer)).await;
-        if !features.ok_or(Absent::Silent)?.has(Features::QUERIES) {
-            return Err(Absent::Unsupported);
+        if !features.ok_or(NoAnswer::Silent)?.has(Features::QUERIES) {
+            return Err(NoAnswer::Unsupported);
         }
         let (answer, answered) = oneshot::channel();
         let number = self.state.next_query.fetch_add(1, Relaxed);
@@ -260,12 +260,12 @@ impl Inspector {
             waiting.retain(|_, answer| !answer.is_closed());
             waiting.insert((peer, number), answer);
         }
-        self.post(peer, &Post::Query(number, query));
+        self.send(peer, &PeerMessage::Query(number, query));
         let core = self.flock.core();
         tokio::select! {
             biased;
-            answer = answered => answer.map_err(|_| Absent::Silent),
-            () = core.closed() => Err(Absent::Silent),
+            answer = answered => answer.map_err(|_| NoAnswer::Silent),
+            () = core.closed() => Err(NoAnswer::Silent),
         }
     }
 
@@ -274,7 +274,7 @@ impl Inspector {
             let (flock, state) = (&self.flock, self.state.clone());
             let view = flock.plane().view();
             let weight = view.member(view.me()).map_or(0, |me| me.weight.max(me.due));
-            let patience = if for_peer { DEADLINE / 3 } else { STORE_PATIENCE };
+            let time_budget = if for_peer { DEADLINE / 3 } else { STORE_TIME_BUDGET };
             Some(match query {
                 Query::Report => {
                     let mut reporter = state.reporter.clone().lock_owned().await;
@@ -289,12 +289,14 @@ impl Inspector {
                     json!(stored::read(flock, name, with_state).await?)
                 }
                 Query::Jobs => json!(jobs::of_nest(flock)),
-                Query::Failing => json!(failing::Share::of(flock)),
+                Query::Failing => json!(failing::FailingSummary::of(flock)),
                 Query::Sleepers(search, species) => {
-                    json!(self.find_sleepers(&search, &species, patience).await)
+                    json!(self.find_sleepers(&search, &species, time_budget).await)
                 }
-                Query::StoredCounts(species) => json!(self.count_stored(species, patience).await),
-                Query::Views => json!(self.list_views(patience).await),
+                Query::StoredCounts(species) => {
+                    json!(self.count_stored(species, time_budget).await)
+                }
+                Query::Views => json!(self.list_views(time_budget).await),
                 Query::Inbox => json!(self.count_inbox().await),
                 Query::FailingRows => json!(self.list_failing_rows().await),
                 Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
@@ -328,6 +330,6 @@ impl Inspector {
     }
 }
 
-fn parse_answer<T: DeserializeOwned>(answer: Result<Value, Absent>) -> Result<T, Absent> {
-    T::deserialize(&answer?).map_err(|_| Absent::Silent)
+fn parse_answer<T: DeserializeOwned>(answer: Result<Value, NoAnswer>) -> Result<T, NoAnswer> {
+    T::deserialize(&answer?).map_err(|_| NoAnswer::Silent)
 }

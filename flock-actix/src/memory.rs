@@ -4,17 +4,18 @@
 //! doesn't shrink when birds sleep, because the allocator keeps what is freed.
 //!
 //! - `correction`: lowers the budget when the process nears its limit.
-//! - `idle_birds`: chooses the birds that sleep early. `uses`: tells the busy ones from those of a scan.
+//! - `idle_birds`: chooses the birds that sleep early. `use_history`: tells hot birds from those that only a scan
+//!   has woken.
 //! - `idle_ends`: lets a leaving nest wait for the birds that are going to sleep.
-//! - `lingering`: further limits for birds that stay awake.
+//! - `awake_limit`: further limits for birds that stay awake.
 //! - `machine`: how much memory the process may use.
 
+mod awake_limit;
 mod correction;
 mod idle_birds;
 mod idle_ends;
-mod lingering;
 mod machine;
-mod uses;
+mod use_history;
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -26,10 +27,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::amounts::Size;
 pub(crate) use crate::memory::correction::Shortage;
-pub(crate) use crate::memory::idle_birds::Candidacy;
-use crate::memory::idle_birds::{Candidates, Requests};
+pub(crate) use crate::memory::idle_birds::EvictionHandle;
+use crate::memory::idle_birds::{Candidates, SleepRequests};
 use crate::memory::idle_ends::IdleEnds;
-pub(crate) use crate::memory::uses::{NOT_WORTH_A_MOVE, Uses};
+pub(crate) use crate::memory::use_history::{NOT_WORTH_A_MOVE, UseHistory};
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
 
@@ -47,8 +48,8 @@ const LAST_PAUSE: Duration = Duration::from_secs(1);
 const HATCHES_WAIT: Duration = Duration::from_secs(1);
 const FREEING_FOR: Duration = Duration::from_millis(500);
 
-/// If no other bird has made room for this long, the regular ones are asked, too.
-const SPARE_REGULARS_FOR: Duration = Duration::from_millis(250);
+/// If no other bird has made room for this long, hot birds are asked to sleep, too.
+const SPARE_HOT_BIRDS_FOR: Duration = Duration::from_millis(250);
 
 /// The nest reports a problem if it is over its budget, and nothing was freed for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(5);
@@ -68,10 +69,10 @@ pub(crate) enum Usage {
 
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
-    /// The budget as it was set, and as the memory of the process has corrected it.
+    /// `nominal` is the budget as it was set. `limit` is the budget in force, which `correction` may have lowered.
     nominal: AtomicUsize,
     limit: AtomicUsize,
-    /// The most that was in use beyond the limit, since the correction has last looked.
+    /// The highest use that has exceeded the limit, since `correction` last measured.
     most_in_excess: AtomicUsize,
     pub(crate) shortage: Mutex<Option<Shortage>>,
     /// Beyond this many candidates, birds stay awake only for the usual idle time.
@@ -142,9 +143,13 @@ impl Budget {
         self.used.iter().map(|bytes| bytes.load(Relaxed)).sum()
     }
 
-    /// Lets the bird of this task be asked to sleep early.
-    pub(crate) fn enlist(&self, task: &std::task::Waker, uses: Option<Arc<Uses>>) -> Candidacy {
-        self.candidates.enlist(task, uses)
+    /// Registers the bird of this task as a candidate for eviction, so that it may be asked to sleep early.
+    pub(crate) fn register(
+        &self,
+        task: &std::task::Waker,
+        uses: Option<Arc<UseHistory>>,
+    ) -> EvictionHandle {
+        self.candidates.register(task, uses)
     }
 
     /// Resolves when another bird may hatch. Birds could otherwise wake faster than others can save.
@@ -168,7 +173,7 @@ impl Budget {
 
     /// Asks idle birds to sleep whenever the budget is exceeded, for ever.
     pub(crate) async fn enforce(self: Arc<Self>, clock: Clock) {
-        let mut requests = Requests::default();
+        let mut requests = SleepRequests::default();
         loop {
             self.is_exceeded.notified().await;
             let (mut progress, mut is_reported) = (Instant::now(), false);
@@ -177,7 +182,7 @@ impl Budget {
                     progress = Instant::now();
                 }
                 *lock(&self.progress) = Some(progress);
-                let spares_at = (progress.elapsed() < SPARE_REGULARS_FOR).then(|| clock.now());
+                let spares_at = (progress.elapsed() < SPARE_HOT_BIRDS_FOR).then(|| clock.now());
                 // A little more than needed, so that not each hatch causes a search.
                 requests.ask(&self.candidates, excess + self.limit() / 64, spares_at);
                 if let Some(used) = self.lasting_excess().filter(|_| !is_reported) {

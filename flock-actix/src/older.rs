@@ -1,13 +1,13 @@
 //! What this crate has only for older releases. `older.rs` in `flock-proto` has the rest.
 //!
-//! Only the codecs use the spellings below: the rest of the crate sees typed values. The rules for
-//! a flock of several releases are these:
+//! Only the codecs use the encodings below: the rest of the crate sees typed values. The rules for a flock of several
+//! releases are these:
 //!
 //! | release | rule | where |
 //! |---|---|---|
 //! | 0.1.0 | Calls start and wake no birds, so idle birds keep running. Labels are refused, and not checked. | the callers of [`may_include_0_1_0`] |
 //! | 0.1.0 | Payloads have the plain format, and a value that it would change is refused. | the callers of [`all_read_extended`], [`reads_extended`] and [`check_plain`] |
-//! | 0.1.0 | Arguments and states have the plain format whenever it can carry them, for a rollback. | `codec/kept.rs` |
+//! | 0.1.0 | Arguments and states have the plain format whenever it can carry them, for a rollback. | `codec/storable.rs` |
 //! | 0.1.0 | A call that is already encoded in the extended format fails with `Overloaded`. | `Envelope::with_body` |
 //! | 0.1.0 | Some errors share a code. | [`NOT_HATCHED`] and [`OLD_NESTS`] in `error/wire.rs` |
 //! | 0.1.0 | A test can make a nest announce itself as this release. | the callers of [`poses_as_0_1_0`] |

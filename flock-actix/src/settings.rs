@@ -40,8 +40,8 @@ pub(crate) const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 /// The upper limit of `keep_keys_for` and `keep_copies_for`.
 pub(crate) const MAX_KEY_DAYS: u64 = 100 * 365;
 
-/// The upper limit of `deliver_within`. It is well below the time for which receivers remember a
-/// letter.
+/// The upper limit of `deliver_within`. It is well below the time for which receivers remember an outbox message
+/// that they have handled.
 pub(crate) const MAX_DELIVERY_DAYS: u64 = 7;
 
 settings! {

@@ -17,9 +17,9 @@
 //! of the version that was read, whatever the clocks and the policy, and the loser reads the row again.
 //! That is slow if both keep writing; `Policy::Majority` avoids it.
 //!
-//! A nest is in doubt while it can't reach a member, and for 5 s after a heal or a pause of its process.
-//! Its birds then compare their rows before they handle messages, which costs one read of the store. If a
-//! machine is gone for good, `Flock::forget` ends the doubt; otherwise it lasts an hour. Nests that don't
+//! A nest can't rule out a second instance while it can't reach a member, and for 5 s after a heal or a pause of its
+//! process. Its birds then compare their rows before they handle messages, which costs one read of the store. If a
+//! machine is gone for good, `Flock::forget` ends these checks; otherwise they go on for an hour. Nests that don't
 //! know of each other at all notice that within 3 s, and may answer reads from old state until then.
 //!
 //! # Starts and stops
@@ -33,8 +33,8 @@
 //!   the store fails.
 //! - `stop` wakes a sleeping bird in order to stop it. Stop durable birds from a nest that has the store:
 //!   other nests don't find a sleeping bird, and don't reach the row of one that is grounded or moving.
-//! - After a `delete` has timed out, the bird may be stopped or erased, and a commit that had begun may
-//!   land within 5 s.
+//! - After a `delete` has timed out, the bird may be stopped or erased, and a commit that had begun may still be
+//!   applied within 5 s.
 //! - A bird that is grounded keeps its state. A restart of all nests revives it.
 
 pub use crate::bird::Durable;

@@ -102,9 +102,9 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// occurs twice in `names`.
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;
 
-    /// Like [`load`](Self::load), but may leave out each record that exceeds `bounds`, and may add a
-    /// bird's entries if they all fit. Flock reads what is left out apart from the small birds. The
-    /// default returns whole rows without entries; a store on a server should do better.
+    /// Like [`load`](Self::load), but may leave out each record that exceeds `bounds`, and may add a bird's entries
+    /// if they all fit. Flock reads what is left out in separate operations, so that large birds don't delay small
+    /// ones. The default returns whole rows without entries; a store on a server should do better.
     fn preview<'a>(
         &'a self,
         flock: &'a str,
@@ -118,8 +118,8 @@ pub trait Store: Debug + Send + Sync + 'static {
     }
 
     /// Like [`preview`](Self::preview), and adds the keys of each name's receipts, unless it has more than
-    /// `most_keys`. A bird that knows these needn't look up a new key. Read them with the rows or after
-    /// them, never before. The default adds none.
+    /// `most_keys`. A bird that knows all its keys can tell without another read that a key is new. Read them with
+    /// the rows or after them, never before. The default adds none.
     fn preview_with_keys<'a>(
         &'a self,
         flock: &'a str,
@@ -254,10 +254,10 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the rows of all nests, in any order.
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>>;
 
-    /// Removes expired receipts and [trash](Changes::trashed_ranges). Also removes the rows of nests, and the deletion markers without a
-    /// `wake_at`, that were last written more than `older_than` ago, by the store's clock. A store
-    /// may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance
-    /// checks pass less.
+    /// Removes expired receipts and [trash](Changes::trashed_ranges). Also removes the rows of nests, and the
+    /// deletion markers without a `wake_at`, that were last written more than `older_than` ago, by the store's clock.
+    /// A store may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance checks
+    /// pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
 
     /// Returns what the store supports beyond the required methods. Flock asks after
@@ -279,9 +279,9 @@ pub trait Store: Debug + Send + Sync + 'static {
         None
     }
 
-    /// Returns what an operator should mend although the store works, such as a log that keeps
-    /// growing. Flock asks after each [`expire`](Self::expire), logs the text, and shows it in the
-    /// nest's health. It must return at once, and must not panic.
+    /// Returns what an operator should fix although the store works, such as a log that keeps growing. Flock asks
+    /// after each [`expire`](Self::expire), logs the text, and shows it in the nest's health. It must return at once,
+    /// and must not panic.
     fn warning(&self) -> Option<String> {
         None
     }

@@ -11,16 +11,17 @@
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the mailbox to the actor.
-//! - `other_builds`: holds a bird back that may have to move to another build.
+//! - `other_builds`: makes a bird wait if it may have to move to another build.
 //! - `supervised`: restarts an actor that has stopped itself. `pauses`: the waits in between.
 //! - `failures`: counts the birds that can't hatch.
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
-//! - `history`: what travels with a snapshot. `rivals`: merges or chooses states after a heal.
+//! - `history`: the metadata that is sent with a snapshot. `rivals`: merges or chooses states after a heal.
 //! - `heal_wait`: holds messages until those states have arrived.
 //! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
-//! - `drain`: lets an ending instance finish its calls. `own_messages`: and what it has sent itself.
+//! - `drain`: lets an ending instance finish its calls. `own_messages`: lets it handle the messages to its `Addr` and
+//!   those of `ctx.notify`.
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
 //! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.

@@ -32,7 +32,7 @@ pub use crate::testing::advance::Advanced;
 pub mod decoders;
 
 /// How long the nests of a test may take to start, or to agree on their members.
-const PATIENCE: Duration = Duration::from_secs(20);
+const START_WITHIN: Duration = Duration::from_secs(20);
 
 impl Flock {
     /// Cuts this nest off from the nests with these names, as if the network lost every packet
@@ -237,7 +237,7 @@ impl TestFlock {
         let seeds: Vec<String> =
             self.nests().filter_map(Flock::address).map(|a| a.to_string()).collect();
         // The first nest has no other nest to find, so it forms a flock at once.
-        let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
+        let wait = if seeds.is_empty() { Duration::from_millis(20) } else { START_WITHIN };
         let mut builder = Flock::builder("test").name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
         builder.settings.system_clock.test = Some(NestTime::new(&self.time));
@@ -246,10 +246,10 @@ impl TestFlock {
         builder.settings.settle_timeout = Duration::ZERO;
         let describe = self.deployed.get(name).unwrap_or(&self.describe);
         let builder = describe(builder).default_store(self.store.clone());
-        let nest = match tokio::time::timeout(PATIENCE, builder.join()).await {
+        let nest = match tokio::time::timeout(START_WITHIN, builder.join()).await {
             Ok(Ok(nest)) => nest,
             Ok(Err(e)) => panic!("{name} doesn't start: {e:?}"),
-            Err(_) => panic!("{name} isn't up after {PATIENCE:?}"),
+            Err(_) => panic!("{name} isn't up after {START_WITHIN:?}"),
         };
         #[cfg(target_os = "linux")]
         if let Some(address) = nest.address() {
@@ -335,7 +335,7 @@ impl TestFlock {
             }
             true
         };
-        self.eventually(PATIENCE, agreed).await;
+        self.eventually(START_WITHIN, agreed).await;
     }
 
     /// Waits until this many birds are running, with exactly one instance each.
@@ -349,9 +349,9 @@ impl TestFlock {
                 all.extend(nest.local_birds().await);
             }
             all.sort();
-            let lives = all.len();
+            let instances = all.len();
             all.dedup();
-            lives == birds && all.len() == birds
+            instances == birds && all.len() == birds
         };
         self.eventually(deadline, one_each).await;
     }

@@ -3,7 +3,7 @@
 //! - `fake`: the fake core and links.
 //! - `birds`: the birds of these tests.
 //! - `polling`: ways to poll futures.
-//! - `lives`: birds that crash, restart or end.
+//! - `lifecycle`: birds that crash, restart or end.
 //! - `batches`: birds that start together.
 //! - `commands`: orders to end an instance or to merge a state into it.
 //! - `dropping`: a nest that is dropped without leaving.
@@ -14,7 +14,7 @@
 //! - `calls`: calls within one nest.
 //! - `same_thread`: calls within one thread.
 //! - `own_task`: checks that handlers run in the bird's own task.
-//! - `within`: calls whose handlers call other birds.
+//! - `nested_calls`: calls whose handlers call other birds.
 //! - `responses`: each of actix's response types works through a bird's mailbox.
 //! - `remote`: calls between nests.
 
@@ -25,8 +25,9 @@ mod commands;
 #[cfg(feature = "testing")]
 mod dropping;
 pub(crate) mod fake;
-mod lives;
+mod lifecycle;
 mod moves;
+mod nested_calls;
 mod own_task;
 mod polling;
 mod rehatching;
@@ -36,7 +37,6 @@ mod retries;
 mod same_thread;
 #[cfg(feature = "testing")]
 mod slow_shutdown;
-mod within;
 
 /// A folder that is removed on drop. The crate `harness` has one too, but isn't published with these tests.
 pub(crate) struct TempDir(std::path::PathBuf);

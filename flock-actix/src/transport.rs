@@ -61,14 +61,15 @@ pub(crate) struct LinkCounts {
     /// Handshakes that this nest refused, by reason.
     pub(crate) refusals: Mutex<SortedMap<&'static str, u64>>,
     /// Unauthenticated connections that were closed because there were too many.
-    pub(crate) crowded: AtomicU64,
+    pub(crate) too_many_handshakes: AtomicU64,
 }
 
 impl LinkCounts {
     pub(crate) fn read(&self) -> [u64; 4] {
-        let [skipped, bad, crowded] =
-            [&self.skipped, &self.bad, &self.crowded].map(|n| n.load(Ordering::Relaxed));
-        [skipped, bad, self.refused(), crowded]
+        let [skipped, bad, too_many_handshakes] =
+            [&self.skipped, &self.bad, &self.too_many_handshakes]
+                .map(|n| n.load(Ordering::Relaxed));
+        [skipped, bad, self.refused(), too_many_handshakes]
     }
 
     fn refused(&self) -> u64 {

@@ -1,16 +1,18 @@
-//! The versions of stored types, and the *way back* to the previous one. `codec::versions` has their bytes.
+//! The versions of stored types, with their upgrades and downgrades. `codec::versions` has their encoding.
 //!
 //! - `versioned`: a type's version and upgrade. `old_state`: what an upgrade reads.
-//! - `way_back`: stores a value in the previous version. One that doesn't fit is *stranded*.
-//! - `stranded_entries`: those of a map. `stranded_items`: those of a log, which `item_type` finds.
+//! - `downgrade`: stores a value in the previous version, so that a rollback can read it. A value that can't be
+//!   downgraded is *stranded*.
+//! - `stranded_entries`: the stranded entries of a map.
+//! - `stranded_items`: the stranded items of a log. `item_type`: detects them.
 //! - `rollback`: tells before a deploy what its rollback would mean for a value.
 
+pub(crate) mod downgrade;
 pub(crate) mod item_type;
 mod old_state;
 pub(crate) mod rollback;
 pub(crate) mod stranded_entries;
 pub(crate) mod stranded_items;
 pub(crate) mod versioned;
-pub(crate) mod way_back;
 
 pub use crate::versions::old_state::OldState;

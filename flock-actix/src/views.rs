@@ -229,12 +229,12 @@ pub use flock_actix_macros::ViewRow;
 /// | The view gets a new version, even by renaming a variable. | The old one is removed an hour after its last nest. |
 /// | You change a called function, a type inside a field or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows, and reports a difference in its health. |
 /// | A nest without this version changes a bird: in a rolling deploy, or after a rollback. | The bird is missing until a nest with the view has read it, usually within a second. |
-/// | The function fails for a stored bird, or its state can't be read. | The bird stays missing, and health names it with the cause. Mend the function, or change or delete the bird. |
+/// | The function fails for a stored bird, or its state can't be read. | The bird stays missing, and health names it with the cause. Fix the function, or change or delete the bird. |
 /// | You remove the view from the program. | Its rows stay for a rollback, until `flockctl views remove NAME`. |
 ///
-/// After a rollback, a bird that only the withdrawn build can read is left out of the view, so that queries
-/// work again. That happens about 10 s after the last nest with another version of the view has gone. The
-/// bird is flagged, and gets its rows back when a nest can read it.
+/// After a rollback, a bird that only the rolled-back build can read is left out of the view, so that queries work
+/// again. That happens about 10 s after the last nest with another version of the view has gone. The bird is flagged,
+/// and gets its rows back when a nest can read it.
 ///
 /// A `continues` holds for one flock, so repeat the option for each. The check offers it only if the stored
 /// version is complete and has a bird. Equal rows don't prove an equal meaning: a new filter may not apply

@@ -116,7 +116,7 @@ async fn a_bird_that_ran_with_the_store_never_runs_without_it() {
 }
 
 #[simulated::test]
-async fn a_plain_host_joins_during_the_deploy_and_is_refused_after_it() {
+async fn a_non_durable_host_joins_during_the_deploy_and_is_refused_after_it() {
     let (store, old) = (MemoryStore::new(), up(plain("old", None)).await);
     let new = up(durable("new", Some(&old), &store)).await;
     let restarted = up(plain("restarted", Some(&new))).await;
@@ -147,7 +147,7 @@ async fn a_nest_of_the_first_release_joins_only_without_a_weight() {
 }
 
 #[simulated::test]
-async fn a_durable_nest_does_not_join_plain_hosts_that_ignore_what_birds_need() {
+async fn a_durable_nest_does_not_join_non_durable_hosts_that_ignore_what_birds_need() {
     let old = up(plain("old", None)).await;
     let _first = up(bare("first", Some(&old)).as_first_release().weight(0)).await;
     let text = refusal(durable("new", Some(&old), &MemoryStore::new())).await;

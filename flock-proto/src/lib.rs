@@ -74,7 +74,7 @@ pub use crate::base::time::{Clock, Hlc, Time};
 pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::{Pending, Timeout};
-pub use crate::interface::claim::{Claim, Holder, NameRefusal};
+pub use crate::interface::claim::{Holder, NameClaim, NameRefusal};
 pub use crate::interface::demand::{
     Firing, MAX_REMINDER_VALUE, Origin, ReminderAction, ReminderRequest, reminder_backoff,
 };
@@ -93,6 +93,6 @@ pub use crate::placement::ring::{MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule, Segm
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Halt, Joined, Opening, Ranges,
-    RangesWanted, Record, Registry, Standing, StartedBy, Status, Vector,
+    RangesWanted, Record, Registry, StartedBy, Status, SyncState, Vector,
 };
 pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};

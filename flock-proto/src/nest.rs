@@ -1,29 +1,29 @@
 //! The core: the state machine of one nest, for membership, registry, ownership and requests.
 //!
-//! It consists of *topics*. A topic is a type with its own state. Its methods are given what they
-//! need, so a signature shows all that a method can read and change. Calls go only downwards in the
-//! following list. `tests/repository/src/layout.rs` refuses any circle.
+//! It consists of components, each a type with its own state. Their methods take all other state as
+//! arguments, so a signature shows all that a method can read and change. Calls go only downwards
+//! in the following list. `tests/repository/src/layout.rs` rejects any cycle.
 //!
-//! [`Nest`] connects the topics:
+//! [`Nest`] connects the components:
 //!
-//! - this file: [`Nest::handle`] passes each input to its topic, and `frames` each frame.
+//! - this file: [`Nest::handle`] passes each input to its component, and `frames` each frame.
 //! - `new`: the initial state.
 //! - `tick`: when each timer is due, and what it does.
-//! - `round`: the steps that run after every input.
-//! - `procedures`: the events that concern several topics, such as a new link or a new view.
+//! - `reconcile`: the steps that run after every input.
+//! - `procedures`: the events that concern several components, such as a new link or a new view.
 //! - `inspect`, `forecast`: read-only access.
 //! - `test_calendar`: the time of reminders in the tests of users.
 //!
-//! The topics about nests, which can't reach any bird:
+//! The components about nests, which can't reach any bird:
 //!
 //! - `membership`: cards, names, joining, the view, and this nest's share of the ring.
 //! - `connections`: seeds, the start time of the join, and whether the process behind a broken link
 //!   is dead.
 //!
-//! The topics about birds, which can't change who is a member:
+//! The components about birds, which can't change who is a member:
 //!
 //! - `leave`: whether a leaving nest may go.
-//! - `birds`: the rules that hatch, move and end birds. It holds the topics below, and the code
+//! - `birds`: the rules that hatch, move and end birds. It holds the components below, and the code
 //!   above can only read them.
 //! - `demand`: pending first calls, and sleeping birds.
 //! - `reminders`: the timers of birds.
@@ -37,8 +37,8 @@
 //! - `owners`: which nest owns a name. This follows from the view and the registry, so it has no
 //!   state.
 //!
-//! Below all topics, `io` has the time, the timers, the peers and the effects. The same test keeps
-//! the topics about birds from changing the peers through it.
+//! Below all components, `io` has the time, the timers, the peers and the effects. The same test
+//! keeps the components about birds from changing the peers through it.
 //!
 //! | to add | begin at |
 //! |---|---|
@@ -63,10 +63,10 @@ mod moves;
 mod new;
 mod owners;
 mod procedures;
+mod reconcile;
 pub(super) mod reminders;
 mod replication;
 mod requests;
-mod round;
 mod snapshots;
 #[cfg(feature = "testing")]
 mod test_calendar;
@@ -124,7 +124,7 @@ impl Nest {
             Input::Many(inputs) => self.handle_many(inputs),
             input => {
                 self.handle_one(input);
-                self.round();
+                self.reconcile();
             }
         }
     }
@@ -145,27 +145,27 @@ impl Nest {
         }
     }
 
-    /// Handles several inputs. To save time, `round` runs only once for consecutive inputs that
-    /// each concern just one bird. Any other input may change the members or the view, so `round`
-    /// runs separately for it.
+    /// Handles several inputs. To save time, `reconcile` runs only once for consecutive inputs that
+    /// each concern just one bird. Any other input may change the members or the view, so
+    /// `reconcile` runs separately for it.
     fn handle_many(&mut self, inputs: Vec<Input>) {
-        let mut round_due = false;
+        let mut reconcile_due = false;
         for input in inputs {
             let alone = !input.is_about_a_bird();
-            if alone && std::mem::take(&mut round_due) {
-                self.round();
+            if alone && std::mem::take(&mut reconcile_due) {
+                self.reconcile();
             }
             if self.io.peers().has_left {
                 return;
             }
             self.handle_one(input);
             if alone {
-                self.round();
+                self.reconcile();
             }
-            round_due = !alone;
+            reconcile_due = !alone;
         }
-        if round_due {
-            self.round();
+        if reconcile_due {
+            self.reconcile();
         }
     }
 

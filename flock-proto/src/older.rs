@@ -1,25 +1,26 @@
 //! What this crate has only for nests of older releases.
 //!
 //! Version 0.1.0 drops the fields of a record that it doesn't know. So newer facts travel in the
-//! fields that it does know, spelled as below. Only the codecs use these spellings: the rest of the
-//! crate sees [`Record`](crate::Record), [`Arguments`](crate::Arguments) and
-//! [`Profile`](crate::Profile). No store holds them.
+//! fields that it does know, encoded as the constants below describe. Only the codecs use these
+//! encodings: the rest of the crate sees [`Record`](crate::Record), [`Arguments`](crate::Arguments)
+//! and [`Profile`](crate::Profile). No store holds them.
 //!
-//! A rule that older nests would break is a variant of [`Newer`]. Besides, two files exist for
+//! A rule that older nests would break is a variant of [`Capability`]. Besides, two files exist for
 //! flocks of several builds:
 //!
 //! - `nest/membership/plain_ring.rs` keeps the placement of version 0.1.0 after its nests are gone,
 //!   until birds may move.
-//! - `placement/plain_hosts.rs` keeps out nests that would run durable birds without their store.
+//! - `placement/non_durable_hosts.rs` keeps out nests that would run durable birds without their
+//!   store.
 
 use bytes::Bytes;
 
 use crate::base::diversion::Diversion;
 use crate::{BuildId, Features, NestId, SpeciesId};
 
-/// What a flock does only while all its members support it: see `View::supports`.
+/// A behaviour that a flock uses only while all its members support it: see `View::supports`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Newer {
+pub(crate) enum Capability {
     /// Since 0.1.1. Without it, placement ignores species and labels, and a start with labels
     /// fails.
     Eligibility,
@@ -39,7 +40,7 @@ pub(crate) enum Newer {
     SavedStates,
 }
 
-impl Newer {
+impl Capability {
     /// The feature that all members must have announced. `None` if their profiles are enough, which
     /// all nests since version 0.1.1 send.
     pub(crate) const fn feature(self) -> Option<Features> {

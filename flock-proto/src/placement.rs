@@ -4,7 +4,7 @@
 //! - `ring`: the consistent hash ring.
 //! - `slots`: the rule that evens out the nests' shares of the ring.
 //! - `profile`: what a nest can run, and what a bird needs.
-//! - `plain_hosts`: which nests may join a flock that has durable species.
+//! - `non_durable_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
@@ -30,7 +30,7 @@
 //! seals and hand-overs work differently, too: see the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
-pub(crate) mod plain_hosts;
+pub(crate) mod non_durable_hosts;
 pub(crate) mod profile;
 pub(crate) mod ring;
 mod slots;

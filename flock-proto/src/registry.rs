@@ -58,8 +58,8 @@ pub use crate::registry::delta::{Delta, Joined};
 use crate::registry::live_records::LiveRecords;
 pub use crate::registry::ranges::{Opening, Ranges, RangesWanted};
 pub use crate::registry::record::{Grounding, Halt, Record, StartedBy};
-use crate::registry::retirement::Outdone;
-pub use crate::registry::status::{Standing, Status};
+use crate::registry::retirement::RacingRewrite;
+pub use crate::registry::status::{Status, SyncState};
 pub use crate::registry::vector::Vector;
 use crate::{Arguments, Needs};
 
@@ -83,9 +83,9 @@ pub struct Registry {
     comparison: Option<Comparison>,
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
-    /// Rewritten records whose birds may have been removed concurrently. `remove_outdone` checks
-    /// each of them.
-    outdone: Vec<Outdone>,
+    /// Rewritten records whose birds may have been removed concurrently. `remove_racing_rewrites`
+    /// checks each of them.
+    racing_rewrites: Vec<RacingRewrite>,
     /// Incremented at every change of this replica. Peers that compare their registry with this one
     /// use it to recognize outdated messages.
     revision: u64,
@@ -103,7 +103,7 @@ impl Registry {
             log: VecDeque::new(),
             comparison: None,
             taken: 0,
-            outdone: Vec::new(),
+            racing_rewrites: Vec::new(),
             revision: 0,
         }
     }
@@ -194,16 +194,16 @@ impl Registry {
     }
 
     /// Whether the name has exactly one record, with this `birth` and without a halt.
-    pub(crate) fn is_sound(&self, hash: u64, name: &BirdName, birth: Dot) -> bool {
+    pub(crate) fn is_only_record(&self, hash: u64, name: &BirdName, birth: Dot) -> bool {
         let mut siblings = self.live.siblings(hash, name.as_str());
-        siblings.next().is_some_and(|entry| entry.life() == (birth, false))
+        siblings.next().is_some_and(|entry| entry.birth_and_halt() == (birth, false))
             && siblings.next().is_none()
     }
 
     /// Returns the operation that started the bird of this name, and whether the bird is grounded.
     /// Cheaper than [`Registry::winner`], which copies the whole record.
     pub fn winner_birth(&self, name: &BirdName) -> Option<(Dot, bool)> {
-        self.winning(name.hash64(), name).map(|entry| entry.life())
+        self.winning(name.hash64(), name).map(|entry| entry.birth_and_halt())
     }
 
     /// What a nest needs to run the bird of this name.
@@ -221,8 +221,11 @@ impl Registry {
         self.overwrite(name, Hlc(0), Some(Halt::Stopping))
     }
 
-    /// The greatest timestamp chooses the bird. The mark of a stop outranks that bird's other records.
-    /// Nothing may lift a mark, because peers that fetch it from the log later take it for a removal.
+    /// Returns the winning record of a name.
+    ///
+    /// The record with the greatest timestamp determines the bird. If that bird also has a record
+    /// that marks it as stopping, that record wins instead. No other record may override such a
+    /// mark, because peers that later fetch the mark from the log treat it as a removal.
     fn winning<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Entry<'a>> {
         let siblings = || self.live.siblings(hash, name.as_str());
         let rank = |entry: &Entry<'_>| (entry.hlc, entry.dot);
@@ -305,7 +308,7 @@ impl Registry {
 
     /// Issues a no-op if this nest has issued no operation yet, so that the nest appears in the
     /// version vectors as soon as it has joined.
-    pub fn arrive(&mut self) {
+    pub fn add_self_to_vector(&mut self) {
         if self.last_dot().seq == 0 {
             self.apply(self.next_dot(), 0, Vec::new(), Op::Void, &mut Touched::default());
         }
@@ -342,7 +345,7 @@ impl Registry {
             species,
             token: started_by.encoded(),
             grounded: None,
-            anew: false,
+            is_copy: false,
             name: name.as_str(),
             args,
         };
@@ -356,17 +359,18 @@ impl Registry {
         let winner = self.winner(name)?;
         // Unless `halt` changes, the new record is a mere copy. A nest that removes the original
         // at the same time must remove the copy too.
-        let anew = winner.is_original_or_copy() && winner.halt == halt;
-        let record = Record { dot: self.next_dot(), hlc, halt, anew, ..winner };
+        let is_copy = winner.is_original_or_copy() && winner.halt == halt;
+        let record = Record { dot: self.next_dot(), hlc, halt, is_copy, ..winner };
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
     }
 
-    /// Like [`Self::overwrite`], for a copy of `winner` with other needs. Its timestamp is the next
-    /// after the original's, so it outranks that record's other copies, and hardly any other bird.
+    /// Like [`Self::overwrite`], for a copy of `winner` with other needs. Its timestamp is only 1
+    /// greater than the original's. So it wins against other copies of that record, but hardly ever
+    /// changes the outcome of a conflict with another bird.
     pub(crate) fn change_needs(&mut self, winner: Record, args: Arguments) -> Change {
-        let anew = winner.is_original_or_copy();
+        let is_copy = winner.is_original_or_copy();
         let hlc = Hlc(winner.hlc.0.saturating_add(1));
-        let record = Record { dot: self.next_dot(), hlc, anew, args, ..winner };
+        let record = Record { dot: self.next_dot(), hlc, is_copy, args, ..winner };
         self.write(&record.name, record.name.hash64(), &record.entry(), |_| true)
     }
 
@@ -382,7 +386,7 @@ impl Registry {
     /// name that have a different `birth`.
     pub fn re_add(&mut self, record: &Record, hlc: Hlc) -> Change {
         let dot = self.next_dot();
-        let entry = Entry { dot, hlc, anew: false, ..record.entry() };
+        let entry = Entry { dot, hlc, is_copy: false, ..record.entry() };
         self.write(&record.name, record.name.hash64(), &entry, |birth| birth == record.birth)
     }
 
@@ -418,7 +422,7 @@ impl Registry {
         let hash = name.hash64();
         let siblings = self.live.siblings(hash, name.as_str()).filter(|entry| those(entry.birth));
         // List `birth` as well as `dot`. A peer may have copied the record under a new `dot` (see
-        // `Record::anew`), and can then match the removal only by `birth`.
+        // `Record::is_copy`), and can then match the removal only by `birth`.
         let mut covers: Vec<_> = siblings.flat_map(|entry| [entry.dot, entry.birth]).collect();
         if covers.is_empty() {
             return None;
@@ -436,12 +440,12 @@ impl Registry {
         supersedes: impl Fn(Dot) -> bool,
     ) -> Change {
         let is_free = self.live.group(hash).next().is_none();
-        if is_free && !entry.anew && self.comparison.is_none() && !self.knows(entry.dot) {
+        if is_free && !entry.is_copy && self.comparison.is_none() && !self.knows(entry.dot) {
             // A shortcut: no record has this hash, so there is none to replace.
             self.live.insert(hash, entry);
             self.log(Logged { dot: entry.dot, hash, covers: Vec::new(), removal: None });
             let change = Change::nothing(name.clone(), hash);
-            return Change { after: Some(entry.life()), ..change };
+            return Change { after: Some(entry.birth_and_halt()), ..change };
         }
         let siblings = self.live.siblings(hash, name.as_str());
         let covers = siblings.filter(|entry| supersedes(entry.birth)).map(|entry| entry.dot);
@@ -473,7 +477,7 @@ impl Registry {
     ) {
         if let Some((winner, loser)) = self.unseen_conflict(hash, &op, &covers) {
             let (name, won) = (winner.name.to_owned().into(), RecordEvent::Won(loser));
-            self.touch(hash, name, winner.life(), won, touched);
+            self.touch(hash, name, winner.birth_and_halt(), won, touched);
         }
         if let Op::Add(entry) = &op {
             self.note_late(hash, entry);
@@ -487,7 +491,7 @@ impl Registry {
             self.put(hash, entry, touched);
         }
         if let Some(removal) = removal {
-            self.note_outdone(hash, &covers, removal);
+            self.note_racing_rewrites(hash, &covers, removal);
         }
         // If the operation marks a bird as stopping, store the cause `Stopped` in its log entry. A
         // peer may fetch the operation after the marked record is gone. The peer can then learn
@@ -505,17 +509,18 @@ impl Registry {
     /// because a later version would already have replaced the original. So the second record must
     /// come from a concurrent start.
     fn unseen_conflict(&self, hash: u64, op: &Op<'_>, covers: &[Dot]) -> Option<(Entry<'_>, Dot)> {
-        let lives = |dot: Dot| self.live.group(hash).find(|entry| entry.dot == dot);
+        let find_live = |dot: Dot| self.live.group(hash).find(|entry| entry.dot == dot);
         let winner = match op {
-            Op::Add(entry) => covers.contains(&entry.birth).then(|| lives(entry.birth))?,
+            Op::Add(entry) => covers.contains(&entry.birth).then(|| find_live(entry.birth))?,
             // `op` may have rewritten the winning record. It arrives as `Void`, without a record,
             // if a later operation has already replaced that record.
-            Op::Void => {
-                covers.iter().find_map(|&dot| lives(dot)).filter(|life| life.birth == life.dot)
-            }
+            Op::Void => covers
+                .iter()
+                .find_map(|&dot| find_live(dot))
+                .filter(|entry| entry.birth == entry.dot),
             Op::Remove(_) => None,
         };
-        Some((winner?, covers.iter().copied().find(|&dot| lives(dot).is_none())?))
+        Some((winner?, covers.iter().copied().find(|&dot| find_live(dot).is_none())?))
     }
 
     /// Adds a record, unless it is already present, or is known to be removed or replaced.
@@ -527,7 +532,7 @@ impl Registry {
         {
             return;
         }
-        self.touch(hash, entry.name.into(), entry.life(), RecordEvent::Added, touched);
+        self.touch(hash, entry.name.into(), entry.birth_and_halt(), RecordEvent::Added, touched);
         self.revision += 1;
         self.live.insert(hash, entry);
     }
@@ -536,7 +541,7 @@ impl Registry {
     fn kill(&mut self, hash: u64, dot: Dot, how: RecordEvent, touched: &mut Touched<'_>) {
         let entry = self.live.group(hash).find(|entry| entry.dot == dot);
         if let Some(entry) = entry {
-            self.touch(hash, entry.name.to_owned().into(), entry.life(), how, touched);
+            self.touch(hash, entry.name.to_owned().into(), entry.birth_and_halt(), how, touched);
             self.live.remove(hash, dot);
         }
         if !self.vector.covers(dot) {

@@ -20,7 +20,7 @@ fn with_canary(birds: &[BirdName]) -> World {
 }
 
 fn rest(world: &mut World) {
-    world.come_to_rest(SECOND);
+    world.run_until_converged(SECOND);
     world.call_everyone();
     assert_eq!(world.broken(), None);
 }

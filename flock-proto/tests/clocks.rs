@@ -145,7 +145,7 @@ seeded!(
             let woken = world.elapsed();
             let found = world.run_until(Duration::from_secs(10), is_one_flock);
             assert!(found, "seed {seed}: the nest isn't back after {:?}", world.elapsed() - woken);
-            world.come_to_rest(Duration::from_secs(1));
+            world.run_until_converged(Duration::from_secs(1));
             assert_eq!(world.broken(), None, "seed {seed}");
         }
     }

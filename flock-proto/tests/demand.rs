@@ -46,7 +46,7 @@ fn tell(seed: u64, story: fn(&mut Scene) -> Outcome) {
     let mut scene = Scene { world: flock_on(world, 4, &[]), bird, rng: Rng::new(seed) };
     let outcome = story(&mut scene);
     scene.world.heal();
-    scene.world.come_to_rest(SECOND);
+    scene.world.run_until_converged(SECOND);
     assert_eq!(scene.world.broken(), None, "seed {seed}");
     assert_eq!(outcome, Ok(()), "seed {seed}");
 }
@@ -591,7 +591,7 @@ seeded!(
                     }
                     scene.world.run(scene.rng.below(120) as u32 * MS);
                 }
-                scene.world.come_to_rest(SECOND);
+                scene.world.run_until_converged(SECOND);
             }
             scene.world.run(15 * SECOND);
             let fired: BTreeSet<_> = scene.world.reminded.iter().map(|(_, key)| key).collect();

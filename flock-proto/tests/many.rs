@@ -30,15 +30,15 @@ fn is_started(answer: Option<&Answer>) -> bool {
 
 /// Checks that every successfully started bird runs on exactly one nest, and that no bird runs
 /// that isn't in `ends`.
-fn check_lives(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u64) {
+fn check_instances(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u64) {
     let hosts_by_bird = world.hosts_by_bird();
     for (name, end) in ends {
-        let lives = hosts_by_bird.get(name).map_or(0, Vec::len);
+        let instances = hosts_by_bird.get(name).map_or(0, Vec::len);
         if is_started(end.as_ref()) {
-            assert_eq!(lives, 1, "seed {seed}: {name} was started, {end:?}");
+            assert_eq!(instances, 1, "seed {seed}: {name} was started, {end:?}");
         }
         if matches!(end, Some(Answer::HatchFailed { .. } | Answer::NoOwner)) {
-            assert_eq!(lives, 0, "seed {seed}: {name}, {end:?}");
+            assert_eq!(instances, 0, "seed {seed}: {name}, {end:?}");
         }
     }
     assert!(
@@ -52,7 +52,7 @@ fn check_lives(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u
             hosts_by_bird.len(),
             "seed {seed}: host {host} counts other birds"
         );
-        assert_eq!(nest.open_questions(), (0, 0), "seed {seed}: host {host} has open requests");
+        assert_eq!(nest.open_requests(), (0, 0), "seed {seed}: host {host} has open requests");
     }
     assert_eq!(world.broken(), None, "seed {seed}");
 }
@@ -60,7 +60,7 @@ fn check_lives(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u
 fn check_all_executed(world: &World, reqs: &[ReqId], birds: &[BirdName], seed: u64) {
     let ends = ends(world, reqs, birds);
     assert!(ends.values().all(|end| started_or_unhatched(end.as_ref())), "seed {seed}: {ends:?}");
-    check_lives(world, &ends, seed);
+    check_instances(world, &ends, seed);
 }
 
 seeded!(
@@ -76,7 +76,7 @@ seeded!(
         let homes: BTreeSet<_> = world.hosts_by_bird().into_values().collect();
         assert_eq!(homes, [vec![0], vec![1], vec![2]].into(), "seed {seed}: each nest owns some");
         world.run(Duration::from_secs(2));
-        check_lives(&world, &started, seed);
+        check_instances(&world, &started, seed);
 
         let reqs = world.stop_many(1, &birds);
         assert!(world.run_until(Duration::from_secs(1), |w| w.answers.len() >= 600), "seed {seed}");
@@ -86,7 +86,7 @@ seeded!(
             assert_eq!(end, Some(expected), "seed {seed}: {name}");
         }
         world.run(Duration::from_secs(2));
-        check_lives(&world, &BTreeMap::new(), seed);
+        check_instances(&world, &BTreeMap::new(), seed);
     }
 );
 
@@ -336,7 +336,7 @@ fn a_delayed_duplicate_starts_nothing() {
     flock.bring();
     // The first bird ends by itself, a user stops the second, and the third keeps running.
     let fence =
-        flock.nest(1).lives().find(|(name, ..)| **name == birds[0]).expect("the bird runs").2;
+        flock.nest(1).instances().find(|(name, ..)| **name == birds[0]).expect("the bird runs").2;
     flock.feed(1, Input::Ended { name: birds[0].clone(), fence, snapshot: None });
     let (req, deadline) = (flock.req(), flock.now + Duration::from_secs(5));
     flock.feed(1, Input::Stop { req, name: birds[1].clone(), deadline });
@@ -408,8 +408,8 @@ fn starts_are_reported_only_while_somebody_listens() {
     let mut nests = Direct::of(2);
     let names = nests.names_of(0, "bird", 3);
     let theirs = nests.names_of(1, "bird", 1);
-    for (name, audience) in names.iter().zip([false, true, false]) {
-        nests.feed(1, Input::Audience(audience));
+    for (name, has_listeners) in names.iter().zip([false, true, false]) {
+        nests.feed(1, Input::HasListeners(has_listeners));
         nests.start_from(0, name, 4);
         nests.pass(Duration::from_millis(100));
         nests.hatch();

@@ -210,7 +210,7 @@ seeded!(
         world.run(Duration::from_secs(3));
         world.set_seeds(Vec::new());
         let host = world.add_host();
-        let heard = |world: &World| world.nest(host).is_some_and(|nest| nest.acquaintances() > 1);
+        let heard = |world: &World| world.nest(host).is_some_and(|nest| nest.known_nests() > 1);
         assert!(
             world.run_until(Duration::from_secs(1), heard),
             "seed {seed}: the nest has met no other"
@@ -265,7 +265,7 @@ seeded!(
     #[test]
     #[seeds(1..=5, few = 2)]
     fn a_nest_that_refuses_only_one_other_is_not_declared_dead(seed: u64) {
-        assert!(flaps(seed, |world| world.wall_pair(0, 1), Duration::from_secs(3)));
+        assert!(flaps(seed, |world| world.firewall_pair(0, 1), Duration::from_secs(3)));
     }
 );
 
@@ -357,10 +357,10 @@ seeded!(
     #[seeds(1..=5, few = 2)]
     fn a_bird_that_could_not_be_handed_over_ends_before_it_hatches_elsewhere(seed: u64) {
         let mut world = slow_leaver(seed, Duration::from_millis(1));
-        let lives = world.hosts_by_bird().len();
+        let instances = world.hosts_by_bird().len();
         world.leave(2);
         world.run(Duration::from_secs(5));
-        let nothing_lost = (world.running().len(), world.hosts_by_bird().len()) == (2, lives);
+        let nothing_lost = (world.running().len(), world.hosts_by_bird().len()) == (2, instances);
         assert!(
             world.broken().is_none() && nothing_lost && !world.events.contains_key("abandoned")
         );

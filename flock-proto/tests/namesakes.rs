@@ -54,7 +54,7 @@ impl Race {
     fn has_one_winner(mut self, case: &str) {
         self.run(Duration::from_secs(15));
         assert_eq!(self.joined.len(), 1, "{case}: hosts {:?} have joined", self.joined);
-        self.world.come_to_rest(Duration::ZERO);
+        self.world.run_until_converged(Duration::ZERO);
         assert_eq!(self.world.broken(), None, "{case}");
         self.rivals.retain(|&host| self.world.nest(host).is_some());
         assert_eq!(self.rivals, Vec::from_iter(self.joined), "{case}");
@@ -100,7 +100,7 @@ seeded!(
     fn a_namesake_of_a_member_does_not_get_in_through_a_joining_nest(seed: u64) {
         let mut race = Race::against_a_member(seed, 3);
         // The newcomer's gossip replaces the member, until that has taken a greater ID.
-        race.world.note_torn();
+        race.world.note_partition();
         race.world.freeze_hard(1, Duration::from_secs(seed % 3));
         let newcomer = race.add_newcomer();
         race.add_rival(newcomer);
@@ -113,7 +113,7 @@ seeded!(
     #[seeds(1..=100, few = 2)]
     fn one_of_the_namesakes_that_come_through_joining_nests_gets_a_free_name(seed: u64) {
         let mut race = Race::for_a_free_name(seed);
-        race.world.note_torn();
+        race.world.note_partition();
         race.world.set_stalls(30);
         race.add_rival(1);
         for _ in 0..2 {

@@ -65,7 +65,7 @@ fn the_first_eligible_nest_and_gained_arcs_agree_with_the_smaller_ring() {
 }
 
 fn rest(world: &mut World) {
-    world.come_to_rest(SECOND);
+    world.run_until_converged(SECOND);
     world.call_everyone();
     assert_eq!(world.broken(), None);
 }
@@ -108,7 +108,7 @@ fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit()
     );
     world.run(2 * SECOND);
     let moved = world.events["moved"] - before;
-    world.come_to_rest(SECOND);
+    world.run_until_converged(SECOND);
     assert!(waited && follows(&world, Rule::Balanced));
     assert!((1..=33).contains(&moved), "{moved} moves");
     assert_eq!(world.broken(), None);

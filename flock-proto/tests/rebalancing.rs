@@ -35,7 +35,7 @@ fn has_share(world: &World, host: usize) -> bool {
 
 /// Waits until no bird moves any more. Returns the host on which each bird runs.
 fn homes(world: &mut World, seed: u64) -> BTreeMap<BirdName, usize> {
-    world.come_to_rest(Duration::from_secs(2));
+    world.run_until_converged(Duration::from_secs(2));
     assert_eq!(world.broken(), None, "seed {seed}");
     world.hosts_by_bird().into_iter().map(|(name, at)| (name, at[0])).collect()
 }
@@ -156,7 +156,7 @@ seeded!(
             let mut world = flock_on(passive(seed), 3, &birds);
             let joiner = world.add_host();
             homes(&mut world, seed);
-            world.wall_pair(0, joiner);
+            world.firewall_pair(0, joiner);
             world.run(Duration::from_secs(5));
             assert!(waits(&world, joiner), "seed {seed}");
             world.rebalance(0);

@@ -94,17 +94,17 @@ seeded!(
             world.leave(host);
         }
         (7..10).for_each(|host| world.kill(host));
-        let acquaintances = |world: &World| -> Vec<usize> {
-            nests(world).map(flock_proto::Nest::acquaintances).collect()
+        let known_nests = |world: &World| -> Vec<usize> {
+            nests(world).map(flock_proto::Nest::known_nests).collect()
         };
         world.run(AFTER - Duration::from_secs(4));
-        assert_eq!(acquaintances(&world), [10; 4], "seed {seed}: the nests may still come back");
+        assert_eq!(known_nests(&world), [10; 4], "seed {seed}: the nests may still come back");
         // Nest 3 is frozen while the others garbage-collect the dead nests. Afterwards it gossips
         // the dead nests' stale metadata to them.
         world.freeze_long(3, Duration::from_secs(9));
         run_until_few(&mut world, 4, seed);
         world.run(Duration::from_secs(20));
-        assert_eq!(acquaintances(&world), [6; 4], "seed {seed}");
+        assert_eq!(known_nests(&world), [6; 4], "seed {seed}");
         // All nests have the same member metadata by now, so they should stop gossiping it.
         let before = frames(&world, ROSTER).0;
         world.run(Duration::from_secs(20));

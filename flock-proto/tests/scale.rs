@@ -92,10 +92,10 @@ fn waiting_checkpoints_are_not_all_visited_whenever_one_arrives() {
     let state = Bytes::from(vec![7; 1024]);
     compare(|birds| {
         let mut flock = flock_with(birds, 64);
-        let lives: Vec<(BirdName, Fence)> =
-            flock.nest(1).lives().map(|(name, _, fence)| (name.clone(), fence)).collect();
+        let instances: Vec<(BirdName, Fence)> =
+            flock.nest(1).instances().map(|(name, _, fence)| (name.clone(), fence)).collect();
         let before = entries_walked();
-        let taken = lives.into_iter().map(|(name, fence)| {
+        let taken = instances.into_iter().map(|(name, fence)| {
             let snapshot = Some(state.clone().into());
             Input::Checkpoint { name, fence, number: 1, snapshot }
         });

@@ -69,7 +69,7 @@ fn the_birds_of_a_nest_that_leaves_while_its_successor_joins_are_told_of_a_move(
     }
     let req = flock.req();
     flock.feed(0, Input::Leave { req });
-    assert!(flock.nest(0).leaves_nobody(), "the successor isn't on the ring yet");
+    assert!(flock.nest(0).leaves_without_successor(), "the successor isn't on the ring yet");
     assert_eq!(flock.nest(0).suspension_of(&name), Some(Suspension::Move));
 }
 

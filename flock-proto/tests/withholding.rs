@@ -18,7 +18,7 @@ fn withholds(world: &World, host: usize) -> bool {
 
 #[track_caller]
 fn rest(world: &mut World) {
-    world.come_to_rest(SECOND);
+    world.run_until_converged(SECOND);
     world.call_everyone();
     assert_eq!(world.broken(), None);
 }
@@ -76,7 +76,7 @@ seeded!(
             world.run(Duration::from_micros(100 << ((draw >> 16) % 13)));
             assert!(none_runs_twice(&world), "seed {seed}, step {step}");
         }
-        world.come_to_rest(SECOND);
+        world.run_until_converged(SECOND);
         world.call_everyone();
         assert_eq!((world.broken(), world.hosts_by_bird().len()), (None, 20), "seed {seed}");
     }

@@ -51,7 +51,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let stored = fields.iter().filter_map(Field::stored);
     let types = fields.iter().filter(|field| field.stored().is_some()).enumerate();
-    let types = types.map(|(number, field)| field.tell_type(&bird, number));
+    let types = types.map(|(number, field)| field.implement_field_at(&bird, number));
     let are_plain = fields.iter().filter_map(Field::is_plain);
     let may_have_cells = fields.iter().filter_map(Field::may_have_cells);
     let needs = fields.iter().filter_map(|field| match field.source {
@@ -190,7 +190,7 @@ impl Field {
     }
 
     /// Lets a table find the field's type, which may be less visible than the bird.
-    fn tell_type(&self, bird: &Ident, number: usize) -> TokenStream {
+    fn implement_field_at(&self, bird: &Ident, number: usize) -> TokenStream {
         let ty = &self.ty;
         quote! {
             #[doc(hidden)]

@@ -24,7 +24,7 @@ use syn::{Error, Ident, ImplItem, Item, ItemImpl, Result, Type};
 use crate::mistakes::{Mistakes, refuse};
 use crate::species::hooks::Hooks;
 use crate::species::method::Method;
-use crate::species::options::{Listed, SpeciesOptions};
+use crate::species::options::{ListedHandler, SpeciesOptions};
 use crate::syntax::{at, last_segment};
 
 struct Species {
@@ -105,12 +105,12 @@ impl Species {
     /// Writes what `bird!` writes, and `ById`.
     fn declare(&self, methods: &[Method]) -> TokenStream {
         let Self { ty: bird, options, .. } = self;
-        let SpeciesOptions { name, habits, handlers, .. } = options;
+        let SpeciesOptions { name, flags, handlers, .. } = options;
         let durable = options.is_durable().then(|| quote!(durable));
         let entries = methods.iter().map(handler::entries);
-        let listed = handlers
-            .iter()
-            .map(|Listed { message, name, aliases }| quote!(#message as #name #(alias #aliases)*));
+        let listed = handlers.iter().map(
+            |ListedHandler { message, name, aliases }| quote!(#message as #name #(alias #aliases)*),
+        );
         let by_id = options.id.as_ref().map(|id| {
             let prefix =
                 options.prefix.as_ref().map_or(format!("{name}-"), |prefix| prefix.value());
@@ -128,7 +128,7 @@ impl Species {
         quote! {
             #by_id
             ::flock_actix::bird!(
-                @bird #bird, #names, [#durable #(#habits)*], { #(#listed),* } #(#entries)*
+                @bird #bird, #names, [#durable #(#flags)*], { #(#listed),* } #(#entries)*
             );
         }
     }

@@ -5,7 +5,7 @@ use quote::quote;
 use syn::{Error, ImplItem, ItemImpl, Result};
 
 use crate::mistakes::Mistakes;
-use crate::views::spelled;
+use crate::views::canonical_text;
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let block = syn::parse2::<ItemImpl>(item).ok().filter(|block| block.trait_.is_some());
@@ -16,7 +16,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         mistakes.add(options, "`#[versioned]` has no options; set `const VERSION` in the `impl`");
     }
     let (generics, _, bounds) = block.generics.split_for_impl();
-    // Views depend on this hash, and adding or removing the way back must change none.
+    // Views depend on this hash, and adding or removing `downgrade` must not change their ids.
     let is_downgrade = |item: &&ImplItem| matches!(item, ImplItem::Fn(function) if function.sig.ident == "downgrade");
     let (downgrade, items): (Vec<_>, Vec<_>) = block.items.iter().partition(is_downgrade);
     let (constructor, first_version) = match downgrade[..] {
@@ -31,7 +31,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
             }),
         ),
     };
-    let code = spelled(&quote!(#(#items)*));
+    let code = canonical_text(&quote!(#(#items)*));
     let code = quote!(::flock_actix::__private::views::shape(#code, &[]));
     let registration = block.generics.params.is_empty().then(|| {
         quote! {

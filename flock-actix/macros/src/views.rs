@@ -16,7 +16,7 @@ use quote::ToTokens;
 
 /// Code as a text that depends on neither its layout nor the compiler. The id of a view is a hash of
 /// such texts, so a change here makes all views fill again.
-pub(crate) fn spelled(code: &impl ToTokens) -> String {
+pub(crate) fn canonical_text(code: &impl ToTokens) -> String {
     fn spell(tokens: TokenStream) -> String {
         let word = |token| match token {
             TokenTree::Group(group) if group.delimiter() == Delimiter::None => {

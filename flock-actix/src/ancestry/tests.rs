@@ -19,8 +19,8 @@ fn restored(from: &mut Ancestry, id: u64, state: &[u32]) -> Ancestry {
     from.next_snapshot().restored(id, b"", &encoded(state))
 }
 
-fn with(ancestry: &mut Ancestry, state: &[u32]) -> Candidate {
-    Candidate::new(ancestry.next_snapshot(), Some(&encoded(state)))
+fn with(ancestry: &mut Ancestry, state: &[u32]) -> CandidateState {
+    CandidateState::new(ancestry.next_snapshot(), Some(&encoded(state)))
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! - `listen`: the address to listen on, and the key or certificates.
 //! - `seeds`: the addresses through which a nest finds its flock.
 //! - `settings`: settings from outside the program, and where each setting takes effect.
-//! - `store`: the store that keeps durable birds. `views`: the views that a nest keeps up.
+//! - `store`: the store that keeps durable birds. `views`: the views that a nest keeps up to date.
 //! - `system`: the actix `System` that birds see.
 
 mod advertise;
@@ -35,7 +35,7 @@ use crate::bird::handlers::Handlers;
 use crate::bird::{Bird, message_handler};
 use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
-use crate::control::events::{Events, Hub};
+use crate::control::events::{EventHub, Events};
 use crate::control::nest_actor::NestActor;
 use crate::control::{directory, epoch_server, lost_store, revivals};
 use crate::delivery::receive::FrameReceiver;
@@ -49,8 +49,8 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::views::definition::Definition;
+use crate::durable::views::maintenance::OwnViews;
 use crate::durable::views::table::registration::tables_of;
-use crate::durable::views::upkeep::OwnViews;
 use crate::error::StartError;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
@@ -117,20 +117,21 @@ const RESOLVE_TIME: Duration = Duration::from_secs(40);
 #[must_use = "a builder does nothing until `.join()` or `.local()`"]
 pub struct Builder {
     flock: String,
-    /// What the program and its user have set.
+    /// The settings from the builder's methods, the environment or a file.
     chosen: Settings,
     species: SpeciesTable,
     launchers: Launchers,
     system: Option<actix::System>,
     job_kinds: JobKinds,
     views: Vec<fn() -> Definition>,
-    /// What a check needs of each durable species.
+    /// For each durable species, makes the reader with which [`check`](Self::check) decodes its stored values.
     readers: Vec<fn(&[String]) -> Reader>,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
     /// Set during the start, if the nest has a store.
     directory: Option<Arc<Directory>>,
+    /// A wire name that two species have. The start then fails.
     duplicate: Option<&'static str>,
     pub(crate) config: Config,
     pub(crate) settings: delivery::settings::Settings,
@@ -139,11 +140,11 @@ pub struct Builder {
     pub(crate) host: Host,
     /// Replaces the addresses of the host. Only set in tests.
     pub(crate) machine_addresses: Option<Vec<IpAddr>>,
-    events: Arc<Hub>,
+    events: Arc<EventHub>,
 }
 
-/// What a nest has opened and settled before its parts are made.
-struct Opened {
+/// What a starting nest has opened, or read from the store, before its components are created.
+struct Resources {
     name: NestName,
     advertised: String,
     threads: Arc<Threads>,
@@ -362,7 +363,7 @@ impl Builder {
     }
 
     /// Revives each grounded bird after this pause, as often as it is grounded. Its calls fail meanwhile, which
-    /// turns away the callers that have crashed it. By default, and with zero, it stays grounded.
+    /// rejects the calls that have crashed it. By default, and with zero, it stays grounded.
     ///
     /// Set this on all nests: the one that owns the bird by then revives it, within about a second. A nest that
     /// has joined meanwhile counts from its join. Each nest revives up to 1,024 birds a second.
@@ -541,14 +542,15 @@ impl Builder {
         self.start(false).await
     }
 
-    /// Without the box, each user's program would compile the whole start of a nest.
+    /// The future is boxed, so that the code that starts a nest is compiled in this crate, and not again in each
+    /// program.
     fn start(self, networked: bool) -> BoxFuture<'static, Result<Flock, StartError>> {
         Box::pin(self.check_and_start(networked))
     }
 
     async fn check_and_start(mut self, networked: bool) -> Result<Flock, StartError> {
         self.apply_settings();
-        crate::runtime::panics::note_places();
+        crate::runtime::panics::record_locations();
         self.check_seeds()?;
         self.check_keys()?;
         self.prepare_hosting()?;
@@ -602,7 +604,7 @@ impl Builder {
         let paused_jobs = self.read_pauses(store.clone(), &threads.executors).await;
         let (joining, joined) = oneshot::channel();
         let is_in_simulator = self.host.is_in_simulator();
-        let opened = Opened {
+        let resources = Resources {
             name,
             advertised,
             threads: threads.clone(),
@@ -615,7 +617,7 @@ impl Builder {
             #[cfg(feature = "http")]
             site: http.site.clone(),
         };
-        let assembled = threads.on_control(move || self.assemble(opened, joining));
+        let assembled = threads.on_control(move || self.assemble(resources, joining));
         let flock = assembled.await.map_err(StartError::Thread)?;
         #[cfg(feature = "http")]
         http.start(&flock)?;
@@ -631,10 +633,10 @@ impl Builder {
     /// Creates the nest's components and wires them together. Runs on the control thread.
     fn assemble(
         mut self,
-        opened: Opened,
+        resources: Resources,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> Flock {
-        let Opened { name, advertised, threads, listener, address, store, .. } = opened;
+        let Resources { name, advertised, threads, listener, address, store, .. } = resources;
         let executors = &threads.executors;
         self.host_claims();
         let loopback_only = self.is_loopback_only();
@@ -671,7 +673,7 @@ impl Builder {
             let client =
                 Client::new(self.flock.clone(), store, clocks, move |event| core.event(event));
             let keep_copies_for = self.settings.keep_copies_for;
-            Storage::new(client, self.directory.clone(), keep_copies_for, opened.is_work_paused)
+            Storage::new(client, self.directory.clone(), keep_copies_for, resources.is_work_paused)
         });
         let feeds = Box::new(Feeds::new(storage.clone()));
         let (view, settings) = (nest.view(), self.settings);
@@ -679,8 +681,8 @@ impl Builder {
             DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
         if let Some(storage) = &storage {
             storage.jobs.set_kinds(self.job_kinds);
-            storage.jobs.set_paused(&opened.paused_jobs);
-            durable::start(storage, &plane, &core, executors, opened.views);
+            storage.jobs.set_paused(&resources.paused_jobs);
+            durable::start(storage, &plane, &core, executors, resources.views);
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =
@@ -711,7 +713,7 @@ impl Builder {
             address,
             leave: Leave::default(),
             #[cfg(feature = "http")]
-            site: opened.site,
+            site: resources.site,
             server: watch::Sender::new(()),
         });
         start_supervisors(&flock, &self.launchers);
@@ -732,13 +734,13 @@ impl Builder {
                 pause,
             )));
         }
-        // The memory of a simulation's process would make its runs differ.
+        // Not in a simulation: the process's real memory use would make its runs differ.
         if storage.is_some() && self.host.has_threads() {
             let correction = plane.memory.clone().correct(plane.settings.default_budget);
             executors.at(None).spawn(core.clone().until_closed(correction));
         }
         if plane.settings.stays_awake {
-            let watch = plane.memory.clone().limit_lingering(clock);
+            let watch = plane.memory.clone().limit_awake_birds(clock);
             executors.at(None).spawn(core.clone().until_closed(watch));
         }
         if let Some(listener) = listener {

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Input, SpeciesId};
 
 pub use crate::api::bulk::result::{Outcomes, SomeFailed};
-use crate::api::bulk::window::{End, ask_all};
+use crate::api::bulk::window::{Completion, ask_all};
 use crate::api::placement::labelled;
 use crate::api::request::{DEADLINE, Request, ReviveAll, StopMany};
 use crate::bird::Bird;
@@ -24,7 +24,7 @@ use crate::calls::bird_ref::BirdRef;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::runtime::tasks::BoxFuture;
-use crate::versions::way_back;
+use crate::versions::downgrade;
 
 /// [`Flock::revive_all`] reads the list of birds in pages of this size.
 const PAGE: usize = 1024;
@@ -34,7 +34,7 @@ const PAGE: usize = 1024;
 #[must_use = "a request does nothing until it is awaited"]
 pub struct StartMany<B: Bird> {
     flock: Flock,
-    birds: List<Bytes>,
+    birds: NameList<Bytes>,
     within: Duration,
     labels: Vec<String>,
     roll_back: bool,
@@ -42,14 +42,14 @@ pub struct StartMany<B: Bird> {
 }
 
 /// The names of a bulk request. A name that is given twice is requested once.
-struct List<T> {
+struct NameList<T> {
     /// All names in input order. Each has an index into `requests`, or an error if the name is
     /// invalid or its arguments can't be encoded.
     names: Vec<(String, Result<usize, RequestError>)>,
     requests: Vec<(BirdName, T)>,
 }
 
-impl<T> List<T> {
+impl<T> NameList<T> {
     fn new(names: impl Iterator<Item = (String, Result<T, RequestError>)>) -> Self {
         let mut seen = HashMap::with_capacity(names.size_hint().0);
         let mut requests = Vec::with_capacity(names.size_hint().0);
@@ -68,7 +68,7 @@ impl<T> List<T> {
     }
 }
 
-impl List<Bytes> {
+impl NameList<Bytes> {
     /// Replaces requests with errors. `errors` has the order of the requests, and may be shorter.
     fn without(self, errors: &[Option<RequestError>]) -> Self {
         if errors.iter().all(Option::is_none) {
@@ -82,13 +82,13 @@ impl List<Bytes> {
     }
 }
 
-/// Builds the outcome for each name. `ends` holds the result of each request.
+/// Builds the outcome for each name. `completions` holds the result of each request.
 ///
 /// A name can occur several times, but has only one request. If that request succeeded, the first
 /// occurrence gets the outcome from `found`, and each duplicate gets the error from `repeated`.
 fn outcomes<T>(
     names: Vec<(String, Result<usize, RequestError>)>,
-    ends: &[End],
+    completions: &[Completion],
     found: impl Fn(&str) -> Result<T, RequestError>,
     repeated: impl Fn(&str) -> RequestError,
 ) -> Outcomes<T> {
@@ -99,7 +99,7 @@ fn outcomes<T>(
         let outcome = request.and_then(|at| {
             let is_first = at == next;
             next += usize::from(is_first);
-            match &ends[at].outcome {
+            match &completions[at].outcome {
                 Err(error) if is_first || *error != RequestError::RolledBack => Err(error.clone()),
                 _ if is_first => found(&name),
                 _ => Err(repeated(&name)),
@@ -150,14 +150,14 @@ impl<B: Bird> StartMany<B> {
     async fn run(self) -> Outcomes<BirdRef<B>> {
         let Self { flock, birds, within, roll_back, labels, .. } = self;
         let taken = flock.check_names::<B, _>(&birds.requests).await;
-        let List { names, requests } = birds.without(&taken);
+        let NameList { names, requests } = birds.without(&taken);
         // With `roll_back`, one bad entry fails the whole batch before any bird is started. An
         // entry is bad if its name is invalid or repeated, or if its arguments can't be encoded.
         // Such entries get no request of their own, so there are then fewer requests than names.
-        let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
-            vec![End::of(Err(error)); requests.len()]
+        let completions = if let Err(error) = labelled(Bytes::new(), &labels) {
+            vec![Completion::of(Err(error)); requests.len()]
         } else if roll_back && requests.len() < names.len() {
-            vec![End::of(Err(RequestError::RolledBack)); requests.len()]
+            vec![Completion::of(Err(RequestError::RolledBack)); requests.len()]
         } else {
             let requests = requests
                 .into_iter()
@@ -168,19 +168,22 @@ impl<B: Bird> StartMany<B> {
                 Input::Start { req, name, species, args, or_get: false, deadline }
             };
             let size = |(_, args): &(_, flock_proto::Arguments)| args.size();
-            let mut ends = ask_all(&flock, within, requests, size, start, roll_back).await;
-            if roll_back && ends.iter().any(|end| end.outcome.is_err()) {
-                undo(&flock, within, &names, &mut ends).await;
+            let mut completions = ask_all(&flock, within, requests, size, start, roll_back).await;
+            if roll_back && completions.iter().any(|completion| completion.outcome.is_err()) {
+                undo(&flock, within, &names, &mut completions).await;
             }
-            ends
+            completions
         };
-        flock.check_labels::<B>(&labels, ends.iter().filter_map(|end| end.outcome.as_ref().err()));
+        flock.check_labels::<B>(
+            &labels,
+            completions.iter().filter_map(|completion| completion.outcome.as_ref().err()),
+        );
         let labels: Vec<_> = labels.iter().map(String::as_str).collect();
         let repeated = |name: &str| RequestError::AlreadyExists {
             species: Some(B::SPECIES.into()),
             nest: flock.nest_for::<B>(name, &labels).unwrap_or_else(|_| flock.plane().name.clone()),
         };
-        outcomes(names, &ends, |name| Ok(flock.bird(name)?), repeated)
+        outcomes(names, &completions, |name| Ok(flock.bird(name)?), repeated)
     }
 }
 
@@ -190,9 +193,11 @@ async fn undo(
     flock: &Flock,
     within: Duration,
     names: &[(String, Result<usize, RequestError>)],
-    starts: &mut [End],
+    starts: &mut [Completion],
 ) {
-    let may_run = |end: &End| matches!(end.outcome, Ok(()) | Err(RequestError::TimedOut));
+    let may_run = |completion: &Completion| {
+        matches!(completion.outcome, Ok(()) | Err(RequestError::TimedOut))
+    };
     let begun = names.iter().zip(starts).filter(|(_, start)| may_run(start));
     let begun = begun.filter_map(|((name, _), start)| {
         // Never fails: the name was validated before its start request was sent.
@@ -201,10 +206,10 @@ async fn undo(
     });
     let (requests, starts): (Vec<_>, Vec<_>) = begun.unzip();
     let undo = |req, deadline, (name, start)| Input::Undo { req, start, name, deadline };
-    let ends = ask_all(flock, within, requests, |_| 0, undo, false).await;
-    for (start, end) in starts.into_iter().zip(ends) {
+    let completions = ask_all(flock, within, requests, |_| 0, undo, false).await;
+    for (start, completion) in starts.into_iter().zip(completions) {
         let ran = start.outcome.is_ok();
-        start.outcome = Err(match end.outcome {
+        start.outcome = Err(match completion.outcome {
             Ok(()) | Err(RequestError::NoSuchBird) if ran => RequestError::RolledBack,
             Ok(()) | Err(RequestError::NoSuchBird) => RequestError::Withdrawn,
             Err(error) if ran => RequestError::NotRolledBack(Box::new(error)),
@@ -266,8 +271,8 @@ impl Flock {
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
     ) -> StartMany<B> {
         let format = self.plane().members.format();
-        let birds = List::new(birds.into_iter().map(|(name, args)| {
-            let args = way_back::encode(B::SPECIES, format, &args);
+        let birds = NameList::new(birds.into_iter().map(|(name, args)| {
+            let args = downgrade::encode(B::SPECIES, format, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))
         }));
         StartMany {
@@ -288,15 +293,15 @@ impl Flock {
     /// [`NoSuchBird`](RequestError::NoSuchBird). Otherwise both get the same error.
     pub fn stop_many(&self, names: impl IntoIterator<Item = impl Into<String>>) -> StopMany {
         let flock = self.clone();
-        let List { names, requests } =
-            List::new(names.into_iter().map(|name| (name.into(), Ok(()))));
+        let NameList { names, requests } =
+            NameList::new(names.into_iter().map(|name| (name.into(), Ok(()))));
         Request::new(|within| async move {
             let stop = |req, deadline, (name, ())| Input::Stop { req, name, deadline };
-            let ends = match flock.stop_with_store(&requests, within).await {
-                Some(outcomes) => outcomes.into_iter().map(End::of).collect(),
+            let completions = match flock.stop_with_store(&requests, within).await {
+                Some(outcomes) => outcomes.into_iter().map(Completion::of).collect(),
                 None => ask_all(&flock, within, requests, |_| 0, stop, false).await,
             };
-            outcomes(names, &ends, |_| Ok(()), |_| RequestError::NoSuchBird)
+            outcomes(names, &completions, |_| Ok(()), |_| RequestError::NoSuchBird)
         })
     }
 
@@ -314,16 +319,16 @@ impl Flock {
                 grounded.extend(birds.map(|bird| (bird.name.to_string(), Ok(()))));
                 page = flock.birds(Some(last.as_str()), PAGE).await;
             }
-            let List { names, requests } = List::new(grounded.into_iter());
+            let NameList { names, requests } = NameList::new(grounded.into_iter());
             let revive = |req, deadline, (name, ())| Input::Revive { req, name, deadline };
-            let mut ends = ask_all(&flock, within, requests, |_| 0, revive, false).await;
-            for end in &mut ends {
+            let mut completions = ask_all(&flock, within, requests, |_| 0, revive, false).await;
+            for completion in &mut completions {
                 // Another caller has revived the bird already, so this isn't an error.
-                if end.outcome == Err(RequestError::NotGrounded) {
-                    end.outcome = Ok(());
+                if completion.outcome == Err(RequestError::NotGrounded) {
+                    completion.outcome = Ok(());
                 }
             }
-            outcomes(names, &ends, |_| Ok(()), |_| RequestError::NotGrounded)
+            outcomes(names, &completions, |_| Ok(()), |_| RequestError::NotGrounded)
         })
     }
 }

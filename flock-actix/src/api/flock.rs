@@ -17,7 +17,7 @@ use crate::control::events::Events;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::flock::router::Router;
-use crate::versions::way_back;
+use crate::versions::downgrade;
 
 impl Flock {
     /// Configures a nest. `flock` is the name of the flock, and must be the same for all of its
@@ -87,7 +87,7 @@ impl Flock {
 
     fn start_one<B: Bird>(&self, name: &str, args: &B::Args, or_get: bool) -> StartOrGet<B> {
         let (flock, name) = (self.clone(), BirdName::new(name));
-        let args = way_back::encode(B::SPECIES, self.plane().members.format(), args);
+        let args = downgrade::encode(B::SPECIES, self.plane().members.format(), args);
         Request::with_labels(move |within, labels| async move {
             let (name, args) =
                 (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);
@@ -220,6 +220,7 @@ impl Flock {
         }
     }
 
+    /// Converts the core's answer to a failed request into an error.
     pub(crate) fn refusal(&self, answer: Answer) -> RequestError {
         match answer {
             Answer::AlreadyExists { species, nest } => {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
 
-use crate::api::late_wakes;
+use crate::api::recent_wakes;
 use crate::collections::sort_by;
 use crate::delivery::DataPlane;
 use crate::error::RequestError;
@@ -161,7 +161,7 @@ impl Flock {
     pub async fn whereis(&self, name: &str) -> Result<Option<Whereabouts>, NameError> {
         let name = BirdName::new(name)?;
         let mut found = self.whereabouts(name.clone()).await;
-        if found.is_none() && late_wakes::catch_up(self, &name).await {
+        if found.is_none() && recent_wakes::catch_up(self, &name).await {
             found = self.whereabouts(name).await;
         }
         Ok(found)
@@ -255,7 +255,7 @@ impl Flock {
         let name = BirdName::new(name)?;
         let begin = |name| self.core().run_in_driver(|actor| actor.watch(name));
         let mut watch = begin(name.clone()).await.ok_or(RequestError::Closed)?;
-        if watch.is_none() && late_wakes::catch_up(self, &name).await {
+        if watch.is_none() && recent_wakes::catch_up(self, &name).await {
             watch = begin(name).await.ok_or(RequestError::Closed)?;
         }
         watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)

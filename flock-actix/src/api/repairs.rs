@@ -44,7 +44,7 @@ impl Flock {
     /// call to the next bird may have been under way, so check that one yourself.
     pub fn each<B: Durable>(&self) -> EachBird<B> {
         EachBird {
-            flock: self.without_keeper(),
+            flock: self.without_shutdown_guard(),
             page: Vec::new().into_iter(),
             last: None,
             interval: Duration::ZERO,

@@ -12,7 +12,7 @@ use crate::bird::{Bird, Durable, field_rules};
 use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
-use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::client::RETRY_WINDOW;
 use crate::durable::transactions::scope;
 use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::error::RequestError;
@@ -46,7 +46,7 @@ impl Flock {
     }
 
     pub(crate) fn delete_with_key(&self, name: &str, key: Option<String>) -> Request {
-        let (flock, name) = (self.without_keeper(), BirdName::new(name));
+        let (flock, name) = (self.without_shutdown_guard(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.require_storage()?);
             scope::refuse_request(&name)?;
@@ -80,7 +80,7 @@ impl Flock {
     /// - [`Store`](RequestError::Store): also if the store still has kept copies of the bird afterwards.
     /// - The errors of `delete`, but `NoSuchBird` only if the store has no trace of the name.
     pub fn erase(&self, name: &str) -> Request {
-        let flock = self.without_keeper();
+        let flock = self.without_shutdown_guard();
         let name = BirdName::new(name);
         Request::new(move |within| async move {
             flock.erase_within(name?, None, within).await.map(drop)
@@ -98,7 +98,7 @@ impl Flock {
         let capabilities = storage.store.capabilities();
         capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
         let deadline = storage.clocks.now() + within;
-        let request = EndRequest { flock: self.without_keeper(), storage, name, deadline };
+        let request = EndRequest { flock: self.without_shutdown_guard(), storage, name, deadline };
         self.run_detached(within, erasure::erase(request, key)).await
     }
 
@@ -162,8 +162,9 @@ impl Flock {
         self.storage().cloned().ok_or(RequestError::NoStore)
     }
 
-    /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
-    /// request goes on after the deadline, to see the end of the operation that it has begun.
+    /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. At the deadline the
+    /// caller gets `TimedOut`, but the request isn't cancelled, because an operation on the store must run to its
+    /// end.
     pub(crate) fn run_detached<
         T: Send + 'static,
         F: Future<Output = Result<T, RequestError>> + Send + 'static,
@@ -200,7 +201,7 @@ impl Flock {
         names: &[(BirdName, T)],
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
-        let (storage, flock) = (self.require_storage().ok()?, self.without_keeper());
+        let (storage, flock) = (self.require_storage().ok()?, self.without_shutdown_guard());
         for (name, _) in names {
             if scope::is_in_body() && self.may_be_durable(&storage, name).await {
                 return Some(vec![scope::refuse_request(name); names.len()]);
@@ -224,9 +225,12 @@ impl Flock {
         }
     }
 
-    /// For each name, the error for a start request if a sleeping bird has the name. A durable bird
-    /// makes this check itself when it hatches. For other species it is skipped while the store
-    /// fails, because they don't depend on the store. A transaction may start no durable bird.
+    /// Checks whether sleeping birds already have these names. Returns the error, if any, for the start of each
+    /// name. The list may be shorter than `names`.
+    ///
+    /// - A durable bird makes this check itself when it hatches. Here its start is refused only within a
+    ///   transaction.
+    /// - For other species, the check is skipped while the store fails, because they don't depend on the store.
     pub(super) async fn check_names<B: Bird, T>(
         &self,
         names: &[(BirdName, T)],
@@ -243,7 +247,7 @@ impl Flock {
                 Ok(row.filter(|row| row.status == Status::Live).map(|row| row.species))
             }
         };
-        let stored = self.run_each(names.iter().map(species_of).collect(), PATIENCE).await;
+        let stored = self.run_each(names.iter().map(species_of).collect(), RETRY_WINDOW).await;
         let taken = |species| RequestError::AlreadyExists {
             species: Some(species),
             nest: self.plane().name.clone(),

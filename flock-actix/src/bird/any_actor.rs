@@ -9,7 +9,7 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::codec::Kept;
+use crate::codec::StorableValue;
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
 use crate::delivery::envelope::Envelope;
@@ -33,7 +33,7 @@ pub(crate) trait AnyActor {
     fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>>;
     fn before_end(&mut self, why: Ending) -> ResponseFuture<anyhow::Result<()>>;
     /// `None` if the species doesn't migrate.
-    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<Kept, String>>;
+    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<StorableValue, String>>;
     fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String>;
     /// Makes the actor run this script, and nothing else until it is done.
     fn run_alone(&mut self, script: Script);
@@ -56,7 +56,7 @@ pub(crate) enum Polled {
     Crashed(String),
 }
 
-/// What the first turn of a reminder's handler has left.
+/// The result of the first turn of a reminder's handler.
 pub(crate) enum Fired {
     Handler(PollResult),
     /// A method has returned, with this error.

@@ -67,7 +67,7 @@ impl Standby {
 #[derive(Clone)]
 pub struct Checkpoints {
     pub(crate) checkpoints: Option<Arc<CheckpointRequests>>,
-    pub(crate) patience: Duration,
+    pub(crate) time_limit: Duration,
 }
 
 impl Checkpoints {
@@ -95,10 +95,10 @@ impl Checkpoints {
         &self,
     ) -> impl Future<Output = Result<NestName, CheckpointError>> + Send + 'static + use<> {
         let asked = self.checkpoints.as_ref().map(|checkpoints| checkpoints.ask());
-        let patience = self.patience;
+        let time_limit = self.time_limit;
         async move {
             let held = asked.ok_or(CheckpointError::Off)?;
-            match tokio::time::timeout(patience, held).await {
+            match tokio::time::timeout(time_limit, held).await {
                 Ok(Ok(held)) => held,
                 Ok(Err(_)) => Err(CheckpointError::Over),
                 Err(_) => Err(CheckpointError::TimedOut),

@@ -24,6 +24,7 @@ impl Clock {
     }
 }
 
+/// # The clock
 impl Flock {
     /// Returns this nest's clock.
     pub fn clock(&self) -> Clock {

@@ -36,7 +36,7 @@ use crate::durable::jobs::job::{Job, JobType};
 use crate::durable::jobs::progress::JobProgress;
 use crate::durable::logs::handle::StoredLog;
 use crate::store::Capabilities;
-use crate::versions::way_back;
+use crate::versions::downgrade;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
 /// of [`Otherwise`], if its bound is met.
@@ -91,7 +91,7 @@ impl<T: Copy> Probe<T> {
 impl<B: OnDemand> Probe<B> {
     /// How a call starts a bird of this species.
     pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
-        <B as OnDemand>::args(name).map(|args| way_back::encode(B::SPECIES, format, &args))
+        <B as OnDemand>::args(name).map(|args| downgrade::encode(B::SPECIES, format, &args))
     }));
 }
 

@@ -17,7 +17,7 @@ use crate::delivery::DataPlane;
 use crate::durable::handle::{EngineHandle, EventTurns};
 use crate::error::{CallError, PublishError};
 use crate::feeds::Feeds;
-use crate::feeds::publisher::held::Hold;
+use crate::feeds::publisher::held::Precondition;
 use crate::feeds::publisher::{Limits, Publisher, Step};
 use crate::feeds::record::{Change, Content, LogItem, Record};
 use crate::feeds::wire::{MAX_EVENT, MAX_USER, encode_value};
@@ -183,9 +183,9 @@ fn publish_items(turns: &EventTurns, publisher: Arc<Publisher>) {
     });
 }
 
-fn until_committed(turns: &EventTurns) -> Option<Hold> {
+fn until_committed(turns: &EventTurns) -> Option<Precondition> {
     let (turn, committed) = turns.committed()?;
-    Some(Hold { turn: Some(turn), verdict: Box::pin(committed) })
+    Some(Precondition { turn: Some(turn), should_apply: Box::pin(committed) })
 }
 
 impl<B: Publishes> Feed<B> {
@@ -304,11 +304,14 @@ impl<B: Publishes> Feed<B> {
         self.publisher.take(Step::Recheck, || self.end_of_turn());
     }
 
-    fn end_of_turn(&self) -> Option<Hold> {
+    fn end_of_turn(&self) -> Option<Precondition> {
         let Some(turns) = &self.turns else {
             // The events wait until the handler has returned, because it may yet ask for a recheck.
-            let hold = || Hold { turn: None, verdict: Box::pin(std::future::ready(Ok(true))) };
-            return B::CHECKS_FOLLOWERS.then(hold);
+            let precondition = || Precondition {
+                turn: None,
+                should_apply: Box::pin(std::future::ready(Ok(true))),
+            };
+            return B::CHECKS_FOLLOWERS.then(precondition);
         };
         until_committed(turns)
     }

@@ -13,15 +13,16 @@ use crate::durable::inbox::method::InboxMethod;
 use crate::durable::jobs::job::JobType;
 
 /// What Flock knows about one message that a species accepts.
-pub(crate) struct Accepted {
+pub(crate) struct AcceptedMessage {
     /// The wire name, and its hash.
     pub(crate) name: &'static str,
     pub(crate) id: MessageId,
     pub(crate) message_type: TypeId,
     pub(crate) value_type: ValueType,
     pub(crate) is_method: bool,
-    /// Whether the method can change what no undoing reaches: a plain field, or the actor's context.
-    pub(crate) leaves_traces: bool,
+    /// Whether the method can change something that undoing its turn doesn't restore: a plain field, or the actor's
+    /// context.
+    pub(crate) has_irreversible_effects: bool,
     pub(crate) takes_context: bool,
     /// Set if the message is the result of a job.
     pub(crate) job: Option<JobType>,
@@ -45,15 +46,15 @@ pub(crate) struct Handlers {
     pub(crate) id: SpeciesId,
     pub(crate) shown_as: &'static str,
     pub(crate) fields: FieldRules,
-    pub(super) at: fn(usize) -> Option<&'static Accepted>,
+    pub(super) at: fn(usize) -> Option<&'static AcceptedMessage>,
 }
 
 impl Handlers {
-    pub(crate) fn all(&self) -> impl Iterator<Item = &'static Accepted> + use<> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &'static AcceptedMessage> + use<> {
         (0..).map_while(self.at)
     }
 
-    pub(crate) fn with_id(&self, id: MessageId) -> Option<&'static Accepted> {
+    pub(crate) fn with_id(&self, id: MessageId) -> Option<&'static AcceptedMessage> {
         self.all().find(|accepted| accepted.id == id)
     }
 
@@ -67,7 +68,7 @@ impl Handlers {
         }
     }
 
-    pub(crate) fn for_progress_of(&self, job: TypeId) -> Option<&'static Accepted> {
+    pub(crate) fn for_progress_of(&self, job: TypeId) -> Option<&'static AcceptedMessage> {
         self.all().find(|accepted| accepted.progress_of == Some(job))
     }
 
@@ -75,7 +76,7 @@ impl Handlers {
         Some(self.all().find(|accepted| accepted.message_type == of)?.name)
     }
 
-    pub(crate) fn has(&self, is_wanted: fn(&Accepted) -> bool) -> bool {
+    pub(crate) fn has(&self, is_wanted: fn(&AcceptedMessage) -> bool) -> bool {
         self.all().any(is_wanted)
     }
 
@@ -87,7 +88,7 @@ impl Handlers {
         self.all().filter_map(|accepted| accepted.schedule).collect()
     }
 
-    pub(crate) fn named(&self, name: &str) -> Option<&'static Accepted> {
+    pub(crate) fn named(&self, name: &str) -> Option<&'static AcceptedMessage> {
         self.all().find(|accepted| accepted.name == name)
     }
 }

@@ -141,8 +141,8 @@ impl Hatching {
     /// nest. If this process dies, the bird resumes from the last checkpoint. The bird may keep the
     /// handle. See [`Migrate::STANDBY`](crate::Migrate::STANDBY).
     pub fn checkpoints(&self) -> Checkpoints {
-        let patience = self.entry.home.settings.call_deadline;
-        Checkpoints { checkpoints: self.checkpoints.clone(), patience }
+        let time_limit = self.entry.home.settings.call_deadline;
+        Checkpoints { checkpoints: self.checkpoints.clone(), time_limit }
     }
 }
 

@@ -14,8 +14,8 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::bird::any_actor::{Fired, NotHandled};
 use crate::bird::field_rules::decode_message;
-use crate::bird::handlers::{Accepted, Handlers};
-use crate::bird::method::{Returned, handler_id, warn_of_unheard_error};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
+use crate::bird::method::{Returned, handler_id, warn_of_unreported_error};
 use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::shared::Shared;
 use crate::bird::stored_part::{self, StoredField};
@@ -28,15 +28,15 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
-use crate::durable::calls::answers::{Answer, Later};
-use crate::durable::door::Engine;
+use crate::durable::calls::answers::{Answer, DeferredAnswer};
+use crate::durable::engine::Engine;
 use crate::durable::handle::log_of_running_bird;
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
 use crate::feeds::joining::{Followed, on_follow};
 use crate::feeds::locating::on_locate;
 use crate::feeds::wire::{FOLLOW, LOCATE, LogExtent};
-use crate::in_flight::excuses::{Excuse, is_reminder};
+use crate::in_flight::crash_exemptions::{CrashExemption, is_reminder};
 use crate::reminders::due::Retry;
 use crate::runtime::activity;
 use crate::spans;
@@ -97,7 +97,7 @@ pub type Restart<B> = fn(&mut actix::dev::ContextFut<B, Context<B>>) -> bool;
 
 /// One message that a species accepts, with the function that decodes and handles it.
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {
-    pub(crate) accepted: Accepted,
+    pub(crate) accepted: AcceptedMessage,
     run: fn(&mut B, &mut Context<B>, &Shared, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the mailbox.
     pub(crate) fire: Option<Fire<B>>,
@@ -111,13 +111,13 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     where
         B: Hears<M>,
     {
-        let accepted = Accepted {
+        let accepted = AcceptedMessage {
             name: B::NAME,
             id: B::ID,
             message_type: TypeId::of::<M>(),
             value_type: ValueType::of::<M>(1),
             is_method: B::METHOD.is_some(),
-            leaves_traces: B::TAKES_CONTEXT
+            has_irreversible_effects: B::TAKES_CONTEXT
                 || if B::ONLY_READS { B::MAY_HAVE_CELLS } else { B::HAS_PLAIN_FIELDS },
             takes_context: B::TAKES_CONTEXT,
             job: B::JOB,
@@ -141,12 +141,15 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
 
     /// Returns the same handler under another wire name.
     pub const fn named(self, name: &'static str) -> Self {
-        Self { accepted: Accepted { name, id: MessageId::of(name), ..self.accepted }, ..self }
+        Self {
+            accepted: AcceptedMessage { name, id: MessageId::of(name), ..self.accepted },
+            ..self
+        }
     }
 
     /// Returns the same handler, which Flock also calls by this schedule.
     pub const fn scheduled(self, schedule: &'static DeclaredSchedule) -> Self {
-        Self { accepted: Accepted { schedule: Some(schedule), ..self.accepted }, ..self }
+        Self { accepted: AcceptedMessage { schedule: Some(schedule), ..self.accepted }, ..self }
     }
 
     /// The wire name of the message.
@@ -214,7 +217,7 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
 
 #[cold]
 fn refuse_unheard(call: BoxedCall, species: &'static str) {
-    call.reply.plane.note_unheard(species, call.info.message, call.info.origin);
+    call.reply.plane.note_unknown_message(species, call.info.message, call.info.origin);
     call.into_reply().fail(CallError::NotHeard);
 }
 
@@ -239,8 +242,9 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     call: BoxedCall,
 ) {
     let is_from_outbox = engine::<B>(shared).is_some_and(Engine::runs_outbox_message);
-    // A hand-written handler's `Err` can't return an outbox message, so the message would be lost. Its
-    // sender has a build in which this handler is a method.
+    // Only a method's `Err` sends an outbox message back to its sender. After the `Err` of a hand-written handler,
+    // the message would count as delivered, and be lost. So it is refused. This happens if the sender runs a build in
+    // which this handler is a method.
     if B::HANDLER_MAY_FAIL && is_from_outbox {
         return call.into_reply().fail(CallError::NotHeard);
     }
@@ -261,7 +265,8 @@ fn engine<B: SpeciesInfo>(shared: &Shared) -> Option<&Engine> {
     if B::DURABLE { shared.engine.as_deref() } else { None }
 }
 
-/// Refuses a stored message with a part whose type has a version, since nothing has upgraded that.
+/// Decodes a message that was stored, such as a reminder. Refuses it if it contains a `Versioned` type, because
+/// stored messages aren't upgraded.
 #[inline(never)]
 fn decode_stored<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
@@ -345,8 +350,8 @@ fn call_handler<B: Hears<M>, M: Wire>(
 }
 
 #[inline]
-fn excuse_if(is_reminder: bool, shared: &Shared) -> Option<Excuse> {
-    is_reminder.then(|| shared.in_flight().excuses.begin())
+fn exempt_if(is_reminder: bool, shared: &Shared) -> Option<CrashExemption> {
+    is_reminder.then(|| shared.in_flight().crash_exemptions.begin())
 }
 
 /// Makes the bird handle a message. `answer_to` gets the answer, at once or when it is ready.
@@ -375,12 +380,12 @@ fn run_method<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    let _excuse = excuse_if(is_reminder::<M>(), shared);
+    let _exemption = exempt_if(is_reminder::<M>(), shared);
     let Returned { answer, error } = call_method(bird, ctx, message);
     if let Some(why) = &error
         && (!answer_to.is_call() || is_reminder::<M>())
     {
-        warn_of_unheard_error(B::SPECIES, B::NAME, why);
+        warn_of_unreported_error(B::SPECIES, B::NAME, why);
     }
     match &shared.engine {
         Some(engine) if B::DURABLE => {
@@ -397,7 +402,7 @@ fn run_at_once<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    let _excuse = excuse_if(is_reminder::<M>(), shared);
+    let _exemption = exempt_if(is_reminder::<M>(), shared);
     let answer = ready_answer::<M>(&mut Some(call_handler(bird, ctx, message)));
     finish(ctx, shared, answer_to, Ok(answer));
 }
@@ -409,12 +414,13 @@ fn run_handler<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    let mut excuse = excuse_if(is_reminder::<M>(), shared);
+    let mut exemption = exempt_if(is_reminder::<M>(), shared);
     let mut response = Some(call_handler(bird, ctx, message));
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
-    excuse.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
-    if let Some(blame) = shared.lazy.get().and_then(|in_flight| in_flight.blame.take()) {
-        blame.watch::<B, M::Result>(&mut response);
+    exemption.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
+    if let Some(panic_watch) = shared.lazy.get().and_then(|in_flight| in_flight.panic_watch.take())
+    {
+        panic_watch.watch::<B, M::Result>(&mut response);
     }
     responses::time::<B, M::Result>(handler_id::<B, M>(), &mut response);
     let span = spans::are_on().then(|| responses::instrument::<B, M::Result>(&mut response));
@@ -437,10 +443,16 @@ fn run_handler<B: Hears<M>, M: Wire>(
             finish(ctx, shared, answer_to, Err(CallError::Interrupted))
         }
         (Err(TryRecvError::Empty), Some(engine)) if B::DURABLE => {
-            engine.answer_later(Later { message: B::ID, answer, to: answer_to, undone, span });
+            engine.answer_later(DeferredAnswer {
+                message: B::ID,
+                answer,
+                to: answer_to,
+                undone,
+                span,
+            });
         }
         (Err(TryRecvError::Empty), _) => {
-            shared.in_flight().follow(B::ID, answer, answer_to, (span, excuse));
+            shared.in_flight().answer_later(B::ID, answer, answer_to, (span, exemption));
         }
     }
 }

@@ -4,7 +4,7 @@ use actix::{ActorContext, Context, Message, MessageResult};
 use flock_proto::{Shown, SpeciesId};
 
 use crate::bird::{Hears, Wire};
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::runtime::activity;
 use crate::runtime::handler_times::HandlerId;
 
@@ -38,7 +38,7 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
     let was_running = !ctx.state().stopping();
     let Returned { answer, error } = activity::handling(id, || method(bird, message, ctx));
     if let Some(why) = Engine::end_own_turn(error, was_running && ctx.state().stopping()) {
-        warn_of_unheard_error(B::SPECIES, B::NAME, &why);
+        warn_of_unreported_error(B::SPECIES, B::NAME, &why);
     }
     MessageResult(answer)
 }
@@ -49,6 +49,6 @@ pub(super) const fn handler_id<B: Hears<M>, M: Wire>() -> HandlerId {
 }
 
 #[cold]
-pub(super) fn warn_of_unheard_error(species: &str, method: &str, why: &str) {
+pub(super) fn warn_of_unreported_error(species: &str, method: &str, why: &str) {
     tracing::warn!(species, method, "a method has failed outside a call: {}", Shown(why));
 }

@@ -12,9 +12,9 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::any_actor::Merged;
 use crate::bird::{Bird, Hatching, Standby};
-use crate::codec::{self, Kept};
+use crate::codec::{self, StorableValue};
 use crate::delivery::DataPlane;
-use crate::delivery::decode::Task;
+use crate::delivery::decode::BindingPurpose;
 use crate::runtime::panics::caught;
 
 /// A bird whose state moves with it to another nest.
@@ -176,7 +176,7 @@ impl SnapshotError {
 /// [`bird!`](crate::bird!).
 pub struct Migration<B> {
     /// Takes the bird's snapshot and encodes it. A panic in `snapshot` becomes an error.
-    pub(crate) take: fn(&Arc<DataPlane>, &mut B) -> Result<Kept, String>,
+    pub(crate) take: fn(&Arc<DataPlane>, &mut B) -> Result<StorableValue, String>,
     /// Builds a bird from its arguments and a snapshot. A panic in `restore` becomes an error.
     pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
@@ -205,9 +205,9 @@ impl<B: Migrate> Default for Migration<B> {
     }
 }
 
-fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<Kept, String> {
-    let encode = || codec::keep(plane.members.format(), &bird.snapshot());
-    match plane.bound(Task::Encoding, || caught(encode)) {
+fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValue, String> {
+    let encode = || codec::encode_for_storage(plane.members.format(), &bird.snapshot());
+    match plane.bound(BindingPurpose::Encoding, || caught(encode)) {
         Ok(Ok(kept)) => Ok(kept),
         Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
         Err(panic) => Err(format!("taking its snapshot {panic}")),
@@ -229,7 +229,7 @@ fn restore<B: Migrate>(
     // The error's `Display` is user code and may panic, so it runs within `caught`, too.
     let restored = || B::restore(args, snapshot, hatching).map_err(|error| format!("{error:#}"));
     plane
-        .bound(Task::Restoring, || caught(restored))
+        .bound(BindingPurpose::Restoring, || caught(restored))
         .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }
 

@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 use actix::{Actor, ResponseActFuture, ResponseFuture};
 use tracing::{Instrument, Span};
 
-use crate::durable::calls::answers::Undone;
-use crate::durable::door::Engine;
+use crate::durable::calls::answers::UndoWatcher;
+use crate::durable::engine::Engine;
 use crate::runtime::activity;
 use crate::runtime::around::{self, PollWith};
 use crate::runtime::handler_times::HandlerId;
@@ -37,12 +37,12 @@ pub(super) fn instrument<B: Actor, R: 'static>(response: &mut dyn Any) -> Span {
 
 /// If `response` is a future in an `Option`, notices when a turn that is undone wakes it.
 ///
-/// A `ResponseFuture` runs apart from the bird, and so outlives the panics of other calls. An actor
-/// future outlives only the turns of methods.
+/// A `ResponseFuture` runs outside the actor, so it survives the panic of another call as well as an undone method.
+/// An actor future survives only an undone method.
 pub(super) fn watch_for_undoing<B: Actor, R: 'static>(
     engine: &Engine,
     response: &mut dyn Any,
-) -> Option<Undone> {
+) -> Option<UndoWatcher> {
     if !response.is::<Option<ResponseFuture<R>>>()
         && !response.is::<Option<ResponseActFuture<B, R>>>()
     {

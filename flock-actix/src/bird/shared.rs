@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::in_flight::{InFlight, LazyInFlight};
 
 pub(crate) struct Shared {

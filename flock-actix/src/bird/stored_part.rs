@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Loss, ValueSlot, filled};
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
 use crate::durable::logs::handle::read_item;
@@ -33,7 +33,7 @@ type ReadState = fn(OldState, usize) -> anyhow::Result<(Reading, Option<State>)>
 
 /// Takes a key and a value.
 pub(crate) type ReadEntry =
-    fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<Reading, Unfit>;
+    fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<Reading, RejectedValue>;
 
 pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Reading, String>;
 
@@ -76,7 +76,7 @@ pub(super) fn read_message<M: Serialize + DeserializeOwned>(
     Ok(Reading::of_work(&message, bytes, loss))
 }
 
-fn with_text(loss: Result<Loss, Unfit>) -> Result<Loss, String> {
+fn with_text(loss: Result<Loss, RejectedValue>) -> Result<Loss, String> {
     loss.map_err(|why| why.to_string())
 }
 

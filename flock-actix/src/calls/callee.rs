@@ -12,7 +12,7 @@ use crate::delivery::stats::CallKind;
 use crate::durable::patches::wire::PATCH;
 use crate::error::CallError;
 use crate::older;
-use crate::overload::shedder::Pass;
+use crate::overload::shedder::CallPermit;
 
 /// What a call knows about its species and its message.
 pub(super) struct Callee {
@@ -73,8 +73,13 @@ impl Callee {
         names::note(self.message, self.kind.message);
     }
 
-    /// Refuses a new call to a durable bird in a rush. Keep the pass until the call has its outcome.
-    pub(super) fn admit(&self, plane: &DataPlane, to: &Target) -> Result<Option<Pass>, CallError> {
+    /// Refuses a new call to a durable bird if the nest is shedding load. Keep the returned permit until the call has
+    /// its outcome.
+    pub(super) fn admit(
+        &self,
+        plane: &DataPlane,
+        to: &Target,
+    ) -> Result<Option<CallPermit>, CallError> {
         let Some(shedder) = &plane.shedder else { return Ok(None) };
         let pass = shedder.admit(&plane.view(), self.id, to.hash(), plane.now());
         pass.inspect_err(|error| {

@@ -26,7 +26,9 @@ use crate::delivery::send::Target;
 use crate::documents::patches::Report;
 use crate::durable::calls::outcomes;
 use crate::durable::calls::repeats::KeyedMessage;
-use crate::durable::calls::terms::{IF_EXISTS, MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
+use crate::durable::calls::terms::{
+    IF_EXISTS, MAX_KEY, Terms, WRAPPED_CALL, Wrapped, is_in_repeated_job,
+};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::patches::wire::PATCH;
 use crate::error::CallError;
@@ -74,9 +76,9 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// To get the stored answer of a bird that was stopped or deleted, the calling nest needs the store, or the
     /// bird must have an id.
     ///
-    /// A keyed call that changes nothing creates no bird, and leaves a stopped one as it is. Only its key
-    /// remains, until that expires. In SQL, `flock_birds` has a deletion marker for such a name, which goes
-    /// after an hour. Exception: a stopped bird with jobs or returns passes them to the next bird of its name,
+    /// A keyed call that changes nothing creates no bird, and leaves a stopped one as it is. Only its key remains,
+    /// until that expires. In SQL, `flock_birds` has a deletion marker for such a name, which goes after an hour.
+    /// Exception: a stopped bird with jobs or undelivered outbox messages passes them to the next bird of its name,
     /// which any call then creates.
     ///
     /// The encoded answer can be as large as a state. With a larger one the call fails with `NotEncodable`. A
@@ -102,7 +104,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// [`BadKey`](CallError::BadKey) unless it has 1 to 255 bytes. Those of any call.
     pub fn once(self, key: impl AsRef<[u8]>) -> DurableCall<M::Result> {
         match key.as_ref() {
-            key if (1..=MAX_KEY).contains(&key.len()) => self.on_terms(Some(key.into())),
+            key if (1..=MAX_KEY).contains(&key.len()) => self.with_terms(Some(key.into())),
             _ => DurableCall(State::Ready(Err(CallError::BadKey)), PhantomData),
         }
     }
@@ -111,11 +113,11 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// then shows every change that was answered before this call began, also during a partition. That
     /// costs one read of the store. A call that writes needs no such check.
     pub fn fresh(self) -> DurableCall<M::Result> {
-        self.on_terms(None)
+        self.with_terms(None)
     }
 
-    fn on_terms(self, key: Option<Box<[u8]>>) -> DurableCall<M::Result> {
-        // The terms can't be added to a message that has left.
+    fn with_terms(self, key: Option<Box<[u8]>>) -> DurableCall<M::Result> {
+        // A message that was already sent can't be wrapped any more.
         let Deferred::Unsent(Some(Unsent { to, message, deadline, wait })) = self.0 else {
             return DurableCall(State::Ready(Err(CallError::Interrupted)), PhantomData);
         };
@@ -249,25 +251,31 @@ impl Call {
 
     async fn run(&self) -> Result<AnyAnswer, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
-        // One pass covers all attempts, so that no call is refused while it is in doubt.
+        // One permit of the load shedder covers all attempts, so that no call is shed after an attempt with an
+        // unknown outcome.
         let _pass = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
         let Some(key) = &self.key else {
             let within = self.deadline.unwrap_or(plane.settings.call_deadline);
             return self.attempt(plane, Terms::Fresh, plane.hlc(), within).await;
         };
-        let answer = self.insist(plane, key).await;
+        let answer = self.call_with_retries(plane, key).await;
         #[cfg(feature = "testing")]
         if answer.is_ok()
             && plane.settings.delivers_twice.load(std::sync::atomic::Ordering::Relaxed)
         {
-            return self.insist(plane, key).await;
+            return self.call_with_retries(plane, key).await;
         }
         answer
     }
 
     /// Repeats a keyed call until it has an outcome that another attempt wouldn't change.
-    async fn insist(&self, plane: &Arc<DataPlane>, key: &[u8]) -> Result<AnyAnswer, CallError> {
-        // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
+    async fn call_with_retries(
+        &self,
+        plane: &Arc<DataPlane>,
+        key: &[u8],
+    ) -> Result<AnyAnswer, CallError> {
+        // All attempts carry the time of the first. A call never starts a bird that was stopped after the call was
+        // made, so no retry can start a bird that is stopped meanwhile.
         let made = plane.hlc();
         let deadline = plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE);
         let mut backoff = Backoff::CALLS;
@@ -300,7 +308,7 @@ impl Call {
                         outcomes::stored(&self.to, key, self.is_compared.then(message)).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
                 }
-                // An earlier attempt may still arrive, and find room.
+                // An earlier attempt may still arrive, and succeed.
                 CallError::TryLater { .. } if is_in_doubt => return Err(CallError::OutcomeUnknown),
                 CallError::KeyReused if !self.is_compared => {
                     return (self.decode)(plane, &outcomes::first_answer(&self.to, key).await?);
@@ -327,7 +335,7 @@ impl Call {
         within: Duration,
     ) -> Reply<AnyAnswer> {
         let Self { to, callee, wait, .. } = self;
-        let wrapper = if self.must_exist { IF_EXISTS } else { TERMS };
+        let wrapper = if self.must_exist { IF_EXISTS } else { WRAPPED_CALL };
         let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, wrapper) };
         let body = &self.wrapped(terms).write();
         Reply::of_attempt(

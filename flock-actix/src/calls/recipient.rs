@@ -24,9 +24,9 @@ use crate::error::CallError;
 /// Like a `BirdRef`, it can be sent to other nests and stored, and two are equal if their birds have the same name. The
 /// metrics count the calls through a decoded one under `(other)`, and these calls aren't
 /// [shed](crate::Builder::shed_after).
-pub struct BirdRecipient<M: Wire>(Arc<dyn Listen<M>>);
+pub struct BirdRecipient<M: Wire>(Arc<dyn RecipientTarget<M>>);
 
-trait Listen<M: Wire>: Send + Sync {
+trait RecipientTarget<M: Wire>: Send + Sync {
     fn name(&self) -> &BirdName;
     fn address(&self) -> BirdAddress;
     fn call(
@@ -38,7 +38,7 @@ trait Listen<M: Wire>: Send + Sync {
     fn cast(&self, message: M);
 }
 
-impl<B: Hears<M>, M: Wire> Listen<M> for BirdRef<B> {
+impl<B: Hears<M>, M: Wire> RecipientTarget<M> for BirdRef<B> {
     fn name(&self) -> &BirdName {
         self.to.name()
     }
@@ -66,7 +66,7 @@ impl<B: Hears<M>, M: Wire> Listen<M> for BirdRef<B> {
     }
 }
 
-impl<M: Wire> Listen<M> for UntypedBird {
+impl<M: Wire> RecipientTarget<M> for UntypedBird {
     fn name(&self) -> &BirdName {
         self.to.name()
     }

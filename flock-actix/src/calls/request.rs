@@ -16,7 +16,7 @@ use crate::bird::message_handler::typed;
 use crate::bird::{Chirp, Hears, KeepAwake, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::callee::Callee;
-use crate::calls::underway::{self, Attempt, Letter, NewCall, Underway};
+use crate::calls::underway::{self, Attempt, NewCall, Underway, UnsentMessage};
 use crate::codec::{ValueSlot, filled};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, NEVER_STARTS};
@@ -117,9 +117,12 @@ impl<B> BirdRef<B> {
     where
         B: Hears<M>,
     {
-        let letter =
-            &mut TypedLetter::<B, M> { message: Some(message), caller: None, bird: PhantomData };
-        underway::cast(plane, &self.to, &const { Callee::of::<B, M>() }, made, letter);
+        let unsent = &mut TypedUnsentMessage::<B, M> {
+            message: Some(message),
+            caller: None,
+            bird: PhantomData,
+        };
+        underway::cast(plane, &self.to, &const { Callee::of::<B, M>() }, made, unsent);
     }
 }
 
@@ -245,9 +248,10 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             as_sent,
         };
         let caller = Some(&reply.completion);
-        let mut letter = TypedLetter::<B, M> { message: Some(message), caller, bird: PhantomData };
+        let mut unsent =
+            TypedUnsentMessage::<B, M> { message: Some(message), caller, bird: PhantomData };
         let call = NewCall { to, caller: reply.completion.clone(), deadline, wait };
-        let sent = reply.call.send(call, &mut letter);
+        let sent = reply.call.send(call, &mut unsent);
         match sent {
             Ok(()) => reply,
             Err(error) => Reply::failed(error),
@@ -255,7 +259,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
     }
 }
 
-struct TypedLetter<'a, B, M: Wire> {
+struct TypedUnsentMessage<'a, B, M: Wire> {
     /// `None` once it is in its envelope.
     message: Option<M>,
     /// `None` for a cast.
@@ -263,12 +267,12 @@ struct TypedLetter<'a, B, M: Wire> {
     bird: PhantomData<B>,
 }
 
-impl<B: Hears<M>, M: Wire> Letter for TypedLetter<'_, B, M> {
+impl<B: Hears<M>, M: Wire> UnsentMessage for TypedUnsentMessage<'_, B, M> {
     fn slot(&mut self) -> &mut dyn ValueSlot {
         &mut self.message
     }
 
-    fn seal(&mut self, info: &CallInfo) -> Envelope {
+    fn make_envelope(&mut self, info: &CallInfo) -> Envelope {
         typed::<B, M>(*info, filled(self.message.take()), self.caller.cloned())
     }
 }

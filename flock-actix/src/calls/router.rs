@@ -21,7 +21,7 @@ use crate::durable::transactions::deferred_casts::DeferredCasts;
 use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::flock::router::Router;
-use crate::overload::origin::Origin;
+use crate::overload::origin::CallOrigin;
 use crate::runtime::panics::caught;
 use crate::spans;
 
@@ -81,7 +81,7 @@ pub struct Call<B, M> {
     pub(crate) message: Queued<M>,
     span: Option<Span>,
     deferred: Option<DeferredCasts>,
-    origin: Origin,
+    origin: CallOrigin,
     deadline: Option<Duration>,
 }
 
@@ -89,7 +89,7 @@ impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
         let Cast { to, message, span, deferred } = Cast::new(to, message);
-        Self { to, message, span, deferred, origin: Origin::current(), deadline: None }
+        Self { to, message, span, deferred, origin: CallOrigin::current(), deadline: None }
     }
 
     /// Sets how long the router waits for the answer, as [`Outgoing::deadline`](crate::calls::Outgoing::deadline)

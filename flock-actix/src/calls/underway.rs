@@ -13,23 +13,23 @@ use crate::calls::callee::{Callee, why_not_started};
 use crate::calls::measurement::{self, Measurement};
 use crate::codec::{ValueSlot, filled};
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CallInfo, TERMS};
+use crate::delivery::call_info::{CallInfo, WRAPPED_CALL};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::PendingCaller;
-use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
+use crate::delivery::send::{DeliveryPath, Full, NoRoom, Sent, Target};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::durable::transactions::{deferred_casts, scope};
 use crate::error::CallError;
-use crate::overload::shedder::Pass;
+use crate::overload::shedder::CallPermit;
 use crate::runtime::tasks::BoxFuture;
 use crate::spans::{self, Parent};
 
 /// A message on its sender's stack. It needs an envelope only if no link takes it directly.
-pub(super) trait Letter {
-    /// Holds the message until it is sealed.
+pub(super) trait UnsentMessage {
+    /// Holds the message until it is moved into an envelope.
     fn slot(&mut self) -> &mut dyn ValueSlot;
-    fn seal(&mut self, info: &CallInfo) -> Envelope;
+    fn make_envelope(&mut self, info: &CallInfo) -> Envelope;
 }
 
 pub(super) struct NewCall {
@@ -65,7 +65,7 @@ pub(super) struct Underway {
 #[derive(Default)]
 struct Extras {
     room: Option<Room>,
-    _pass: Option<Pass>,
+    _pass: Option<CallPermit>,
     measurement: Option<Box<Measurement>>,
 }
 
@@ -79,27 +79,39 @@ impl Underway {
     }
 
     #[inline]
-    pub(super) fn send(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
+    pub(super) fn send(
+        &mut self,
+        call: NewCall,
+        unsent: &mut dyn UnsentMessage,
+    ) -> Result<(), CallError> {
         if spans::are_on() {
-            self.send_traced(call, letter)
+            self.send_traced(call, unsent)
         } else {
-            self.send_untraced(call, letter)
+            self.send_untraced(call, unsent)
         }
     }
 
-    fn send_traced(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
-        self.send_as::<true>(call, letter)
+    fn send_traced(
+        &mut self,
+        call: NewCall,
+        unsent: &mut dyn UnsentMessage,
+    ) -> Result<(), CallError> {
+        self.send_as::<true>(call, unsent)
     }
 
-    fn send_untraced(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
-        self.send_as::<false>(call, letter)
+    fn send_untraced(
+        &mut self,
+        call: NewCall,
+        unsent: &mut dyn UnsentMessage,
+    ) -> Result<(), CallError> {
+        self.send_as::<false>(call, unsent)
     }
 
     #[inline(always)]
     fn send_as<const TRACED: bool>(
         &mut self,
         call: NewCall,
-        letter: &mut dyn Letter,
+        unsent: &mut dyn UnsentMessage,
     ) -> Result<(), CallError> {
         let NewCall { to, caller, deadline, wait } = call;
         let callee = self.callee;
@@ -113,12 +125,12 @@ impl Underway {
         }
         let mut info = callee.info(plane, plane.hlc());
         let way = if callee.is_durable && deferred_casts::applies() {
-            Way::AfterCommit
+            DeliveryPath::AfterCommit
         } else if TRACED {
             // Only an `Envelope` can carry the call's span.
-            Way::Unknown
+            DeliveryPath::Unknown
         } else {
-            to.way(plane, info.species)
+            to.delivery_path(plane, info.species)
         };
         if plane.pending_calls().insert(&mut info, within.into(), way.link(), caller).is_none() {
             measurement::rejected(&to, &callee.kind);
@@ -131,10 +143,10 @@ impl Underway {
             parent = span.clone().map(Parent::Local);
             self.extras().measurement = Some(Measurement::begin(plane, info.weight, span));
         }
-        let post = Post { plane, to: &to, way: &way, callee };
-        let sent = match post.over_link(letter, &info, within) {
+        let sender = MessageSender { plane, to: &to, way: &way, callee };
+        let sent = match sender.over_link(unsent, &info, within) {
             Some(sent) => sent,
-            None => post.in_envelope(letter, &info, parent),
+            None => sender.in_envelope(unsent, &info, parent),
         };
         drop(way);
         match sent {
@@ -156,7 +168,7 @@ impl Underway {
         caller: Arc<dyn PendingCaller>,
     ) -> Result<Self, CallError> {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
-        if callee.is_durable || info.message == TERMS {
+        if callee.is_durable || info.message == WRAPPED_CALL {
             scope::refuse_plain_call(to.name())?;
         }
         callee.note_name();
@@ -179,7 +191,7 @@ impl Underway {
                 deferred_casts::keep(to, envelope);
                 return None;
             }
-            to.dispatch(plane, &Way::Unknown, envelope).err()
+            to.dispatch(plane, &DeliveryPath::Unknown, envelope).err()
         });
         let room = no_room.and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
         let extras = (room.is_some() || measurement.is_some())
@@ -240,7 +252,7 @@ impl Underway {
         self.extras.get_or_insert_default()
     }
 
-    /// Gives up the pass and the wait for room, and returns the measurement.
+    /// Releases the load shedder's permit and the wait for room, and returns the measurement.
     #[inline(never)]
     fn end_extras(&mut self) -> Option<Box<Measurement>> {
         self.extras.take()?.measurement
@@ -278,7 +290,7 @@ pub(super) fn cast(
     to: &Target,
     callee: &Callee,
     made: Hlc,
-    letter: &mut dyn Letter,
+    unsent: &mut dyn UnsentMessage,
 ) {
     let mut info = callee.info(plane, made);
     let mut within = plane.settings.call_deadline;
@@ -288,15 +300,15 @@ pub(super) fn cast(
     let way = match parent {
         _ if callee.is_durable && deferred_casts::applies() => {
             within = within.saturating_add(deferred_casts::EXTRA_TIME);
-            Way::AfterCommit
+            DeliveryPath::AfterCommit
         }
-        Some(_) => Way::Unknown,
-        None => to.way(plane, info.species),
+        Some(_) => DeliveryPath::Unknown,
+        None => to.delivery_path(plane, info.species),
     };
-    let post = Post { plane, to, way: &way, callee };
-    let sent = post.over_link(letter, &info, within).unwrap_or_else(|| {
+    let sender = MessageSender { plane, to, way: &way, callee };
+    let sent = sender.over_link(unsent, &info, within).unwrap_or_else(|| {
         info.deadline = plane.now() + within;
-        post.in_envelope(letter, &info, parent)
+        sender.in_envelope(unsent, &info, parent)
     });
     match sent {
         Sent::Accepted => {}
@@ -305,26 +317,26 @@ pub(super) fn cast(
     }
 }
 
-/// Takes one letter to its bird.
-struct Post<'a> {
+/// Sends one message to its bird.
+struct MessageSender<'a> {
     plane: &'a Arc<DataPlane>,
     to: &'a Target,
-    way: &'a Way<'a>,
+    way: &'a DeliveryPath<'a>,
     callee: &'a Callee,
 }
 
-impl Post<'_> {
+impl MessageSender<'_> {
     /// `None` if the way has no link, or if the link rejects the message.
     #[inline(always)]
     fn over_link(
         &self,
-        letter: &mut dyn Letter,
+        unsent: &mut dyn UnsentMessage,
         info: &CallInfo,
         within: Duration,
     ) -> Option<Sent> {
-        let Self { plane, to, way: Way::Link(route), callee } = *self else { return None };
+        let Self { plane, to, way: DeliveryPath::Link(route), callee } = *self else { return None };
         callee.note_name();
-        let message = filled(letter.slot().value());
+        let message = filled(unsent.slot().value());
         match plane.encode(callee.kind.species, plane.members.format(), message) {
             Ok(body) if plane.append_call(route, to.name(), info, within, &body.0) => {
                 Some(Sent::Accepted)
@@ -337,19 +349,19 @@ impl Post<'_> {
     #[inline(always)]
     fn in_envelope(
         &self,
-        letter: &mut dyn Letter,
+        unsent: &mut dyn UnsentMessage,
         info: &CallInfo,
         parent: Option<Parent>,
     ) -> Sent {
         #[cfg(feature = "testing")]
-        if let Err(error) = recode(self.plane, self.callee, letter.slot()) {
+        if let Err(error) = recode(self.plane, self.callee, unsent.slot()) {
             return Sent::Failed(error);
         }
         let envelope = match parent {
-            Some(parent) => letter.seal(info).traced(parent),
-            None => letter.seal(info),
+            Some(parent) => unsent.make_envelope(info).traced(parent),
+            None => unsent.make_envelope(info),
         };
-        if matches!(self.way, Way::AfterCommit) {
+        if matches!(self.way, DeliveryPath::AfterCommit) {
             deferred_casts::keep(self.to, envelope);
             return Sent::Accepted;
         }

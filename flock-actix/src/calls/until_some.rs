@@ -1,4 +1,4 @@
-//! A call that waits for an outcome. `durable/calls/parked.rs` has the bird's side.
+//! A call that waits for an outcome. `durable/calls/waiters.rs` has the bird's side.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -20,8 +20,8 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
-use crate::durable::calls::parked::{ASK_EVERY, OVERLAP};
-use crate::durable::calls::terms::{Pending, TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{Pending, Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::waiters::{OVERLAP, RENEW_EVERY};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
@@ -179,7 +179,8 @@ impl<T> fmt::Debug for UntilSome<T> {
 struct Waiting<'a> {
     wait: &'a Wait,
     plane: &'a Arc<DataPlane>,
-    /// All its calls count as made at this time, so that none starts a bird that is stopped meanwhile.
+    /// All calls of the wait carry this time, so that none of them starts a bird that was stopped after the wait
+    /// began.
     made: Hlc,
     deadline: Time,
 }
@@ -188,7 +189,8 @@ impl Wait {
     async fn run(self) -> Result<AnyAnswer, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
         let deadline = plane.now() + self.within;
-        let outcome = Waiting { wait: &self, plane, made: plane.hlc(), deadline }.insist().await;
+        let outcome =
+            Waiting { wait: &self, plane, made: plane.hlc(), deadline }.wait_with_retries().await;
         measurement::waited(&self.to, &self.callee.kind, outcome.as_ref().err());
         outcome
     }
@@ -202,12 +204,13 @@ impl Waiting<'_> {
     ) -> impl Future<Output = Result<Option<AnyAnswer>, CallError>> + use<> {
         let Self { wait, plane, made, deadline } = *self;
         let body = Wrapped { terms, message: wait.message, payload: &wait.payload }.write();
-        let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, TERMS) };
-        let within = deadline.since(plane.now()).min(ASK_EVERY + OVERLAP);
+        let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, WRAPPED_CALL) };
+        let within = deadline.since(plane.now()).min(RENEW_EVERY + OVERLAP);
         plane.call_decoding(wait.to.name().as_str(), info, &body, within, wait.decode)
     }
 
-    /// Keeps a call at the bird, until the newest is answered, or the one before it ends the wait.
+    /// Keeps a call open at the bird by sending a new one at intervals. Returns when the newest is answered, or when
+    /// the one before it has an answer that ends the wait.
     async fn watch(&self) -> Result<Option<AnyAnswer>, CallError> {
         let ask = || Box::pin(self.ask(Terms::Reading(self.wait.pending)));
         let mut newest = ask();
@@ -216,9 +219,9 @@ impl Waiting<'_> {
             let earlier = previous.take();
             tokio::select! {
                 biased;
-                Some(last) = last_word(earlier) => return last,
+                Some(last) = final_answer(earlier) => return last,
                 answer = &mut newest => return answer,
-                () = self.plane.side.pause(ASK_EVERY) => {}
+                () = self.plane.side.pause(RENEW_EVERY) => {}
             }
             if self.plane.is_closed() {
                 return Err(CallError::Leaving);
@@ -239,7 +242,7 @@ impl Waiting<'_> {
         self.ask(Terms::Fresh).await
     }
 
-    async fn insist(&self) -> Result<AnyAnswer, CallError> {
+    async fn wait_with_retries(&self) -> Result<AnyAnswer, CallError> {
         let Self { plane, deadline, .. } = *self;
         let mut backoff = Backoff::CALLS;
         let mut crashes = 0;
@@ -256,7 +259,9 @@ impl Waiting<'_> {
             crashes = if error == Some(CallError::Crashed) { crashes + 1 } else { 0 };
             let error = match error {
                 Some(error)
-                    if !may_pass(&error) || crashes == ATTEMPTS_THAT_CRASH || plane.is_closed() =>
+                    if !should_retry(&error)
+                        || crashes == ATTEMPTS_THAT_CRASH
+                        || plane.is_closed() =>
                 {
                     return Err(error);
                 }
@@ -280,13 +285,14 @@ impl Waiting<'_> {
     }
 }
 
-/// The answer to a call that has been renewed, if a deleted bird may have given it. The next call wouldn't get that.
-async fn last_word(
+/// Awaits a call that a newer one has replaced. Returns its answer if that ends the wait, because a bird that has
+/// deleted itself gives that answer only once. The newer call would reach the next bird of its name.
+async fn final_answer(
     call: Option<impl Future<Output = Result<Option<AnyAnswer>, CallError>>>,
 ) -> Option<Result<Option<AnyAnswer>, CallError>> {
     Some(call?.await).filter(|answer| matches!(answer, Ok(Some(_)) | Err(CallError::NoSuchBird)))
 }
 
-fn may_pass(error: &CallError) -> bool {
+fn should_retry(error: &CallError) -> bool {
     !planted(Bug::ImpatientWaiters) && (error.is_transient() || *error == CallError::Crashed)
 }

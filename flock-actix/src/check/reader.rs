@@ -43,7 +43,7 @@ pub(crate) struct Reader {
     pub(super) is_built_in: bool,
     pub(super) decoder: Decoder,
     pub(super) state: Option<ReadState>,
-    /// With the logs.
+    /// The readers of the maps' entries, and of the logs' items.
     maps: SortedMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     accepts_name: fn(&BirdName) -> Option<bool>,
@@ -171,7 +171,7 @@ impl Reader {
     }
 }
 
-/// Upgrades and serde's traits are the user's code.
+/// Catches panics, because upgrades and serde's traits are the user's code.
 pub(super) fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     caught(read).unwrap_or_else(|panic| Err(format!("reading it {panic}")))
 }

@@ -14,19 +14,19 @@ use crate::collections::SortedMap;
 
 const CLOCK_TICK: Duration = Duration::from_secs(1);
 
-/// For each kind of value of a species.
+/// The most samples that are kept for each kind of value of a species.
 const MAX_SAMPLES: usize = 16;
 
-/// A stored value that a default or an upgrade has added to.
+/// A stored value to which a default or an upgrade has added something, with a function that reads it again.
 pub(super) struct Rereading<'a> {
     pub(super) what: String,
-    pub(super) supplier: Supplier,
+    pub(super) added_by: AddedBy,
     pub(super) first: Supplied,
     pub(super) read: Box<dyn Fn() -> Option<Supplied> + Send + 'a>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Supplier {
+pub(super) enum AddedBy {
     Default,
     Upgrade,
 }
@@ -49,8 +49,8 @@ impl Rereading<'_> {
         let again = (self.read)()?;
         let field = self.first.difference(&again)?;
         let what = &self.what;
-        Some(match self.supplier {
-            Supplier::Default => (
+        Some(match self.added_by {
+            AddedBy::Default => (
                 if field.is_empty() {
                     format!("a default in {what}")
                 } else {
@@ -60,7 +60,7 @@ impl Rereading<'_> {
                  its bird. Make the field an `Option` without that default, and let `hatch` or a method \
                  set it",
             ),
-            Supplier::Upgrade => (
+            AddedBy::Upgrade => (
                 format!("{what}, after the upgrade"),
                 "each reading gives another value. `upgrade` and the old type's defaults must not use the \
                  time or randomness. Upgrade to an `Option` that is `None`, and let `hatch` or a method \
@@ -71,7 +71,7 @@ impl Rereading<'_> {
 }
 
 impl<'a> Samples<'a> {
-    /// Keeps the value, unless a sample has the same supplied fields.
+    /// Keeps the value as a sample, unless an earlier sample had the same fields added.
     pub(super) fn offer(&mut self, species: &str, bird: &BirdName, value: Rereading<'a>) {
         let samples = self.kinds.entry((species.into(), value.what.clone())).or_default();
         let is_new = !samples.iter().any(|(_, sample)| sample.first.has_same_fields(&value.first));

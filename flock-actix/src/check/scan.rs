@@ -7,7 +7,7 @@ use flock_proto::{BirdName, Shown};
 use tokio::time::{Instant, sleep};
 
 use crate::check::Progress;
-use crate::check::examination::Examination;
+use crate::check::bird_check::BirdCheck;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
 use crate::check::rereading::Samples;
@@ -19,12 +19,12 @@ use crate::store::{Bounds, Preview, SLOTS, Status, Store, StoreError, StoreFutur
 
 const PAGE: usize = 128;
 
-/// What comes with each row of a page. A larger bird is read alone.
+/// How much of each bird is read with a page of rows. A larger bird needs reads of its own.
 const SMALL_BIRD: Bounds = Bounds::new(64, 32 << 10);
 const ENTRY_PAGE: Bounds = Bounds::new(1000, 1 << 20);
 
-/// How long a read is repeated while the store is away.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a read is retried while the store is unavailable.
+const RETRY_FOR: Duration = Duration::from_secs(10);
 const RETRY_EVERY: Duration = Duration::from_millis(250);
 
 const LOG_EVERY: Duration = Duration::from_secs(2);
@@ -65,7 +65,7 @@ impl<'a> Scan<'a> {
 
     pub(super) async fn run(mut self) -> Result<Report, StoreError> {
         let Self { store, flock, build, .. } = self;
-        let (listed, mut gaps) = (patiently(|| store.species(flock)).await?, Vec::new());
+        let (listed, mut gaps) = (with_retries(|| store.species(flock)).await?, Vec::new());
         if listed.is_none() {
             gaps.push("species that this build lacks, as the store has no `Store::species`".into());
         }
@@ -75,7 +75,7 @@ impl<'a> Scan<'a> {
         }
         names.retain(|name| !build.skips(name));
         if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
-            let listed = patiently(|| views.list(flock)).await;
+            let listed = with_retries(|| views.list(flock)).await;
             self.views = ViewCheck::all(build, views, flock, &listed).await;
         }
         let mut reports = SortedMap::new();
@@ -106,7 +106,7 @@ impl<'a> Scan<'a> {
     ) -> Result<(), StoreError> {
         let (store, flock, mut after) = (self.store, self.flock, None);
         loop {
-            let page = patiently(|| store.browse(flock, species, after.as_ref(), PAGE)).await?;
+            let page = with_retries(|| store.browse(flock, species, after.as_ref(), PAGE)).await?;
             let mut names: Vec<_> = page.into_iter().map(|bird| bird.name).collect();
             if names.is_empty() {
                 return Ok(());
@@ -116,7 +116,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// A deleted bird isn't listed, but is due while it has messages to deliver.
+    /// Checks the tombstones that still have messages to deliver. The store doesn't list deleted birds, so this finds
+    /// them by their `wake_at`.
     async fn deleted(
         &mut self,
         species: &str,
@@ -125,7 +126,7 @@ impl<'a> Scan<'a> {
         let (store, flock) = (self.store, self.flock);
         let mut query = Rows::All.query(species, 0..SLOTS, PAGE);
         loop {
-            let mut page = patiently(|| store.due(flock, &query)).await?;
+            let mut page = with_retries(|| store.due(flock, &query)).await?;
             let names: Vec<_> = page.iter().map(|due| due.name.clone()).collect();
             if !names.is_empty() {
                 self.page(&names, (species, true), report).await?;
@@ -146,7 +147,7 @@ impl<'a> Scan<'a> {
     ) -> Result<(), StoreError> {
         let (store, flock) = (self.store, self.flock);
         let bounds = if is_deleted { Bounds::new(0, 0) } else { SMALL_BIRD };
-        let mut previews = patiently(|| store.preview(flock, names, bounds)).await?;
+        let mut previews = with_retries(|| store.preview(flock, names, bounds)).await?;
         sort_by(&mut previews, |a, b| a.row.name.cmp(&b.row.name));
         // A running flock may change a row at any time.
         let is_wanted = |preview: &Preview| {
@@ -155,7 +156,7 @@ impl<'a> Scan<'a> {
         for mut preview in previews {
             if preview.omitted > 0 && is_wanted(&preview) {
                 let name = [preview.row.name];
-                let Some(row) = patiently(|| store.load(flock, &name)).await?.pop() else {
+                let Some(row) = with_retries(|| store.load(flock, &name)).await?.pop() else {
                     continue;
                 };
                 preview = Preview::new(row, 0, None);
@@ -171,25 +172,25 @@ impl<'a> Scan<'a> {
     async fn bird(&mut self, bird: Preview, report: &mut SpeciesReport) -> Result<(), StoreError> {
         let Self { store, flock, .. } = *self;
         let Preview { row, entries, .. } = bird;
-        let mut examination = Examination::new(self.build, &row, report);
+        let mut bird_check = BirdCheck::new(self.build, &row, report);
         self.birds += 1;
         self.views.iter_mut().for_each(|view| view.row(&row));
-        let ranges = examination.row(&row);
-        examination.offer_samples(&mut self.samples);
+        let ranges = bird_check.row(&row);
+        bird_check.offer_samples(&mut self.samples);
         for keys in ranges {
             let mut after = just_before(&keys.start);
             loop {
                 let read = || store.entries_within(flock, &row.name, &after, ENTRY_PAGE);
                 let page = match &entries {
                     Some(all) => all.clone(),
-                    None => patiently(read).await?,
+                    None => with_retries(read).await?,
                 };
                 let has_more = entries.is_none()
                     && ENTRY_PAGE.are_reached_by(&page)
                     && page.last().is_some_and(|(key, _)| keys.contains(key));
                 for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
-                    examination.entry(&key, &value);
-                    examination.offer_samples(&mut self.samples);
+                    bird_check.entry(&key, &value);
+                    bird_check.offer_samples(&mut self.samples);
                     self.views.iter_mut().for_each(|view| view.entry(&row, &key, &value));
                     self.entries += 1;
                     after = key;
@@ -214,13 +215,13 @@ impl<'a> Scan<'a> {
     }
 }
 
-pub(super) async fn patiently<'a, T>(
+pub(super) async fn with_retries<'a, T>(
     read: impl Fn() -> StoreFuture<'a, T>,
 ) -> Result<T, StoreError> {
     let begun = Instant::now();
     loop {
         match read().await {
-            Err(error) if error.may_pass() && begun.elapsed() < PATIENCE => {}
+            Err(error) if error.is_transient() && begun.elapsed() < RETRY_FOR => {}
             result => return result,
         }
         sleep(RETRY_EVERY).await;

@@ -56,7 +56,7 @@ pub(super) struct ViewCheck<'a> {
     view: &'a OwnView,
     decoder: &'a Decoder,
     birds: u64,
-    stored: Stored<'a>,
+    stored: StoredVersion<'a>,
     /// Whether the store lacks this version of the view.
     is_new: bool,
     /// The first error in computing the view's rows, with the name of its bird. The check refuses such a view,
@@ -65,7 +65,7 @@ pub(super) struct ViewCheck<'a> {
 }
 
 /// What the store has of the view.
-enum Stored<'a> {
+enum StoredVersion<'a> {
     Nothing,
     ThisVersion,
     /// Another version, or one that the view says it continues or extends.
@@ -75,7 +75,7 @@ enum Stored<'a> {
     Unreadable(StoreError),
 }
 
-impl<'a> Stored<'a> {
+impl<'a> StoredVersion<'a> {
     async fn find(
         view: &'a OwnView,
         views: &'a dyn ViewStore,
@@ -85,19 +85,19 @@ impl<'a> Stored<'a> {
         if let Some(why) = backfill::obstacle(views, flock, view).await? {
             return Ok(Self::Unfit(why));
         }
-        let own = &view.kept.declaration;
+        let own = &view.maintained.declaration;
         let is_version = |version: &&ListedView| {
             version.is_active && version.name == own.name && version.species == own.species
         };
         let is_continued = |version: &ListedView| view.continues == Continues::Version(version.id);
         let rank = |version: &&ListedView| {
             let is_extended = own.extends.first() == Some(&version.id);
-            // After a rollback, only an earlier one of the extended versions is kept up.
-            let is_kept_up = own.extends.contains(&version.id) && version.is_in_use();
+            // After a rollback, the running build maintains only one of the earlier versions in `extends`.
+            let is_maintained = own.extends.contains(&version.id) && version.is_in_use();
             (
                 is_continued(version),
                 version.is_shown && version.id == own.id,
-                is_kept_up,
+                is_maintained,
                 is_extended,
                 version.is_shown,
             )
@@ -129,21 +129,22 @@ impl<'a> ViewCheck<'a> {
     ) -> Vec<Self> {
         let mut checks = Vec::new();
         for view in &build.views {
-            let species = view.kept.declaration.species;
+            let species = view.maintained.declaration.species;
             let Some(reader) = build.reader(species).filter(|_| !build.skips(species)) else {
                 continue;
             };
             let stored = match listed {
-                Ok(listed) => Stored::find(view, views, flock, listed).await,
+                Ok(listed) => StoredVersion::find(view, views, flock, listed).await,
                 Err(error) => Err(error.clone()),
             };
-            let is_own =
-                |version: &ListedView| version.is_active && version.id == view.kept.declaration.id;
+            let is_own = |version: &ListedView| {
+                version.is_active && version.id == view.maintained.declaration.id
+            };
             checks.push(Self {
                 view,
                 decoder: &reader.decoder,
                 birds: 0,
-                stored: stored.unwrap_or_else(Stored::Unreadable),
+                stored: stored.unwrap_or_else(StoredVersion::Unreadable),
                 is_new: listed.as_ref().is_ok_and(|listed| !listed.iter().any(is_own)),
                 failure: None,
             });
@@ -156,10 +157,10 @@ impl<'a> ViewCheck<'a> {
             return;
         }
         self.birds += 1;
-        if let Stored::Compared(comparison) = &mut self.stored {
+        if let StoredVersion::Compared(comparison) = &mut self.stored {
             comparison.add_bird(row);
         }
-        // A damaged record is skipped here, because `Examination` reports it.
+        // A damaged record is skipped here, because `BirdCheck` reports it.
         if self.needs_rows()
             && self.view.map().is_none()
             && let Some(state) = Record::decode(&row.record).ok().and_then(|record| record.state)
@@ -178,16 +179,16 @@ impl<'a> ViewCheck<'a> {
     }
 
     fn takes(&self, row: &Row) -> bool {
-        row.species == self.view.kept.declaration.species && row.status != Status::Deleted
+        row.species == self.view.maintained.declaration.species && row.status != Status::Deleted
     }
 
     const fn needs_rows(&self) -> bool {
-        self.failure.is_none() && (self.is_new || matches!(self.stored, Stored::Compared(_)))
+        self.failure.is_none() && (self.is_new || matches!(self.stored, StoredVersion::Compared(_)))
     }
 
     fn add(&mut self, bird: &BirdName, rows: Result<Vec<StoredRow>, String>) {
         match (rows, &mut self.stored) {
-            (Ok(rows), Stored::Compared(comparison)) => comparison.add_rows(bird, rows),
+            (Ok(rows), StoredVersion::Compared(comparison)) => comparison.add_rows(bird, rows),
             (Ok(_), _) => {}
             (Err(why), _) => self.failure = Some(format!("it fails for {bird}: {why}")),
         }
@@ -198,15 +199,15 @@ impl<'a> ViewCheck<'a> {
             return self.report(ViewVerdict::Refused, why);
         }
         let view = self.view;
-        let report = match std::mem::replace(&mut self.stored, Stored::Nothing) {
-            Stored::Nothing => Ok(self.report(ViewVerdict::Filled, "")),
-            Stored::ThisVersion => Ok(self.report(ViewVerdict::Kept, "")),
-            Stored::Unfit(why) => Ok(self.report(ViewVerdict::Refused, why)),
-            Stored::Unreadable(error) => Err(error),
-            Stored::Compared(comparison) => self.compare(*comparison, store).await,
+        let report = match std::mem::replace(&mut self.stored, StoredVersion::Nothing) {
+            StoredVersion::Nothing => Ok(self.report(ViewVerdict::Filled, "")),
+            StoredVersion::ThisVersion => Ok(self.report(ViewVerdict::Kept, "")),
+            StoredVersion::Unfit(why) => Ok(self.report(ViewVerdict::Refused, why)),
+            StoredVersion::Unreadable(error) => Err(error),
+            StoredVersion::Compared(comparison) => self.compare(*comparison, store).await,
         };
         let has_text =
-            view.continues != Continues::Nothing || !view.kept.declaration.extends.is_empty();
+            view.continues != Continues::Nothing || !view.maintained.declaration.extends.is_empty();
         let if_unreadable = if has_text { ViewVerdict::Unchecked } else { ViewVerdict::Unknown };
         let report = report.unwrap_or_else(|error| self.report(if_unreadable, error.to_string()));
         let why = match view.continues {
@@ -231,7 +232,7 @@ impl<'a> ViewCheck<'a> {
     ) -> Result<ViewReport, StoreError> {
         use ViewVerdict::{Filled, Kept, Refused, Unchecked};
         let StoredRows { views, flock, version } = comparison.with;
-        let own = &self.view.kept.declaration;
+        let own = &self.view.maintained.declaration;
         let option = if self.view.continues == Continues::Version(version) {
             Some("continues")
         } else {
@@ -246,8 +247,8 @@ impl<'a> ViewCheck<'a> {
             return Ok(self.report(Kept, ""));
         }
         let outcome = comparison.finish(store).await?;
-        // Before a rollback, the deployed build may be keeping this version up.
-        let is_kept_up = matches!(outcome, Outcome::Narrower(_) | Outcome::Unknown(_))
+        // If this deploy is a rollback, the running build may still maintain this build's version through `extends`.
+        let is_maintained = matches!(outcome, Outcome::Narrower(_) | Outcome::Unknown(_))
             && views.progress(flock, own.id).await?.is_some_and(|progress| progress.missing == 0);
         Ok(match (outcome, option) {
             (Outcome::Same { busy }, Some(_)) => self.report(Kept, same_rows(busy)),
@@ -263,7 +264,7 @@ impl<'a> ViewCheck<'a> {
             (Outcome::Wider { busy }, None) => {
                 ViewReport { extends: text, ..self.report(Filled, wider_rows(busy)) }
             }
-            _ if is_kept_up => self.report(
+            _ if is_maintained => self.report(
                 Kept,
                 "its own version is still complete, and stays so if the deployed build extends it",
             ),
@@ -275,7 +276,7 @@ impl<'a> ViewCheck<'a> {
     }
 
     fn report(&self, verdict: ViewVerdict, why: impl Into<String>) -> ViewReport {
-        let name = self.view.kept.declaration.name;
+        let name = self.view.maintained.declaration.name;
         ViewReport {
             name,
             verdict,

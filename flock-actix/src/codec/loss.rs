@@ -1,9 +1,9 @@
 //! Finds the fields of a payload that a type drops, and tells a drop from what looks like a rename.
 //!
-//! The ordinary decoding only raises [`Doubts`]. All else happens after that, by decoding the payload
-//! again, also with single keys added or changed.
+//! The ordinary decoding only sets [`LossHints`], which is cheap. If it has set any, the payload is decoded again to
+//! find the fields, also with single keys added or changed.
 //!
-//! - `trial`: one such decoding.
+//! - `trial`: one of these trial decodings.
 //! - `ignored`: the fields that a struct skips.
 //! - `buffered`: the fields that vanish in `flatten`, `tag` and `untagged`.
 
@@ -19,8 +19,8 @@ use std::collections::BTreeSet;
 use crate::codec::format::Format;
 pub(crate) use crate::codec::loss::trial::decode_embedded;
 use crate::codec::loss::trial::{Payload, Run, Trials};
-use crate::codec::read::notes::Doubts;
-use crate::codec::read::raw::Raw;
+use crate::codec::read::notes::LossHints;
+use crate::codec::read::raw::RawValue;
 use crate::codec::read::slot::Slot;
 use crate::codec::write::value::{Value, with_slot_like};
 use crate::codec::write::{Encoded, write_value};
@@ -46,30 +46,30 @@ pub(crate) struct Loss {
 }
 
 impl Loss {
-    /// Declared or not.
+    /// Whether any field is dropped, declared or not.
     pub(crate) fn drops_a_field(&self) -> bool {
         self.has_declared || !self.fields.is_empty()
     }
 }
 
-/// One struct drops fields that aren't declared, and gives others their defaults.
+/// A likely rename: one struct drops the undeclared fields `from`, and gives the fields `to` their defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rename {
     pub(crate) from: BTreeSet<String>,
     pub(crate) to: BTreeSet<String>,
 }
 
-/// A payload whose decoding has raised doubts.
-pub(crate) struct Doubted<'a> {
+/// A payload whose decoding may have dropped fields.
+pub(crate) struct SuspectPayload<'a> {
     pub(crate) bytes: &'a [u8],
-    pub(crate) doubts: Doubts,
+    pub(crate) hints: LossHints,
     /// The fields that the program drops on purpose.
     pub(crate) declared: &'a [&'a str],
     /// Whether this is a view's row, whose own fields may differ without a rename.
     pub(crate) is_row: bool,
 }
 
-/// The work on one payload.
+/// The state of the search for one payload's dropped fields.
 struct Search<'a> {
     trials: Trials<'a>,
     declared: &'a [&'a str],
@@ -77,11 +77,11 @@ struct Search<'a> {
     loss: Loss,
 }
 
-impl Doubted<'_> {
+impl SuspectPayload<'_> {
     /// Returns what `value`, which was decoded from the payload, lacks of it.
     #[cold]
     pub(crate) fn loss(&self, value: &dyn Value) -> Loss {
-        if !self.doubts.has_buffered() {
+        if !self.hints.has_buffered() {
             return with_slot_like(value, |spare| self.visible_loss(spare));
         }
         let format = Format::of(self.bytes);
@@ -89,29 +89,28 @@ impl Doubted<'_> {
             let mut encoded = Encoded::empty();
             write_value(&mut encoded.0, format, value).ok().map(|_| encoded)
         };
-        if !self.doubts.has_ignored()
-            && encode(value).is_some_and(|encoded| encoded.0 == self.bytes)
+        if !self.hints.has_ignored() && encode(value).is_some_and(|encoded| encoded.0 == self.bytes)
         {
             return Loss::default();
         }
-        self.search(&|bytes, mut swap| {
+        self.search(&|bytes, mut replacement| {
             with_slot_like(value, |slot| {
-                let mut trial = trial::run(bytes, swap.take(), slot)?;
+                let mut trial = trial::run(bytes, replacement.take(), slot)?;
                 trial.encoded = slot.value().and_then(encode).map(|encoded| encoded.0.clone());
                 Ok(trial)
             })
         })
     }
 
-    /// Like [`Self::loss`], for a type that can't be encoded. This misses what `buffered` finds.
-    /// The trials overwrite `spare`.
+    /// Like [`Self::loss`], for a type that can't be encoded. This misses what `buffered` finds. The trial decodings
+    /// overwrite `spare`.
     #[cold]
     pub(crate) fn visible_loss(&self, spare: &mut dyn Slot) -> Loss {
-        if !self.doubts.has_ignored() {
+        if !self.hints.has_ignored() {
             return Loss::default();
         }
         let spare = RefCell::new(spare);
-        self.search(&|bytes, swap| trial::run(bytes, swap, *spare.borrow_mut()))
+        self.search(&|bytes, replacement| trial::run(bytes, replacement, *spare.borrow_mut()))
     }
 
     fn search(&self, run: Run<'_>) -> Loss {
@@ -129,13 +128,14 @@ impl Doubted<'_> {
 
 impl Search<'_> {
     /// Whether this map is a row with only its own fields. With `flatten`, serde names no fields.
-    fn has_columns(&self, payload: &Payload, map: Raw<'_>) -> bool {
-        let is_root = payload.index == 0 && map.place() == Raw::root(&payload.bytes).place();
-        self.is_row && is_root && payload.notes.fields(map.place()).is_some()
+    fn has_columns(&self, payload: &Payload, map: RawValue<'_>) -> bool {
+        let is_root = payload.index == 0
+            && map.offset_from_end() == RawValue::root(&payload.bytes).offset_from_end();
+        self.is_row && is_root && payload.notes.fields(map.offset_from_end()).is_some()
     }
 
     /// Notes that the field with this key is dropped. Unless it is declared, adds it to `siblings`.
-    fn note_drop(&mut self, key: Raw<'_>, siblings: &mut BTreeSet<String>) {
+    fn note_drop(&mut self, key: RawValue<'_>, siblings: &mut BTreeSet<String>) {
         if key.text().is_some_and(|name| self.declared.contains(&name)) {
             self.loss.has_declared = true;
         } else {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::codec::{Format, decode};
 
 /// Returns `payload` with the fields of `other` that it lacks and that have these names. `None` if
@@ -16,11 +16,12 @@ pub(crate) fn with_fields_of(
     names: &BTreeSet<String>,
 ) -> Option<Bytes> {
     decode::<IgnoredAny>(other).ok().filter(|_| Format::of(other) == Format::of(payload))?;
-    let is_lacking = |name| Raw::root(payload).entries().all(|(key, _)| key.text() != Some(name));
+    let is_lacking =
+        |name| RawValue::root(payload).entries().all(|(key, _)| key.text() != Some(name));
     let mut merged = payload.to_vec();
-    for (key, value) in Raw::root(other).entries() {
+    for (key, value) in RawValue::root(other).entries() {
         if let Some(name) = key.text().filter(|name| names.contains(*name) && is_lacking(*name)) {
-            merged = Raw::root(&merged).with_entry(&merged, name, value.bytes());
+            merged = RawValue::root(&merged).with_entry(&merged, name, value.bytes());
         }
     }
     Some(merged.into())

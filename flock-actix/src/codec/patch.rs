@@ -6,7 +6,7 @@
 use serde_json::{Map, Value};
 
 use crate::codec::format::{ESCAPE, EXTENDED, Format};
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::codec::{as_json, encode};
 
 /// A value of MessagePack's type `ext`. A type can skip it, but can't read it.
@@ -43,7 +43,7 @@ impl<'a> Merge<'a> {
     /// `payload` must have the extended format, in which types such as `Uuid` have the same form as in JSON.
     pub(crate) fn apply(self, payload: &[u8], patch: &Value) -> Vec<u8> {
         let mut merged = vec![ESCAPE, EXTENDED];
-        self.write(&mut merged, Some(Raw::root(payload)), patch);
+        self.write(&mut merged, Some(RawValue::root(payload)), patch);
         merged
     }
 
@@ -51,7 +51,7 @@ impl<'a> Merge<'a> {
         self.probe.is_some_and(|probe| std::ptr::eq(probe, part))
     }
 
-    fn write(self, out: &mut Vec<u8>, old: Option<Raw<'_>>, patch: &Value) {
+    fn write(self, out: &mut Vec<u8>, old: Option<RawValue<'_>>, patch: &Value) {
         match patch {
             _ if self.is_probe(patch) => out.extend(UNREADABLE),
             Value::Object(fields) => self.write_map(out, old, fields),
@@ -64,10 +64,10 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn write_map(self, out: &mut Vec<u8>, old: Option<Raw<'_>>, fields: &Map<String, Value>) {
+    fn write_map(self, out: &mut Vec<u8>, old: Option<RawValue<'_>>, fields: &Map<String, Value>) {
         let mut entries = Vec::new();
         let mut count = 0_u32;
-        let mut put = |key: &[u8], old: Option<Raw<'_>>, patch: Option<&Value>| {
+        let mut put = |key: &[u8], old: Option<RawValue<'_>>, patch: Option<&Value>| {
             if patch.is_some_and(|new| self.null_removes && new.is_null() && !self.is_probe(new)) {
                 return;
             }
@@ -75,12 +75,12 @@ impl<'a> Merge<'a> {
             entries.extend(key);
             match patch {
                 Some(patch) => self.write(&mut entries, old, patch),
-                None => entries.extend(old.map_or(&[][..], Raw::bytes)),
+                None => entries.extend(old.map_or(&[][..], RawValue::bytes)),
             }
         };
         let mut added: Vec<_> = fields.iter().collect();
         let mut has_number_keys = self.has_number_keys;
-        for (key, value) in old.into_iter().flat_map(Raw::entries) {
+        for (key, value) in old.into_iter().flat_map(RawValue::entries) {
             has_number_keys = key.text().is_none();
             let name = key_as_shown(key);
             let position = added.iter().position(|(patched, _)| **patched == name);
@@ -101,7 +101,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-fn key_as_shown(key: Raw<'_>) -> String {
+fn key_as_shown(key: RawValue<'_>) -> String {
     if let Some(text) = key.text() {
         return text.into();
     }
@@ -113,5 +113,5 @@ fn key_as_shown(key: Raw<'_>) -> String {
 
 fn scalar_bytes(scalar: &Value) -> Vec<u8> {
     let payload = encode(Format::Extended, scalar).expect("a patch is too small to be refused");
-    Raw::root(&payload).bytes().into()
+    RawValue::root(&payload).bytes().into()
 }

@@ -25,7 +25,7 @@ use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 use crate::codec::format::{
     BYTE_LIST, Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
-use crate::codec::read::notes::{Doubts, Notes};
+use crate::codec::read::notes::{DecodeNotes, LossHints};
 use crate::codec::read::parts::Parts;
 use crate::codec::read::slot::{Slot, filled};
 use crate::codec::read::variant::Variant;
@@ -49,7 +49,7 @@ pub(crate) fn decode_into(bytes: &[u8], slot: &mut dyn Slot) -> Result<(), CallE
 #[inline(always)]
 pub(super) fn decode_noting(
     bytes: &[u8],
-    notes: Option<&RefCell<Notes>>,
+    notes: Option<&RefCell<DecodeNotes>>,
     slot: &mut dyn Slot,
 ) -> Result<(), CallError> {
     match caught(|| slot.fill(&mut Input::of_payload(bytes, notes)?)) {
@@ -70,7 +70,7 @@ fn not_decodable(slot: &dyn Slot, why: Result<Error, String>) -> CallError {
 pub(crate) struct Input<'de> {
     rest: &'de [u8],
     format: Format,
-    notes: Option<&'de RefCell<Notes>>,
+    notes: Option<&'de RefCell<DecodeNotes>>,
 }
 
 /// The first token of a value. For a scalar or a string, this is the entire value.
@@ -98,7 +98,7 @@ impl<'de> Input<'de> {
     #[inline]
     pub(super) fn of_payload(
         bytes: &'de [u8],
-        notes: Option<&'de RefCell<Notes>>,
+        notes: Option<&'de RefCell<DecodeNotes>>,
     ) -> Result<Self, Error> {
         let (format, rest) = match bytes {
             [ESCAPE, EXTENDED, rest @ ..] => (Format::Extended, rest),
@@ -116,7 +116,7 @@ impl<'de> Input<'de> {
         &mut self,
         slot: &mut Option<T>,
     ) -> Result<(), Error> {
-        match T::deserialize(Reader { input: self, depth: Depth::default(), owed: 0 }) {
+        match T::deserialize(Reader { input: self, depth: Depth::default(), expected_after: 0 }) {
             Ok(value) if self.rest.is_empty() => *slot = Some(value),
             Ok(_) => return Err(Error::new("there are extra bytes after the value")),
             Err(error) => return Err(error),
@@ -126,18 +126,18 @@ impl<'de> Input<'de> {
 
     #[inline]
     fn note_struct(&self, names: &'static [&'static str]) {
-        self.note(|notes, place| notes.structs.push((place, names)));
+        self.note(|notes, offset_from_end| notes.structs.push((offset_from_end, names)));
     }
 
     #[inline]
     fn note_buffered(&self) {
-        Doubts::raise_buffered();
-        self.note(|notes, place| notes.buffered.push(place));
+        LossHints::raise_buffered();
+        self.note(|notes, offset_from_end| notes.buffered.push(offset_from_end));
     }
 
-    /// Notes the place of the next value, if notes are taken.
+    /// Notes the offset of the next value, if notes are taken.
     #[inline(always)]
-    fn note(&self, add: impl FnOnce(&mut Notes, usize)) {
+    fn note(&self, add: impl FnOnce(&mut DecodeNotes, usize)) {
         if let Some(notes) = self.notes {
             std::hint::cold_path();
             add(&mut notes.borrow_mut(), self.rest.len());
@@ -258,7 +258,7 @@ struct Reader<'r, 'de> {
     input: &'r mut Input<'de>,
     depth: Depth,
     /// How many values the enclosing lists and maps still expect after this value.
-    owed: u32,
+    expected_after: u32,
 }
 
 impl<'de> Reader<'_, 'de> {
@@ -364,11 +364,11 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        Doubts::raise_ignored();
-        self.input.note(|notes, place| notes.ignored.push(place));
+        LossHints::raise_ignored();
+        self.input.note(|notes, offset_from_end| notes.ignored.push(offset_from_end));
         // The parts of an ignored value need no notes.
-        let (notes, Self { input, depth, owed }) = (self.input.notes.take(), self);
-        let value = Reader { input: &mut *input, depth, owed }.any(visitor);
+        let (notes, Self { input, depth, expected_after }) = (self.input.notes.take(), self);
+        let value = Reader { input: &mut *input, depth, expected_after }.any(visitor);
         input.notes = notes;
         value
     }
@@ -488,12 +488,12 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let Self { input, mut depth, owed } = self;
+        let Self { input, mut depth, expected_after } = self;
         let values = input.rest.strip_prefix(&[VARIANT]);
         if let Some(rest) = values {
             (input.rest, depth) = (rest, depth.in_list()?);
         }
         let has_values = values.is_some();
-        visitor.visit_enum(Variant { reader: Self { input, depth, owed }, has_values })
+        visitor.visit_enum(Variant { reader: Self { input, depth, expected_after }, has_values })
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the parts of a decoded value that didn't come from its bytes, but from a default or an upgrade.
 //!
-//! Two readings can't simply be compared: the order of a `HashSet` differs, and so does what an encrypting
+//! Two decodings can't simply be compared: the order of a `HashSet` differs, and so does what an encrypting
 //! `Serialize` writes. So order never counts, and a part is left out if two encodings of one value differ in it.
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::format::Format;
 use crate::codec::read::decode;
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::codec::write::value::Writable;
 use crate::codec::write::write_value;
 use crate::collections::SortedMap;
@@ -39,7 +39,7 @@ struct Part {
 
 /// Where a value is in its payload.
 #[derive(Clone, Copy, Default)]
-struct Place<'a> {
+struct Location<'a> {
     path: u64,
     depth: usize,
     name: &'a str,
@@ -85,7 +85,7 @@ impl Supplied {
         self.0.keys().eq(other.0.keys())
     }
 
-    /// The name of the outermost field that differs in another reading. It is empty for the whole value.
+    /// The name of the outermost field that differs in another decoding. It is empty for the whole value.
     pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> Option<&'a str> {
         let fields = self.0.keys().chain(other.0.keys());
         let differing = fields.filter(|field| self.0.get(*field) != other.0.get(*field));
@@ -97,13 +97,13 @@ impl Parts {
     fn of(payloads: &[impl AsRef<[u8]>]) -> Self {
         let mut parts = Self::default();
         for payload in payloads {
-            parts.add(Raw::root(payload.as_ref()), Place::default());
+            parts.add(RawValue::root(payload.as_ref()), Location::default());
         }
         parts
     }
 
-    fn add<'a>(&mut self, value: Raw<'a>, place: Place<'a>) {
-        let Place { path, depth, name, is_embedded } = place;
+    fn add<'a>(&mut self, value: RawValue<'a>, location: Location<'a>) {
+        let Location { path, depth, name, is_embedded } = location;
         let part = self.0.entry(path).or_default();
         if part.count == 0 {
             part.field = Field { depth, name: name.into() };
@@ -112,17 +112,17 @@ impl Parts {
         if !value.is_zero() {
             part.hash = part.hash.wrapping_add(value.fingerprint());
         }
-        let inside = Place { path: xxh3_64_with_seed(&[], path), depth: depth + 1, ..place };
+        let inside = Location { path: xxh3_64_with_seed(&[], path), depth: depth + 1, ..location };
         value.elements().for_each(|element| self.add(element, inside));
         for (key, value) in value.entries() {
             let path = xxh3_64_with_seed(key.bytes(), path);
-            self.add(value, Place { path, name: key.text().unwrap_or(name), ..inside });
+            self.add(value, Location { path, name: key.text().unwrap_or(name), ..inside });
         }
         // A job and the value of a reminder are payloads within their messages.
         if let Some(payload) = value.binary().filter(|_| !is_embedded)
             && decode::<IgnoredAny>(payload).is_ok()
         {
-            self.add(Raw::root(payload), Place { is_embedded: true, ..inside });
+            self.add(RawValue::root(payload), Location { is_embedded: true, ..inside });
         }
     }
 }

@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::codec::format::Format::{self, Extended, Plain};
-use crate::codec::tests::shapes::{Dice, Shape};
-use crate::codec::{keep, read, write};
+use crate::codec::tests::shapes::{Shape, TestRng};
+use crate::codec::{encode_for_storage, read, write};
 
-fn written<T: Serialize>(format: Format, value: &T) -> (Vec<u8>, write::Notes) {
+fn written<T: Serialize>(format: Format, value: &T) -> (Vec<u8>, write::EncodeNotes) {
     let mut bytes = Vec::new();
     let notes = write::write_value(&mut bytes, format, value).expect("it can be encoded");
     (bytes, notes)
@@ -236,11 +236,17 @@ fn a_type_may_be_wrong_about_its_own_length() {
             list.end()
         }
     }
-    for (said, count) in [(0, 20), (20, 0), (3, 5), (5, 3), (16, 300), (300, 16), (70_000, 1)] {
+    for (declared_len, count) in
+        [(0, 20), (20, 0), (3, 5), (5, 3), (16, 300), (300, 16), (70_000, 1)]
+    {
         for format in [Plain, Extended] {
-            let (bytes, _) = written(format, &Miscounted(said, count));
+            let (bytes, _) = written(format, &Miscounted(declared_len, count));
             let read = read::<Vec<u8>>(&bytes).expect("it can be decoded");
-            assert_eq!(read, (0..count).map(|n| n as u8).collect::<Vec<_>>(), "{said}, {count}");
+            assert_eq!(
+                read,
+                (0..count).map(|n| n as u8).collect::<Vec<_>>(),
+                "{declared_len}, {count}"
+            );
         }
     }
 }
@@ -284,7 +290,7 @@ fn values_nested_128_deep_arrive_and_deeper_ones_are_refused() {
         arrives(chain(256));
         let value = |n| (0..n).fold(Any::Nothing(()), |value, _| Any::List(vec![value]));
         arrives(value(128));
-        let fails = |written: Result<write::Notes, String>| {
+        let fails = |written: Result<write::EncodeNotes, String>| {
             assert!(written.unwrap_err().contains("more than"));
         };
         fails(write::write_value(&mut Vec::new(), Extended, &tree(65)));
@@ -320,13 +326,13 @@ fn an_error_contains_only_the_beginning_of_a_large_value() {
 fn random_values_arrive_as_they_were_sent() {
     let (mut lossy, mut kept) = (0, 0);
     for seed in 1..3000 {
-        let value = Shape::random(&mut Dice(seed), 5);
+        let value = Shape::random(&mut TestRng(seed), 5);
         assert_eq!(there_and_back(Extended, &value).as_ref(), Ok(&value), "seed {seed}");
         // Nests of version 0.1.0 use rmp-serde for the plain format.
         let (bytes, notes) = written(Plain, &value);
         assert_eq!(bytes, rmp_serde::to_vec_named(&value).unwrap(), "seed {seed}, {value:?}");
         match read::<Shape>(&bytes) {
-            Ok(ours) if !notes.some_became_none && !notes.asked_for_humans.get() => {
+            Ok(ours) if !notes.some_became_none && !notes.asked_if_human_readable.get() => {
                 assert_eq!(ours, value, "seed {seed}");
                 assert_eq!(rmp_serde::from_slice::<Shape>(&bytes).unwrap(), value, "seed {seed}");
                 kept += 1;
@@ -341,9 +347,9 @@ fn random_values_arrive_as_they_were_sent() {
 fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
     let (mut plain, mut extended) = (0, 0);
     for seed in 1..600 {
-        let value = Shape::random(&mut Dice(seed), 4);
-        let kept = keep(Extended, &value).expect("it can be encoded");
-        assert_eq!(kept.flaw, None, "seed {seed}, {value:?}");
+        let value = Shape::random(&mut TestRng(seed), 4);
+        let kept = encode_for_storage(Extended, &value).expect("it can be encoded");
+        assert_eq!(kept.round_trip_error, None, "seed {seed}, {value:?}");
         assert_eq!(read::<Shape>(&kept.bytes).as_ref().ok(), Some(&value), "seed {seed}");
         match kept.bytes.first() {
             Some(0xc1) => extended += 1,
@@ -353,21 +359,25 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
             }
         }
         // The flock uses `Plain` while a member runs version 0.1.0. If `Plain` can't represent the
-        // value, `flaw` must be set.
-        let kept = keep(Plain, &value).expect("it can be encoded");
-        assert!(kept.flaw.is_some() || read::<Shape>(&kept.bytes).unwrap() == value, "{value:?}");
+        // value, `round_trip_error` must be set.
+        let kept = encode_for_storage(Plain, &value).expect("it can be encoded");
+        assert!(
+            kept.round_trip_error.is_some() || read::<Shape>(&kept.bytes).unwrap() == value,
+            "{value:?}"
+        );
     }
     assert!(plain > 200 && extended > 40, "{plain}, {extended}");
     // `Id` calls `is_human_readable`, but it can be decoded from both bytes and text. It therefore
-    // survives the round trip, so `keep` should choose the plain format.
+    // survives the round trip, so `encode_for_storage` should choose the plain format.
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind")]
     enum Args {
         User { id: Id, seen: HashMap<u8, Id> },
     }
     let seen = (0..20).map(|n| (n, Id(n))).collect();
-    let kept = keep(Extended, &Args::User { id: Id(7), seen }).expect("it can be encoded");
-    assert!(kept.flaw.is_none() && kept.bytes[0] != 0xc1);
+    let kept =
+        encode_for_storage(Extended, &Args::User { id: Id(7), seen }).expect("it can be encoded");
+    assert!(kept.round_trip_error.is_none() && kept.bytes[0] != 0xc1);
 }
 
 #[test]
@@ -379,10 +389,10 @@ fn stored_values_are_plain_only_within_the_limits_of_the_first_release() {
     }
     // Each list adds two levels, and the end one.
     let nested = |lists| (0..lists).fold(Nested::End(0), |inner, _| Nested::List(vec![inner]));
-    let is_plain = |kept: Result<super::Kept, String>| kept.unwrap().bytes[0] != 0xc1;
-    assert!(is_plain(keep(Extended, &vec![nested(15)])));
-    assert!(!is_plain(keep(Extended, &nested(16))));
-    assert!(!is_plain(keep(Extended, &vec![(); 4 << 20])));
+    let is_plain = |kept: Result<super::StorableValue, String>| kept.unwrap().bytes[0] != 0xc1;
+    assert!(is_plain(encode_for_storage(Extended, &vec![nested(15)])));
+    assert!(!is_plain(encode_for_storage(Extended, &nested(16))));
+    assert!(!is_plain(encode_for_storage(Extended, &vec![(); 4 << 20])));
 }
 
 /// Like `Uuid`: bytes, or text in human-readable formats.
@@ -420,8 +430,8 @@ impl<'de> Deserialize<'de> for Id {
 #[test]
 fn truncated_or_changed_bytes_never_cause_a_panic() {
     for seed in 1..300 {
-        let mut dice = Dice(seed);
-        let (mut bytes, _) = written(Extended, &Shape::random(&mut dice, 4));
+        let mut rng = TestRng(seed);
+        let (mut bytes, _) = written(Extended, &Shape::random(&mut rng, 4));
         for cut in 0..bytes.len() {
             assert!(read::<Shape>(&bytes[..cut]).is_err(), "seed {seed}, {cut}");
         }
@@ -429,8 +439,8 @@ fn truncated_or_changed_bytes_never_cause_a_panic() {
         assert!(read::<Shape>(&bytes).is_err(), "seed {seed}");
         bytes.pop();
         for _ in 0..30 {
-            let at = dice.below(bytes.len());
-            bytes[at] = dice.below(256) as u8;
+            let at = rng.below(bytes.len());
+            bytes[at] = rng.below(256) as u8;
             let _ = read::<Shape>(&bytes);
             let _ = read::<Any>(&bytes);
         }

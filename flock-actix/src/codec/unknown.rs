@@ -15,7 +15,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::codec::loss::shown_name;
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 pub(crate) use crate::codec::unknown::merge::Merged;
 use crate::collections::SortedSet;
 
@@ -41,9 +41,9 @@ enum VariantBy {
 /// One unknown field.
 #[derive(Clone, Copy)]
 struct Field<'a> {
-    owner: Raw<'a>,
-    key: Raw<'a>,
-    value: Raw<'a>,
+    owner: RawValue<'a>,
+    key: RawValue<'a>,
+    value: RawValue<'a>,
     is_in_list: bool,
 }
 
@@ -54,7 +54,7 @@ impl Unknown {
 
     /// The payload without the unknown fields.
     pub(crate) fn known_part(&self) -> Bytes {
-        let root = Raw::root(&self.payload);
+        let root = RawValue::root(&self.payload);
         let mut known = self.payload[..self.position(root)].to_vec();
         self.copy_known(root, &mut known);
         known.into()
@@ -84,16 +84,16 @@ impl Unknown {
     }
 
     fn all(&self) -> Vec<Field<'_>> {
-        self.fields_in(Raw::root(&self.payload))
+        self.fields_in(RawValue::root(&self.payload))
     }
 
-    fn fields_in<'a>(&self, value: Raw<'a>) -> Vec<Field<'a>> {
+    fn fields_in<'a>(&self, value: RawValue<'a>) -> Vec<Field<'a>> {
         let mut fields = Vec::new();
         self.collect(value, false, &mut fields);
         fields
     }
 
-    fn collect<'a>(&self, owner: Raw<'a>, is_in_list: bool, fields: &mut Vec<Field<'a>>) {
+    fn collect<'a>(&self, owner: RawValue<'a>, is_in_list: bool, fields: &mut Vec<Field<'a>>) {
         if !self.has_field_in(owner) {
             return;
         }
@@ -107,7 +107,7 @@ impl Unknown {
         }
     }
 
-    fn copy_known(&self, value: Raw<'_>, out: &mut Vec<u8>) {
+    fn copy_known(&self, value: RawValue<'_>, out: &mut Vec<u8>) {
         if !self.has_field_in(value) {
             return out.extend_from_slice(value.bytes());
         }
@@ -122,22 +122,25 @@ impl Unknown {
         }
     }
 
-    fn known_entries<'a>(&self, map: Raw<'a>) -> impl Iterator<Item = (Raw<'a>, Raw<'a>)> {
+    fn known_entries<'a>(
+        &self,
+        map: RawValue<'a>,
+    ) -> impl Iterator<Item = (RawValue<'a>, RawValue<'a>)> {
         map.entries().filter(|(key, _)| !self.is_field(*key))
     }
 
-    fn is_field(&self, key: Raw<'_>) -> bool {
+    fn is_field(&self, key: RawValue<'_>) -> bool {
         self.fields.binary_search(&self.position(key)).is_ok()
     }
 
-    fn has_field_in(&self, value: Raw<'_>) -> bool {
+    fn has_field_in(&self, value: RawValue<'_>) -> bool {
         let start = self.position(value);
         let next = self.fields.get(self.fields.partition_point(|field| *field < start));
         next.is_some_and(|field| *field < start + value.bytes().len())
     }
 
-    const fn position(&self, value: Raw<'_>) -> usize {
-        self.payload.len() - value.place()
+    const fn position(&self, value: RawValue<'_>) -> usize {
+        self.payload.len() - value.offset_from_end()
     }
 }
 
@@ -146,7 +149,7 @@ fn names_of<'a>(fields: impl IntoIterator<Item = Field<'a>>) -> BTreeSet<String>
     with_values.map(|field| shown_name(field.key.text()).to_owned()).collect()
 }
 
-fn digest_of_keys<'a>(entries: impl Iterator<Item = (Raw<'a>, Raw<'a>)>) -> u64 {
+fn digest_of_keys<'a>(entries: impl Iterator<Item = (RawValue<'a>, RawValue<'a>)>) -> u64 {
     entries.map(|(key, _)| xxh3_64(key.bytes())).fold(0, u64::wrapping_add)
 }
 

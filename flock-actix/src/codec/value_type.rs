@@ -1,4 +1,4 @@
-//! [`ValueType`], which decodes values of a type that its user doesn't name.
+//! [`ValueType`], a type-erased handle with which code can decode values without naming their type.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 
 use crate::codec::format::{ESCAPE, Format, VERSION};
-use crate::codec::kept::encode_args;
+use crate::codec::storable::encode_args;
 use crate::codec::walk::{Visitor, Walk, Walkable};
 use crate::runtime::panics::caught;
 

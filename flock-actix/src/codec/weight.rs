@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::read::decode_noting;
-use crate::codec::read::notes::Notes;
+use crate::codec::read::notes::DecodeNotes;
 use crate::codec::read::slot::Slot;
 use crate::codec::walk::{Content, Visitor, Walk, Walkable};
 use crate::runtime::panics::caught;
@@ -27,7 +27,7 @@ fn weigh_parts(value: &dyn Walkable<Sum>, encoded: Option<&[u8]>, slot: &mut dyn
     let mut walk = Walk(Sum::default());
     let _ = caught(|| value.show(&mut walk));
     let Walk(sum) = walk;
-    let notes = RefCell::<Notes>::default();
+    let notes = RefCell::<DecodeNotes>::default();
     if let Some(encoded) = encoded.filter(|_| sum.has_collections) {
         // After an error, the walk's result remains.
         let _ = decode_noting(encoded, Some(&notes), slot);

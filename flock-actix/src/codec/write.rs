@@ -78,7 +78,12 @@ pub(crate) fn encode_for(
 
 /// Checks that the receiver can decode what was written.
 #[cold]
-fn check(bytes: &[u8], format: Format, notes: &Notes, value: &dyn Value) -> Result<(), String> {
+fn check(
+    bytes: &[u8],
+    format: Format,
+    notes: &EncodeNotes,
+    value: &dyn Value,
+) -> Result<(), String> {
     if format == Format::Plain {
         older::check_plain(bytes, notes.some_became_none)?;
     }
@@ -107,7 +112,7 @@ pub(super) fn write_value(
     out: &mut Vec<u8>,
     format: Format,
     value: &dyn Writable,
-) -> Result<Notes, String> {
+) -> Result<EncodeNotes, String> {
     if format == Format::Extended {
         out.extend_from_slice(&[ESCAPE, EXTENDED]);
     }
@@ -140,7 +145,11 @@ fn why_not_written(
 
 /// Decodes a value that was just encoded, to check that the receiver will be able to decode it.
 #[cold]
-pub(super) fn read_back(bytes: &[u8], written: &Notes, slot: &mut dyn Slot) -> Result<(), String> {
+pub(super) fn read_back(
+    bytes: &[u8],
+    written: &EncodeNotes,
+    slot: &mut dyn Slot,
+) -> Result<(), String> {
     decode_into(bytes, slot).map_err(|error| {
         let remedy = if written.wide_number {
             "serde can't read `u128` and `i128` in types that are untagged, internally tagged or flattened: encode \
@@ -155,12 +164,12 @@ pub(super) fn read_back(bytes: &[u8], written: &Notes, slot: &mut dyn Slot) -> R
 /// Warning signs that the encoder collects while it writes a value. Each one means that the value
 /// might not decode correctly.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Notes {
+pub(super) struct EncodeNotes {
     /// A `Some` will be decoded as `None`, because the plain format can't represent it.
     pub(super) some_became_none: bool,
     /// A type asked whether the format is human-readable, so the plain and the extended format may
     /// encode it differently.
-    pub(super) asked_for_humans: Cell<bool>,
+    pub(super) asked_if_human_readable: Cell<bool>,
     /// The value contains a `u128` or `i128`.
     pub(super) wide_number: bool,
     /// How deep its lists and maps are nested.
@@ -170,7 +179,7 @@ pub(super) struct Notes {
 struct Output {
     bytes: Vec<u8>,
     format: Format,
-    notes: Notes,
+    notes: EncodeNotes,
     /// Whether the element just added to a byte list was a `u8`, and so was written as a raw byte.
     added_byte: bool,
     /// Set for a [`fingerprint`].
@@ -180,7 +189,7 @@ struct Output {
 impl Output {
     #[inline]
     fn new(bytes: Vec<u8>, format: Format) -> Self {
-        Self { bytes, format, notes: Notes::default(), added_byte: false, hashes_sets: false }
+        Self { bytes, format, notes: EncodeNotes::default(), added_byte: false, hashes_sets: false }
     }
 }
 
@@ -225,12 +234,12 @@ impl<'w> Writer<'w> {
         Ok(Self::new(self.output, depth))
     }
 
-    /// Starts a list, map or struct. `said` is the expected number of elements or entries. If it
+    /// Starts a list, map or struct. `declared_len` is the expected number of elements or entries. If it
     /// turns out to be wrong, the written length is corrected at the end.
     #[inline]
-    fn begin(self, kind: Kind, said: usize) -> Result<Parts<'w>, Error> {
+    fn begin(self, kind: Kind, declared_len: usize) -> Result<Parts<'w>, Error> {
         let depth = self.output.enter(self.depth)?;
-        Parts::begin(self.output, depth, kind, said)
+        Parts::begin(self.output, depth, kind, declared_len)
     }
 
     /// Writes a 128-bit number as 16 bytes. The extended format uses this method only for numbers
@@ -270,7 +279,7 @@ impl<'w> Serializer for Writer<'w> {
     /// human-readable. An `IpAddr` in such a type would fail to decode if it were written in
     /// binary.
     fn is_human_readable(&self) -> bool {
-        self.output.notes.asked_for_humans.set(true);
+        self.output.notes.asked_if_human_readable.set(true);
         self.output.format == Format::Extended
     }
 

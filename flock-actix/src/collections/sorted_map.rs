@@ -21,7 +21,7 @@ pub(crate) struct SortedMap<K, V> {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct Position {
     chunk: usize,
     index: usize,
 }
@@ -75,7 +75,7 @@ impl<K, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Place { chunk, index } = self.find(key).ok()?;
+        let Position { chunk, index } = self.find(key).ok()?;
         Some(&self.chunks[chunk][index].1)
     }
 
@@ -101,7 +101,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
-        (!self.is_empty()).then(|| self.remove_at(Place::default()))
+        (!self.is_empty()).then(|| self.remove_at(Position::default()))
     }
 
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
@@ -126,46 +126,46 @@ impl<K, V> SortedMap<K, V> {
 
     /// Where the key is, or else where it belongs.
     #[inline(never)]
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Place, Place>
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Position, Position>
     where
         K: Borrow<Q>,
     {
-        let [_, later @ ..] = &*self.chunks else { return Err(Place::default()) };
+        let [_, later @ ..] = &*self.chunks else { return Err(Position::default()) };
         let chunk = later.partition_point(|entries| entries[0].0.borrow().cmp(key).is_le());
         match self.chunks[chunk].binary_search_by(|(stored, _)| stored.borrow().cmp(key)) {
-            Ok(index) => Ok(Place { chunk, index }),
-            Err(index) => Err(Place { chunk, index }),
+            Ok(index) => Ok(Position { chunk, index }),
+            Err(index) => Err(Position { chunk, index }),
         }
     }
 
-    fn value_at(&mut self, place: Place) -> &mut V {
-        &mut self.chunks[place.chunk][place.index].1
+    fn value_at(&mut self, position: Position) -> &mut V {
+        &mut self.chunks[position.chunk][position.index].1
     }
 
     #[inline(never)]
-    fn insert_at(&mut self, mut place: Place, key: K, value: V) -> &mut V {
+    fn insert_at(&mut self, mut position: Position, key: K, value: V) -> &mut V {
         if self.chunks.is_empty() {
             self.chunks = vec![Vec::new()];
         }
         // Chunks grow with their number, so both grow as the square root of the map's length.
-        let len = self.chunks[place.chunk].len();
+        let len = self.chunks[position.chunk].len();
         if len >= CHUNK.max(self.chunks.len() / 64).next_power_of_two() {
             let half = len / 2;
-            let upper = self.chunks[place.chunk].split_off(half);
-            self.chunks.insert(place.chunk + 1, upper);
-            if place.index > half {
-                place = Place { chunk: place.chunk + 1, index: place.index - half };
+            let upper = self.chunks[position.chunk].split_off(half);
+            self.chunks.insert(position.chunk + 1, upper);
+            if position.index > half {
+                position = Position { chunk: position.chunk + 1, index: position.index - half };
             }
         }
-        self.chunks[place.chunk].insert(place.index, (key, value));
+        self.chunks[position.chunk].insert(position.index, (key, value));
         self.len += 1;
-        self.value_at(place)
+        self.value_at(position)
     }
 
-    fn remove_at(&mut self, place: Place) -> (K, V) {
-        let entry = self.chunks[place.chunk].remove(place.index);
+    fn remove_at(&mut self, position: Position) -> (K, V) {
+        let entry = self.chunks[position.chunk].remove(position.index);
         self.len -= 1;
-        self.shrink(place.chunk);
+        self.shrink(position.chunk);
         entry
     }
 
@@ -194,9 +194,9 @@ impl<K, V> SortedMap<K, V> {
 impl<K: Ord, V> SortedMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            Ok(place) => Some(mem::replace(self.value_at(place), value)),
-            Err(place) => {
-                self.insert_at(place, key, value);
+            Ok(position) => Some(mem::replace(self.value_at(position), value)),
+            Err(position) => {
+                self.insert_at(position, key, value);
                 None
             }
         }
@@ -208,8 +208,8 @@ impl<K: Ord, V> SortedMap<K, V> {
 
     pub(crate) fn last_up_to(&self, key: &K) -> Option<(&K, &V)> {
         let (key, value) = match self.find(key) {
-            Ok(Place { chunk, index }) => &self.chunks[chunk][index],
-            Err(Place { chunk, index }) => self.chunks.get(chunk)?[..index].last()?,
+            Ok(Position { chunk, index }) => &self.chunks[chunk][index],
+            Err(Position { chunk, index }) => self.chunks.get(chunk)?[..index].last()?,
         };
         Some((key, value))
     }
@@ -223,8 +223,8 @@ pub(crate) struct Entry<'a, K, V> {
 impl<'a, K: Ord, V> Entry<'a, K, V> {
     pub(crate) fn or_insert_with(self, value: impl FnOnce() -> V) -> &'a mut V {
         match self.map.find(&self.key) {
-            Ok(place) => self.map.value_at(place),
-            Err(place) => self.map.insert_at(place, self.key, value()),
+            Ok(position) => self.map.value_at(position),
+            Err(position) => self.map.insert_at(position, self.key, value()),
         }
     }
 

@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use actix::Addr;
-use flock_proto::{Answer, Claim, Event, Input, NameRefusal, Nest, Peer, ReqId, Time};
+use flock_proto::{Answer, Event, Input, NameClaim, NameRefusal, Nest, Peer, ReqId, Time};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::control::events::Hub;
+use crate::control::events::EventHub;
 use crate::control::loss_watches::LossWatches;
 use crate::control::nest_actor::{NestActor, Wake};
-use crate::control::registry_news::RegistryNews;
-use crate::control::reunion::Reunion;
+use crate::control::partition_heal::PartitionHeal;
+use crate::control::registry_changes::RegistryChanges;
 use crate::control::status::Status;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
@@ -37,11 +37,11 @@ pub(crate) struct Core {
     actor: Addr<NestActor>,
     clock: Clock,
     inbox: Mutex<Inbox>,
-    pub(crate) events: Arc<Hub>,
+    pub(crate) events: Arc<EventHub>,
     closed: Watched<bool>,
     pub(crate) status: Mutex<Status>,
-    pub(crate) registry_news: RegistryNews,
-    pub(crate) reunion: Reunion,
+    pub(crate) registry_changes: RegistryChanges,
+    pub(crate) partition_heal: PartitionHeal,
     pub(super) loss_watches: LossWatches,
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
@@ -88,7 +88,7 @@ pub(crate) struct RequestBatch {
 pub(crate) type Answered = Vec<(usize, ReqId, Answer)>;
 
 impl Core {
-    pub(crate) fn new(actor: Addr<NestActor>, clock: Clock, events: Arc<Hub>) -> Self {
+    pub(crate) fn new(actor: Addr<NestActor>, clock: Clock, events: Arc<EventHub>) -> Self {
         Self {
             actor,
             clock,
@@ -96,8 +96,8 @@ impl Core {
             events,
             closed: Watched::default(),
             status: Mutex::default(),
-            registry_news: RegistryNews::default(),
-            reunion: Reunion::default(),
+            registry_changes: RegistryChanges::default(),
+            partition_heal: PartitionHeal::default(),
             loss_watches: LossWatches::default(),
             posts: OnceLock::new(),
             #[cfg(feature = "metrics")]
@@ -275,11 +275,11 @@ impl NestHandle for Core {
 }
 
 impl ControlSink for Core {
-    fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
+    fn check_name(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
         let ((answer, answered), clock) = (oneshot::channel(), self.clock);
         let run = move |actor: &mut NestActor| {
             // Sending fails if the handshake has stopped waiting.
-            let _ = answer.send(actor.nest().judge_claim(clock.now(), Claim::of(&peer)));
+            let _ = answer.send(actor.nest().judge_claim(clock.now(), NameClaim::of(&peer)));
         };
         self.send([CoreMessage::Run(Box::new(run))]);
         answered

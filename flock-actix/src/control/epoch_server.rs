@@ -1,4 +1,5 @@
-//! Tells watchers the epoch of a bird on this nest. If they know it already, the answer waits for a change.
+//! Tells watchers the epoch of a bird on this nest. This is a long poll: if the watcher knows the current epoch
+//! already, the answer waits for a change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +17,10 @@ use crate::delivery::{DataPlane, service};
 use crate::error::CallError;
 
 /// How long an answer waits for a change.
-pub(super) const HOLD: Duration = Duration::from_secs(4);
+pub(super) const LONG_POLL: Duration = Duration::from_secs(4);
 
 /// How many questions of other nests may wait.
-const MAX_HELD: usize = 65_536;
+const MAX_WAITING: usize = 65_536;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Question {
@@ -38,7 +39,7 @@ pub(super) enum Answer {
 }
 
 pub(crate) fn start(core: Arc<Core>, plane: &Arc<DataPlane>) {
-    let room = Arc::new(Semaphore::new(MAX_HELD));
+    let room = Arc::new(Semaphore::new(MAX_WAITING));
     let weak = Arc::downgrade(plane);
     let serve = move |body: &[u8], reply: ReplyTo| {
         let Some(plane) = weak.upgrade() else { return };
@@ -72,10 +73,11 @@ pub(super) async fn answer(core: &Core, plane: &DataPlane, question: Question) -
                 changed.await;
             }
         };
-        let _ = timeout(HOLD, change).await;
+        let _ = timeout(LONG_POLL, change).await;
     }
-    // A watcher must not learn of a heal before the other state has arrived. It would register again, and
-    // thereby change an instance that could have taken that state.
+    // After a partition, a watcher must not learn of the new epoch before the state of the bird's rival has
+    // arrived. The watcher would react by registering with the bird again. That would change this instance's state,
+    // so it could no longer simply adopt the rival's.
     let epoch = find().and_then(|entry| entry.running_epoch());
     match core.inspect(move |nest| nest.locate(&bird)).await {
         Some(Location::Here) => epoch.map_or(Answer::Unclear, Answer::Runs),

@@ -35,7 +35,7 @@ const MAX_REPORTED: usize = 1024;
 /// This doesn't use tokio's broadcast channel, which can't send in batches. Batches matter because
 /// a nest that learns a million bird names produces a million events at once.
 #[derive(Debug, Default)]
-pub(crate) struct Hub {
+pub(crate) struct EventHub {
     recent: Mutex<Recent>,
     changed: Notify,
     limits: RateLimits,
@@ -108,7 +108,7 @@ impl Recent {
     }
 }
 
-impl Hub {
+impl EventHub {
     pub(crate) fn report(&self, now: Time, event: Event) {
         self.report_all(now, vec![event]);
     }
@@ -167,7 +167,7 @@ impl Hub {
 /// from then on.
 #[derive(Debug)]
 pub struct Events {
-    hub: Arc<Hub>,
+    hub: Arc<EventHub>,
     next: u64,
     lost: u64,
 }
@@ -226,7 +226,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_reader_learns_how_many_events_it_lost() {
-        let hub = Arc::new(Hub::default());
+        let hub = Arc::new(EventHub::default());
         let (mut slow, mut quick) = (hub.listen(), hub.listen());
         for _ in 0..MAX_UNREAD + 10 {
             hub.report(NOW, Event::NestUp(NestName::new("a").unwrap()));
@@ -238,7 +238,7 @@ mod tests {
 
     #[tokio::test]
     async fn of_many_simultaneous_events_only_the_latest_are_kept() {
-        let hub = Arc::new(Hub::default());
+        let hub = Arc::new(EventHub::default());
         let nest = |n: usize| Event::NestUp(NestName::new(&n.to_string()).unwrap());
         hub.report(NOW, nest(0));
         let mut events = hub.listen();
@@ -262,7 +262,7 @@ mod tests {
 
     #[tokio::test]
     async fn readers_end_when_the_hub_is_closed() {
-        let hub = Arc::new(Hub::default());
+        let hub = Arc::new(EventHub::default());
         let mut events = hub.listen();
         hub.close();
         assert_eq!(events.recv().await, None);
@@ -275,7 +275,7 @@ mod tests {
         let causes: [fn(NestName) -> Event; 2] =
             [|nest| Event::BadFrame { from: Some(nest), why: "no".into() }, Event::NameTaken];
         for cause in causes {
-            let hub = Arc::new(Hub::default());
+            let hub = Arc::new(EventHub::default());
             let mut events = hub.listen();
             for _ in 0..500 {
                 hub.report_all(NOW, vec![cause(nest()), cause(nest())]);
@@ -295,7 +295,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_wrong_clock_is_reported_once_per_contact_or_hour() {
-        let hub = Arc::new(Hub::default());
+        let hub = Arc::new(EventHub::default());
         let mut events = hub.listen();
         let nest = |n: u32| NestName::new(&format!("nest-{n}")).unwrap();
         let skew = |n| Event::ClockSkew { nest: nest(n), ahead_ms: 20_000 };

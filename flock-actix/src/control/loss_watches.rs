@@ -1,7 +1,8 @@
 //! Finds out when birds lose their states, for the streams on this nest.
 //!
-//! All streams of one name share a *watch*. Its task asks the bird's nest for the epoch, again and
-//! again, and reports each new one. Ends and groundings come from this nest's own registry.
+//! All streams for one bird share a `Watch`. Its task long-polls the bird's nest for the bird's epoch (see
+//! `delivery::epoch`), and reports each new one. That a bird has ended or is grounded is known from this nest's own
+//! registry.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,7 +14,7 @@ use tokio::time::sleep;
 
 use crate::codec::{self, Format};
 use crate::control::core_handle::Core;
-use crate::control::epoch_server::{self, Answer, HOLD, Question};
+use crate::control::epoch_server::{self, Answer, LONG_POLL, Question};
 use crate::delivery::DataPlane;
 use crate::delivery::epoch::{Loss, SentEpoch};
 use crate::delivery::service::EPOCH;
@@ -28,9 +29,9 @@ const MAX_UNREAD: usize = 16;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The pause while the bird has no instance.
-const REST: Duration = Duration::from_secs(1);
+const NO_INSTANCE_PAUSE: Duration = Duration::from_secs(1);
 
-/// How long a watch goes without a clear answer before it says so. A failover takes less.
+/// How long a watch goes without a clear answer before it reports `Loss::Unknown`. A failover takes less.
 const UNKNOWN_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
@@ -63,8 +64,9 @@ impl LossWatches {
             let watch = Watch { streams, since: plane.now(), epoch: None, is_down: false };
             watches.insert(bird.clone(), watch);
             drop(watches);
-            let asker = Asker { core: core.clone(), plane: plane.clone(), bird, old_nest: None };
-            plane.spawn(asker.run());
+            let poller =
+                EpochPoller { core: core.clone(), plane: plane.clone(), bird, old_nest: None };
+            plane.spawn(poller.run());
         }
         stream
     }
@@ -117,7 +119,7 @@ impl Watch {
         }
     }
 
-    /// An idle bird leaves the registry, so one that sleeps there has lost its nest.
+    /// An idle bird is removed from the registry. So if the registry lists the bird as asleep, its nest was lost.
     fn on_asleep(&mut self) {
         if !self.is_down {
             self.on_down(Loss::NestLost);
@@ -136,7 +138,7 @@ impl Watch {
 }
 
 /// The task of a watch.
-struct Asker {
+struct EpochPoller {
     core: Arc<Core>,
     plane: Arc<DataPlane>,
     bird: BirdName,
@@ -144,11 +146,11 @@ struct Asker {
     old_nest: Option<NestId>,
 }
 
-impl Asker {
+impl EpochPoller {
     async fn run(mut self) {
         let core = self.core.clone();
         let watches = &core.loss_watches;
-        let mut last_news = self.plane.now();
+        let mut last_clear_answer = self.plane.now();
         while let Some(question) = watches.next_question(&self.bird) {
             let answer = tokio::select! {
                 biased;
@@ -162,16 +164,16 @@ impl Asker {
                 }
                 Some(Answer::Asleep) => {
                     watches.with(&self.bird, Watch::on_asleep);
-                    sleep(REST).await;
+                    sleep(NO_INSTANCE_PAUSE).await;
                 }
-                None => sleep(REST).await,
-                Some(_) if now < last_news + UNKNOWN_AFTER => {
+                None => sleep(NO_INSTANCE_PAUSE).await,
+                Some(_) if now < last_clear_answer + UNKNOWN_AFTER => {
                     sleep(RETRY_AFTER).await;
                     continue;
                 }
                 Some(_) => watches.with(&self.bird, |watch| watch.report(Loss::Unknown)),
             }
-            last_news = now;
+            last_clear_answer = now;
         }
     }
 
@@ -197,7 +199,7 @@ impl Asker {
             return Answer::Unclear;
         }
         let Ok(body) = codec::encode(Format::Plain, question) else { return Answer::Unclear };
-        let answer = self.plane.call_service(nest, EPOCH, &body, HOLD * 2).await;
+        let answer = self.plane.call_service(nest, EPOCH, &body, LONG_POLL * 2).await;
         if matches!(answer, Err(CallError::NotHeard | CallError::NoSuchBird)) {
             self.old_nest = Some(nest);
         }

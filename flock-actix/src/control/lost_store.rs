@@ -1,12 +1,13 @@
 //! Leaves the durable birds to the other nests while they can use the store and this nest can't.
 //!
-//! The core *withholds* the durable species for that time. Their birds then move, and the other nests
-//! divide the slots of reminders among themselves, because both follow the nests' profiles.
+//! For that time, the core removes the durable species from the profile that this nest publishes
+//! (`Input::Withhold`). Their birds then move, and the other nests divide the store's shards of reminders among
+//! themselves, because both follow the profiles.
 //!
-//! - `verdict`: decides when that begins and ends.
+//! - `policy`: decides when that begins and ends.
 
+mod policy;
 mod probes;
-mod verdict;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::collections::{SortedMap, SortedSet};
 use crate::control::core_handle::Core;
-use crate::control::lost_store::verdict::Verdict;
+use crate::control::lost_store::policy::WithholdPolicy;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::runtime::lock;
@@ -31,7 +32,7 @@ const ASKED: usize = 4;
 /// Runs until the nest shuts down.
 pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Arc<Core>) {
     let Some(directory) = &storage.directory else { return };
-    let (mut verdict, mut rows) = (Verdict::default(), 0);
+    let (mut policy, mut rows) = (WithholdPolicy::default(), 0);
     let (mut probes, mut asked) = (JoinSet::new(), SortedSet::new());
     for round in 0.. {
         sleep(LOOK_EVERY).await;
@@ -46,24 +47,26 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
         let now = Instant::now();
         for (peer, answer) in std::iter::from_fn(|| probes.try_join_next()).flatten() {
             asked.remove(&peer);
-            verdict.on_answer(peer, answer, now);
+            policy.on_answer(peer, answer, now);
         }
         let withheld = lock(&core.status).withheld.clone();
-        if !verdict.on_tick(now, directory.unwritten_for(), !withheld.is_empty()) {
+        if !policy.on_tick(now, directory.unwritten_for(), !withheld.is_empty()) {
             continue;
         }
         let hosts = other_hosts(&plane.view(), &plane);
-        let wanted = verdict.to_withhold(now, &withheld, &hosts);
+        let wanted = policy.to_withhold(now, &withheld, &hosts);
         if wanted != withheld {
             plane.nest.submit(Input::Withhold(wanted));
         }
         for (&species, hosts) in &hosts {
-            // A host that has said yes is asked again, and the others take turns.
-            let (sure, rest): (Vec<_>, Vec<_>) =
-                hosts.iter().partition(|host| verdict.says_yes(**host));
-            let turns =
+            // A host that has confirmed that it can use the store is asked again. The others are asked round-robin.
+            let (with_store, rest): (Vec<_>, Vec<_>) =
+                hosts.iter().partition(|host| policy.has_store(**host));
+            let rotated =
                 rest.iter().cycle().skip(round * ASKED % rest.len().max(1)).take(rest.len());
-            for &peer in sure.iter().chain(turns).take(ASKED).filter(|host| asked.insert(**host)) {
+            for &peer in
+                with_store.iter().chain(rotated).take(ASKED).filter(|host| asked.insert(**host))
+            {
                 let plane = plane.clone();
                 let storage = storage.clone();
                 probes.spawn(

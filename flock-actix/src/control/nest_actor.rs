@@ -23,7 +23,7 @@ use crate::delivery::commands::Command;
 use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::HatchOrder;
 use crate::durable::storage::Storage;
-use crate::durable::storage::trust::Contact;
+use crate::durable::storage::read_lease::Contact;
 use crate::error::StartError;
 use crate::runtime::{heap, lock};
 use crate::spans;
@@ -133,14 +133,14 @@ impl NestActor {
         self.on_inputs(inputs, ctx);
         if more {
             // Yield before continuing, because other tasks on this thread need to run, too.
-            let turn = fut::wrap_future::<_, Self>(tokio::task::yield_now());
-            ctx.spawn(turn.map(|(), actor, ctx| actor.process_queue(ctx)));
+            let yielded = fut::wrap_future::<_, Self>(tokio::task::yield_now());
+            ctx.spawn(yielded.map(|(), actor, ctx| actor.process_queue(ctx)));
         }
     }
 
     fn on_inputs(&mut self, inputs: Vec<Input>, ctx: &mut Context<Self>) {
         if !inputs.is_empty() {
-            self.core.registry_news.on_inputs(&inputs);
+            self.core.registry_changes.on_inputs(&inputs);
             self.plane.recipients.departures.on_inputs(&inputs);
             self.on_input(Input::Many(inputs), ctx);
         }
@@ -148,19 +148,19 @@ impl NestActor {
 
     fn on_input(&mut self, input: Input, ctx: &mut Context<Self>) {
         #[cfg(feature = "testing")]
-        if let Some((ahead, stands_at)) = self.plane.settings.system_clock.test_calendar() {
-            self.nest.set_test_calendar(ahead, stands_at);
+        if let Some((ahead, frozen_at)) = self.plane.settings.system_clock.test_calendar() {
+            self.nest.set_test_calendar(ahead, frozen_at);
         }
         let audience = self.core.events.has_audience();
         if std::mem::replace(&mut self.audience, audience) != audience {
-            self.nest.handle(self.core.time(), Input::Audience(audience));
+            self.nest.handle(self.core.time(), Input::HasListeners(audience));
         }
         self.nest.handle(self.core.time(), input);
         self.carry_out_all(ctx);
     }
 
     fn carry_out_all(&mut self, ctx: &mut Context<Self>) {
-        self.plane.stamps.set(self.nest.last_stamp());
+        self.plane.timestamps.set(self.nest.last_stamp());
         if !self.has_settled && status::is_settled(&self.nest) {
             self.has_settled = true;
             tracing::info!(nest = self.plane.name.as_str(), "this nest is up");
@@ -195,7 +195,7 @@ impl NestActor {
         self.check_joined();
         self.plane.instances().start_instances(self.starting.drain(..));
         self.requests.send_answers();
-        self.core.registry_news.on_events(&events);
+        self.core.registry_changes.on_events(&events);
         self.plane.recipients.departures.on_events(&events);
         // Report the events as one batch: joining a flock with a million birds produces a million
         // events.
@@ -303,8 +303,8 @@ impl NestActor {
 
     fn remind(&self, fired: Box<ReminderEntry>) {
         match self.plane.begin_firing(&fired) {
-            // The instance is ending, so the call might follow the bird to a nest that fires the
-            // reminder itself. Only a reminder that was replaced has no other chance.
+            // The instance is ending, so the call might follow the bird to a nest that fires the reminder itself.
+            // So report it as undelivered, unless it has been replaced: no nest would fire that one again.
             None if self.nest.reminders_of(&fired.bird).contains(&fired) => {
                 self.plane.nest.submit(Input::Reminded { fired, outcome: Firing::Undelivered });
             }
@@ -314,7 +314,7 @@ impl NestActor {
 
     /// Adds the name of the species, which the core doesn't know.
     fn explain(&self, why: Exclusion) -> String {
-        let Exclusion::PlainHost(id) = why else { return why.to_string() };
+        let Exclusion::NonDurableHost(id) = why else { return why.to_string() };
         match self.plane.species(id) {
             // The name is cut, because a refusal must fit into a handshake frame.
             Some(species) => format!("species {:.64}: {why}", species.name),
@@ -324,7 +324,7 @@ impl NestActor {
 
     fn publish(&mut self, view: Arc<View>) {
         let up = view.my_state() == Some(NestState::Up);
-        self.core.reunion.on_view(&view, &lock(&self.core.status).lost, self.plane.now());
+        self.core.partition_heal.on_view(&view, &lock(&self.core.status).lost, self.plane.now());
         self.links.publish(view.clone());
         self.plane.publish(view);
         self.update_status();
@@ -357,10 +357,10 @@ impl NestActor {
         });
     }
 
-    /// Tells the durable birds whether another instance may be running unnoticed.
+    /// Tells the storage of the durable birds whether another instance may be running unnoticed.
     fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
         if let Some(storage) = &self.storage {
-            storage.client.trust.renew(self.plane.now(), contact(&self.nest));
+            storage.client.read_lease.renew(self.plane.now(), contact(&self.nest));
         }
     }
 
@@ -413,7 +413,7 @@ impl NestActor {
     // Avoids actix's `run_interval`, which fires all missed ticks at once when a suspended process
     // resumes.
     fn every_second(&mut self, ctx: &mut Context<Self>) {
-        self.plane.pulse.beat(self.plane.now());
+        self.plane.freeze_detector.tick(self.plane.now());
         self.check_system_clock(ctx);
         self.core.events.log_counts(self.plane.now());
         self.log_lost();
@@ -452,7 +452,7 @@ impl Actor for NestActor {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.plane.pulse.beat(self.plane.now());
+        self.plane.freeze_detector.tick(self.plane.now());
         ctx.run_later(Duration::from_secs(1), Self::every_second);
         self.carry_out_all(ctx);
     }

@@ -11,10 +11,11 @@ use flock_proto::{BirdName, Input, Nest, Time};
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 
-/// How often a nest looks for birds that are due. Also the deadline of a request, which the next look repeats.
+/// How often a nest checks for birds that are due. Also the deadline of each request, because the next check
+/// repeats it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// How many birds one look revives.
+/// How many birds one check revives.
 const MAX_AT_ONCE: usize = 1024;
 
 pub(crate) async fn run(core: Arc<Core>, plane: Arc<DataPlane>, pause: Duration) {

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
-use crate::durable::storage::trust::Contact;
+use crate::durable::storage::read_lease::Contact;
 use crate::older;
 
 /// How many unplaced birds are checked for missing labels. Most birds need the same few labels.
@@ -26,7 +26,7 @@ pub(crate) struct Status {
     /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
     pub(crate) lost: Vec<LostNest>,
-    /// The members that may have another store.
+    /// The members that haven't yet proved that they share this nest's store.
     pub(crate) unproven: Vec<NestName>,
     /// The durable species that this nest leaves to others, because it has lost the store.
     pub(crate) withheld: Vec<SpeciesId>,

@@ -1,5 +1,5 @@
-//! Sends a raised mailbox after its bird, as fast as the link takes it. All at once, the messages
-//! would overflow the link's buffer.
+//! Forwards the messages of an enlarged mailbox (see `capacity`) after its bird has moved, as fast as the link
+//! takes them. If they were sent all at once, they would overflow the link's buffer.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -50,7 +50,8 @@ impl Backlogs {
                 Err(NoRoom { envelope, .. }) => {
                     backlog.messages.push_front(envelope);
                     let mut waiting = lock(&self.waiting);
-                    // Nothing would take it out again. On a closed nest, `dispatch` fails the rest.
+                    // A closed nest never retries a backlog, so don't keep it there. The loop goes on instead, and
+                    // `dispatch` fails the remaining messages.
                     if !plane.is_closed() {
                         return waiting.push(backlog);
                     }

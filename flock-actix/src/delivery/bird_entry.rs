@@ -66,14 +66,14 @@ pub(crate) struct BirdEntry {
     /// Set when the instance's task needs to look at `state`, either to fetch commands or to
     /// register its waker. While this is false, the task polls for commands without taking the
     /// lock.
-    pub(super) news: AtomicBool,
+    pub(super) needs_poll: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
     /// Set while the instance is waiting for a message after finding the mailbox empty. Only written
     /// while `state` is locked.
-    pub(super) asleep: AtomicBool,
-    /// What transactions are doing with the bird. See `tries`.
-    pub(super) occupancy: AtomicU8,
+    pub(super) awaits_message: AtomicBool,
+    /// A `HoldState`, which says whether a transaction holds the bird.
+    pub(super) hold_state: AtomicU8,
     pub(crate) home: Arc<DataPlane>,
     pub(crate) hash: u64,
     pub(crate) name: BirdName,
@@ -83,7 +83,8 @@ pub(crate) struct BirdEntry {
 #[derive(Default)]
 pub(crate) struct State {
     /// Set when the instance's task has ended. Further commands are then refused.
-    pub(super) deaf: bool,
+    pub(super) refuses_commands: bool,
+    /// Whether the current instance has taken any message from the mailbox.
     pub(crate) has_taken: bool,
     /// The instance's species, as its position in `DataPlane::hosted_species`. An id would make the entry
     /// larger.
@@ -137,7 +138,7 @@ impl State {
     /// instance, or if it has ended.
     pub(crate) fn send_command(&mut self, fence: Fence, command: Command) -> bool {
         match &self.instance {
-            Some(instance) if instance.fence() == fence && !self.deaf => {
+            Some(instance) if instance.fence() == fence && !self.refuses_commands => {
                 self.rare().commands.push_back(command);
                 true
             }
@@ -158,7 +159,7 @@ impl State {
     /// Adds an instance. The entry must not have one already.
     pub(crate) fn begin(&mut self, instance: InstanceHandle) {
         self.instance = Some(instance);
-        self.deaf = false;
+        self.refuses_commands = false;
         self.has_taken = false;
         if let Some(rare) = &mut self.rare {
             rare.look_up = LookUp::None;
@@ -168,7 +169,7 @@ impl State {
     }
 
     /// Removes the instance. If an `End` command was still queued, returns its reason.
-    pub(crate) fn let_go(&mut self) -> Option<EndWhy> {
+    pub(crate) fn remove_instance(&mut self) -> Option<EndWhy> {
         self.instance = None;
         self.pending_end()
     }
@@ -191,7 +192,7 @@ impl State {
         self.rare.as_ref().map(|rare| rare.restarts.clone()).unwrap_or_default()
     }
 
-    /// Takes messages out of the mailbox of a bird that may be running.
+    /// Lets `take` remove messages from the mailbox of a bird that may be running, and records whether it did.
     pub(crate) fn withdraw<R>(&mut self, take: impl FnOnce(&mut Inbox) -> R) -> R {
         let before = self.inbox.len();
         let taken = take(&mut self.inbox);
@@ -246,7 +247,8 @@ impl State {
         })
     }
 
-    pub(super) fn has_news(&self) -> bool {
+    /// Whether the instance's task must act, because commands are queued or the instance was removed.
+    pub(super) fn needs_attention(&self) -> bool {
         self.instance.is_none() || self.rare.as_ref().is_some_and(|rare| !rare.commands.is_empty())
     }
 
@@ -269,10 +271,10 @@ impl State {
 impl BirdEntry {
     pub(crate) fn new(home: &Arc<DataPlane>, name: BirdName, phase: BirdPhase) -> Arc<Self> {
         Arc::new(Self {
-            news: AtomicBool::default(),
+            needs_poll: AtomicBool::default(),
             gone: AtomicBool::default(),
-            asleep: AtomicBool::default(),
-            occupancy: AtomicU8::default(),
+            awaits_message: AtomicBool::default(),
+            hold_state: AtomicU8::default(),
             state: Mutex::new(State { phase, ..State::default() }),
             home: home.clone(),
             hash: name.hash64(),
@@ -298,11 +300,11 @@ impl BirdEntry {
                 state.notify_of_room();
                 self.gone.store(state.phase == BirdPhase::Gone, Ordering::Release);
             }
-            let waker = if changed || state.has_news() {
-                // Waking the task consumes its waker. Set `news`, so that the task registers a new
+            let waker = if changed || state.needs_attention() {
+                // Waking the task consumes its waker. Set `needs_poll`, so that the task registers a new
                 // one.
-                self.news.store(true, Ordering::Release);
-                self.asleep.store(false, Ordering::Relaxed);
+                self.needs_poll.store(true, Ordering::Release);
+                self.awaits_message.store(false, Ordering::Relaxed);
                 state.waker.take()
             } else {
                 None
@@ -353,7 +355,7 @@ impl BirdEntry {
     /// state, for example for a message to its `Addr`. Returns whether the instance keeps running.
     pub(crate) fn cancel_idle_end(&self) -> bool {
         self.with(|state| {
-            state.is_kept_awake() && !state.has_news() && state.enter(BirdPhase::Running)
+            state.is_kept_awake() && !state.needs_attention() && state.enter(BirdPhase::Running)
         })
     }
 
@@ -361,7 +363,10 @@ impl BirdEntry {
     /// messages. Does nothing if another command is queued, or if the bird is kept awake.
     pub(crate) fn end_idle(&self) {
         self.with(|state| {
-            if state.phase == BirdPhase::Running && !state.has_news() && !state.is_kept_awake() {
+            if state.phase == BirdPhase::Running
+                && !state.needs_attention()
+                && !state.is_kept_awake()
+            {
                 state.phase = BirdPhase::Ending;
                 state.rare().commands.push_back(Command::Idle);
             }
@@ -380,8 +385,8 @@ impl BirdEntry {
     pub(crate) fn is_idle(&self) -> bool {
         let state = lock(&self.state);
         // An empty mailbox doesn't prove that the task is idle: the actor may be waiting for a
-        // future. `is_asleep` confirms that the actor is waiting for a message.
-        self.is_asleep() && state.inbox.is_empty() && !state.has_news()
+        // future. `awaits_message` confirms that the actor is waiting for a message.
+        self.awaits_message() && state.inbox.is_empty() && !state.needs_attention()
     }
 
     /// Returns a `Notify` that fires when a full mailbox has room again, and when the phase or epoch changes.
@@ -400,18 +405,19 @@ impl BirdEntry {
         }
         let is_own_call = matches!(&envelope, Envelope::Encoded(call) if call.reply.link.is_none());
         state.inbox.push(envelope);
-        if !self.is_asleep() {
+        if !self.awaits_message() {
             return Ok(());
         }
-        self.asleep.store(false, Ordering::Relaxed);
+        self.awaits_message.store(false, Ordering::Relaxed);
         // The waker stays registered.
         if is_own_call {
-            // These mostly come from another thread. The woken one would run at once, and block on the lock.
+            // Encoded calls from this nest mostly come from another thread. Unlock first, or the woken thread would
+            // run at once and block on the lock.
             let waker = state.waker.clone();
             drop(state);
             waker.into_iter().for_each(Waker::wake);
         } else {
-            // That is safe under the lock, because a task's waker runs no user code. It saves a clone.
+            // Waking under the lock is safe, because a task's waker runs no user code. It saves a clone.
             state.waker.iter().for_each(Waker::wake_by_ref);
         }
         Ok(())
@@ -419,8 +425,8 @@ impl BirdEntry {
 
     /// Whether the instance has found the mailbox empty and now waits for the next message.
     #[inline]
-    pub(crate) fn is_asleep(&self) -> bool {
-        self.asleep.load(Ordering::Relaxed)
+    pub(crate) fn awaits_message(&self) -> bool {
+        self.awaits_message.load(Ordering::Relaxed)
     }
 
     /// Pops the next message for a running instance, and returns whether more are queued. Once the
@@ -436,7 +442,7 @@ impl BirdEntry {
             state.notify_of_room();
         }
         if envelope.is_none() || !others {
-            self.asleep.store(true, Ordering::Relaxed);
+            self.awaits_message.store(true, Ordering::Relaxed);
             state.wake_next(waker);
         }
         (envelope, others)
@@ -472,7 +478,7 @@ impl BirdEntry {
         if !state.inbox.is_empty() {
             return Poll::Ready(());
         }
-        self.asleep.store(true, Ordering::Relaxed);
+        self.awaits_message.store(true, Ordering::Relaxed);
         state.wake_next(cx.waker());
         Poll::Pending
     }

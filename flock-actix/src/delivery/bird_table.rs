@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry as Place;
+use hashbrown::hash_table::Entry as TableEntry;
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
@@ -47,9 +47,9 @@ impl BirdTable {
         let Some(shard) = self.shard(new.hash) else { return (new, true) };
         let mut entries = lock(shard);
         match entries.entry(new.hash, |entry| entry.name == *name, |entry| entry.hash) {
-            Place::Occupied(found) => (found.get().clone(), false),
-            Place::Vacant(place) => {
-                place.insert(new.clone());
+            TableEntry::Occupied(found) => (found.get().clone(), false),
+            TableEntry::Vacant(slot) => {
+                slot.insert(new.clone());
                 (new, true)
             }
         }
@@ -76,9 +76,9 @@ impl BirdTable {
             state.phase = phase;
             if state.phase == BirdPhase::Gone {
                 state.instance = None;
-                if let Ok(place) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
+                if let Ok(slot) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
                 {
-                    place.remove();
+                    slot.remove();
                 }
             }
             if state.phase == BirdPhase::Departed { Vec::new() } else { state.inbox.take() }

@@ -18,11 +18,11 @@ thread_local! {
     static SPARE: RefCell<Vec<Slot>> = const { RefCell::new(Vec::new()) };
 }
 
-/// An [`EncodedCall`] on the heap. The box is empty only while it is spare.
+/// An [`EncodedCall`] on the heap. The box is empty only while it waits in `SPARE` to be reused.
 pub(crate) struct BoxedCall(Slot);
 
 impl BoxedCall {
-    /// `make` runs once there is a box, so that the call is built in its place.
+    /// `make` runs once there is a box, so that the call is built directly in the box, and needn't be moved.
     #[inline(always)]
     pub(crate) fn new(make: impl FnOnce() -> EncodedCall) -> Self {
         let spare = SPARE.try_with(|spare| spare.borrow_mut().pop());

@@ -12,20 +12,21 @@ pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
 pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 
 /// Wraps a message to a durable bird, such as a keyed call or a [`HOLD`].
-pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
+pub(crate) const WRAPPED_CALL: MessageId = MessageId::of("flock.terms");
 
-/// Like [`TERMS`], for a bird that must exist. As with [`WAKE`], not even its `hatch` runs otherwise.
+/// Like [`WRAPPED_CALL`], for a bird that must exist. As with [`WAKE`], not even its `hatch` runs otherwise.
 pub(crate) const IF_EXISTS: MessageId = MessageId::of("flock.if-exists");
 
-/// The first byte of a [`TERMS`] that wraps a [`HOLD`].
+/// The first byte of a [`WRAPPED_CALL`] that wraps a [`HOLD`].
 pub(crate) const HOLD_KIND: u8 = 8;
 
 /// The request of a transaction for a bird.
 pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
 
-/// The same request if it must not wait, and a chirp that a held bird answers at once. See `tries`.
-pub(crate) const TRY: MessageId = MessageId::of("flock.try");
-pub(crate) const KNOCK: MessageId = MessageId::of("flock.knock");
+/// Like [`HOLD`], but refused if it would have to wait for another transaction. See `hold_state`.
+pub(crate) const TRY_HOLD: MessageId = MessageId::of("flock.try");
+/// Like [`CHIRP`], but answered at once if a transaction holds the bird. See `hold_state`.
+pub(crate) const PING_EVEN_IF_HELD: MessageId = MessageId::of("flock.knock");
 
 /// The metadata of a call or cast.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +48,7 @@ pub(crate) struct CallInfo {
     /// The number of pending calls on the sender's thread, including this one, or 0 if unknown. The
     /// link uses it as a hint for batching writes. Threads that share a table of pending calls are
     /// counted together.
-    pub(crate) among: u32,
+    pub(crate) calls_in_flight: u32,
     /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
     pub(crate) weight: u8,
 }
@@ -68,13 +69,14 @@ impl CallInfo {
             origin,
             is_call: false,
             hop: 0,
-            among: 0,
+            calls_in_flight: 0,
             weight: 0,
         }
     }
 }
 
-/// Whether a message counts as a lost cast if it is dropped. `keep_awake` also chirps at birds that don't exist.
+/// Whether a message counts as a lost cast if it is dropped. A [`CHIRP`] doesn't, because `keep_awake` also sends
+/// it to birds that don't exist.
 #[inline]
 pub(crate) fn counts_if_lost(is_call: bool, message: MessageId) -> bool {
     !is_call && message != CHIRP

@@ -1,8 +1,8 @@
 //! How many messages one bird's mailbox holds, and how long its casts may wait.
 //!
-//! An actor raises its mailbox with actix's `set_mailbox_capacity`, usually in `started`. Until that
-//! has run, the capacity is unknown, and the mailbox takes up to [`LARGEST`] messages. So it loses
-//! neither a burst that starts a bird on demand, nor the full mailbox of a bird that has moved here.
+//! An actor enlarges its mailbox with actix's `set_mailbox_capacity`, usually in `started`. Until that has run, the
+//! capacity is unknown, and the mailbox takes up to [`LARGEST`] messages. So it loses neither a burst that starts a
+//! bird on demand, nor the full mailbox of a bird that has moved here.
 
 use std::time::Duration;
 
@@ -16,18 +16,20 @@ use crate::delivery::receive::FULL_INBOXES;
 /// The capacity while it is unknown, and if the actor has set 0, which in actix means no limit.
 const LARGEST: usize = 1 << 20;
 
-/// How much longer than usual a kept cast may wait. A frame can carry a deadline of 71 minutes.
+/// How much the deadline of a cast is extended if its mailbox `keeps_casts`. The longest deadline that a frame can
+/// carry is 71 minutes.
 const KEPT_FOR: Duration = Duration::from_hours(1);
 
 /// What an actor has asked of its mailbox. It outlasts the bird's crashes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Capacity {
     messages: usize,
+    /// Whether casts may wait beyond their usual deadline.
     keeps_casts: bool,
 }
 
 impl BirdEntry {
-    /// Raises the mailbox to the capacity of the actor's own, if that is larger.
+    /// Enlarges the mailbox to the capacity of the actor's own actix mailbox, if that is larger.
     #[inline]
     pub(crate) fn raise_mailbox(&self, of_actor: usize) {
         let messages = if of_actor == 0 { LARGEST } else { of_actor };
@@ -47,7 +49,7 @@ impl State {
     fn raise(&mut self, messages: usize) {
         if messages > self.capacity().messages {
             self.rare().capacity.messages = messages;
-            // Otherwise the end of a long queue would expire.
+            // Otherwise the casts at the end of a long queue would expire before they are handled.
             self.keep_casts();
             self.notify_of_room();
         }

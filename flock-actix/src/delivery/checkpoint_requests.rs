@@ -13,10 +13,10 @@ type CheckpointResult = Result<NestName, CheckpointError>;
 
 /// The pending checkpoint requests of one bird. They survive crashes of the bird.
 #[derive(Debug, Default)]
-pub(crate) struct CheckpointRequests(Mutex<Asked>);
+pub(crate) struct CheckpointRequests(Mutex<State>);
 
 #[derive(Debug, Default)]
-struct Asked {
+struct State {
     wanted: bool,
     over: bool,
     /// The number of the last checkpoint that was begun.
@@ -28,23 +28,23 @@ struct Asked {
 
 impl CheckpointRequests {
     pub(crate) fn ask(&self) -> oneshot::Receiver<CheckpointResult> {
-        let (tell, told) = oneshot::channel();
-        let mut asked = lock(&self.0);
-        if !asked.over {
-            let number = asked.taken + 1;
-            asked.waiting.retain(|(_, tell)| !tell.is_closed());
-            asked.waiting.push((number, tell));
+        let (sender, receiver) = oneshot::channel();
+        let mut state = lock(&self.0);
+        if !state.over {
+            let number = state.taken + 1;
+            state.waiting.retain(|(_, sender)| !sender.is_closed());
+            state.waiting.push((number, sender));
         }
-        drop(asked);
+        drop(state);
         self.want();
-        told
+        receiver
     }
 
     pub(crate) fn want(&self) {
-        let mut asked = lock(&self.0);
-        asked.wanted = true;
-        let pump = asked.pump.take();
-        drop(asked);
+        let mut state = lock(&self.0);
+        state.wanted = true;
+        let pump = state.pump.take();
+        drop(state);
         if let Some(pump) = pump {
             pump.wake();
         }
@@ -53,38 +53,38 @@ impl CheckpointRequests {
     /// Returns whether a checkpoint was requested. If not, registers `pump` to be woken by the next
     /// request. `pump` is the waker of the task that takes checkpoints.
     pub(crate) fn is_wanted(&self, pump: &Waker) -> bool {
-        let mut asked = lock(&self.0);
-        if !asked.wanted && asked.pump.as_ref().is_none_or(|known| !known.will_wake(pump)) {
-            asked.pump = Some(pump.clone());
+        let mut state = lock(&self.0);
+        if !state.wanted && state.pump.as_ref().is_none_or(|known| !known.will_wake(pump)) {
+            state.pump = Some(pump.clone());
         }
-        asked.wanted
+        state.wanted
     }
 
     /// Begins a checkpoint and returns its number.
     pub(crate) fn begin(&self) -> u64 {
-        let mut asked = lock(&self.0);
-        asked.wanted = false;
-        asked.taken += 1;
-        asked.taken
+        let mut state = lock(&self.0);
+        state.wanted = false;
+        state.taken += 1;
+        state.taken
     }
 
     /// Sends the result of checkpoint `upto` to the tasks that wait for this or an earlier
     /// checkpoint.
     pub(crate) fn settle(&self, upto: u64, held: &CheckpointResult) {
-        let mut asked = lock(&self.0);
-        let due: Vec<_> = asked.waiting.extract_if(.., |(number, _)| *number <= upto).collect();
-        drop(asked);
-        for (_, tell) in due {
-            let _ = tell.send(held.clone());
+        let mut state = lock(&self.0);
+        let due: Vec<_> = state.waiting.extract_if(.., |(number, _)| *number <= upto).collect();
+        drop(state);
+        for (_, sender) in due {
+            let _ = sender.send(held.clone());
         }
     }
 
     /// Fails all requests, because the bird has ended or moved away.
     pub(crate) fn close(&self) {
-        let mut asked = lock(&self.0);
-        asked.over = true;
-        let waiting = std::mem::take(&mut asked.waiting);
-        drop(asked);
+        let mut state = lock(&self.0);
+        state.over = true;
+        let waiting = std::mem::take(&mut state.waiting);
+        drop(state);
         drop(waiting);
     }
 }

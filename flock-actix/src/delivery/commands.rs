@@ -46,8 +46,8 @@ pub(crate) struct Commands {
 
 impl Commands {
     pub(crate) fn new(entry: Arc<BirdEntry>, fence: Arc<AtomicU64>) -> Self {
-        // Set `news`, so that the first `poll` checks the queue and registers the waker.
-        entry.news.store(true, Ordering::Release);
+        // Set `needs_poll`, so that the first `poll` checks the queue and registers the waker.
+        entry.needs_poll.store(true, Ordering::Release);
         Self { entry, fence }
     }
 
@@ -62,8 +62,8 @@ impl Commands {
 
     /// Whether [`poll`](Self::poll) has anything to do.
     #[inline]
-    pub(crate) fn has_news(&self) -> bool {
-        self.entry.news.load(Ordering::Acquire)
+    pub(crate) fn needs_poll(&self) -> bool {
+        self.entry.needs_poll.load(Ordering::Acquire)
     }
 
     /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
@@ -71,7 +71,7 @@ impl Commands {
     // If there are no commands, this may return `Pending` without registering the waker. That is
     // safe: only the bird's own task polls, so the waker from an earlier poll is still valid.
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
-        if !self.has_news() {
+        if !self.needs_poll() {
             return Poll::Pending;
         }
         let mut state = lock(&self.entry.state);
@@ -82,7 +82,7 @@ impl Commands {
             return Poll::Ready(Some(command));
         }
         // Commands are added under the same lock, so this can't miss one.
-        self.entry.news.store(false, Ordering::Relaxed);
+        self.entry.needs_poll.store(false, Ordering::Relaxed);
         state.wake_next(cx.waker());
         Poll::Pending
     }
@@ -93,7 +93,7 @@ impl Commands {
         let mut state = lock(&self.entry.state);
         let endings =
             || state.rare.iter().flat_map(|rare| &rare.commands).filter_map(Command::ending);
-        // Whatever else happens to a superseded instance, its state stays out of date.
+        // `Superseded` takes precedence, because the instance's state stays out of date whatever happens later.
         let ending =
             endings().find(|ending| *ending == Ending::Superseded).or_else(|| endings().last());
         if let Some(ending) = ending {
@@ -116,8 +116,8 @@ impl Drop for Commands {
     fn drop(&mut self) {
         let mut state = lock(&self.entry.state);
         if state.instance.as_ref().is_some_and(|instance| self.is_for(instance)) {
-            state.deaf = true;
-            self.entry.asleep.store(false, Ordering::Relaxed);
+            state.refuses_commands = true;
+            self.entry.awaits_message.store(false, Ordering::Relaxed);
             let commands = state.rare.as_mut().map(|rare| std::mem::take(&mut rare.commands));
             let waker = state.waker.take();
             drop(state);

@@ -23,7 +23,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time allowed for a hatch error to travel back to a caller on another nest. While a bird
 /// can't hatch, such calls are failed this much ahead of their deadline. The caller then sees the
 /// hatch error instead of a timeout.
-const WAY_BACK: Duration = Duration::from_millis(100);
+const RETURN_TRIP: Duration = Duration::from_millis(100);
 
 impl DataPlane {
     /// Runs the periodic checks until the data plane is closed or dropped. The checks may run user
@@ -47,7 +47,7 @@ impl DataPlane {
 
     fn sweep(self: &Arc<Self>) {
         let now = self.now();
-        if let Some(stamp) = self.stamps.take_news() {
+        if let Some(stamp) = self.timestamps.take_newer() {
             self.nest.submit(Input::Observed { stamp });
         }
         self.pending.fail_expired(now);
@@ -57,7 +57,7 @@ impl DataPlane {
         self.try_parked(now);
         self.backlogs.send_more(self);
         self.notify_of_lost_replies(now);
-        self.age(now);
+        self.check_inactive_entries(now);
         self.recipients.sweep(self, now);
         self.service.sweep(self, now);
     }
@@ -77,15 +77,17 @@ impl DataPlane {
     }
 
     /// Schedules periodic checks of this entry, until it has a running instance or is removed.
-    pub(super) fn watch_age(&self, entry: &Arc<BirdEntry>) {
-        self.ageing.add([entry.clone()]);
+    pub(super) fn track_inactive(&self, entry: &Arc<BirdEntry>) {
+        self.inactive_entries.add([entry.clone()]);
     }
 
-    fn age(self: &Arc<Self>, now: Time) {
-        let mut entries = self.ageing.take();
+    fn check_inactive_entries(self: &Arc<Self>, now: Time) {
+        let mut entries = self.inactive_entries.take();
         let mut seen = HashSet::new();
         // An entry may be in the list twice.
-        entries.retain(|entry| seen.insert(Arc::as_ptr(entry)) && self.ages_on(entry, now));
+        entries.retain(|entry| {
+            seen.insert(Arc::as_ptr(entry)) && self.check_inactive_entry(entry, now)
+        });
         let waits = entries.iter().filter_map(|entry| match entry.phase() {
             BirdPhase::Waiting(asked) => Some(now.since(asked)),
             _ => None,
@@ -93,12 +95,12 @@ impl DataPlane {
         let mut waits: Vec<_> = waits.collect();
         self.waiting.store(waits.len(), Ordering::Relaxed);
         self.gauges.note_look_ups(&mut waits);
-        self.ageing.add(entries);
+        self.inactive_entries.add(entries);
     }
 
     /// Checks an entry without a running instance. Returns `false` if the entry needs no further
     /// checks.
-    fn ages_on(self: &Arc<Self>, entry: &Arc<BirdEntry>, now: Time) -> bool {
+    fn check_inactive_entry(self: &Arc<Self>, entry: &Arc<BirdEntry>, now: Time) -> bool {
         let phase = entry.phase();
         if let BirdPhase::Departed | BirdPhase::Waiting(_) = phase {
             fail_overdue(entry, now, &CallError::TimedOut);
@@ -106,11 +108,11 @@ impl DataPlane {
         let is_valid = match &phase {
             BirdPhase::Retrying(reason) => {
                 let error = CallError::NotHatched { reason: reason.as_ref().clone() };
-                fail_overdue(entry, now + WAY_BACK, &error);
+                fail_overdue(entry, now + RETURN_TRIP, &error);
                 true
             }
             BirdPhase::Departed => true,
-            BirdPhase::Waiting(asked) => self.waits_on(entry, *asked, now),
+            BirdPhase::Waiting(asked) => self.keeps_waiting(entry, *asked, now),
             BirdPhase::Moved(moved) => now < moved.1,
             BirdPhase::Grounded(why) => now < why.1,
             BirdPhase::Hatching | BirdPhase::Running | BirdPhase::Ending | BirdPhase::Gone => {
@@ -127,7 +129,7 @@ impl DataPlane {
 
     /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
     /// While messages are queued, asks the core again every `ASK_EVERY`.
-    fn waits_on(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
+    fn keeps_waiting(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
         let view = self.members.load();
         let has_other_owner = view.owner(entry.hash).is_some_and(|owner| owner != view.me());
         if (view.is_uniform() && has_other_owner) || self.shutdown.has_left() {
@@ -142,14 +144,14 @@ impl DataPlane {
             state.phase = BirdPhase::Waiting(now);
             Some(oldest)
         });
-        oldest.inspect(|info| self.want(entry, info)).is_some()
+        oldest.inspect(|info| self.request_bird(entry, info)).is_some()
     }
 
     /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the
     /// next attempt. A call that runs out of time meanwhile fails with `reason`.
     pub(crate) fn cannot_hatch(&self, entry: &Arc<BirdEntry>, reason: Arc<String>) {
         entry.with(|state| state.enter(BirdPhase::Retrying(reason)));
-        self.watch_age(entry);
+        self.track_inactive(entry);
     }
 
     /// Why the last hatch of this bird failed, if this nest is going to try again.

@@ -10,7 +10,7 @@ use crate::runtime::lock;
 
 const MAX_FIELDS: usize = 32;
 
-/// By the wire name of the species, and by field: the last bird that drops the field.
+/// The last bird that has dropped each field, by the wire name of its species and the name of the field.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedFields(Mutex<SortedMap<&'static str, SortedMap<String, BirdName>>>);
 

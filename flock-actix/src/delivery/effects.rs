@@ -46,8 +46,8 @@ impl DataPlane {
             _ => (BirdPhase::Gone, Some(CallError::NoSuchBird)),
         };
         let waiting = self.table.enter(&entry, phase, |state| state.instance.is_none());
-        self.watch_age(&entry);
-        self.aside(waiting, move |plane, waiting| match stopped {
+        self.track_inactive(&entry);
+        self.on_side_thread(waiting, move |plane, waiting| match stopped {
             _ if let Some(owner) = ring_owner => plane.start_or_forward(&entry, waiting, owner),
             Some(at) => plane.start_or_fail(&entry, waiting, at),
             None => plane.release(&entry, waiting, error),
@@ -77,7 +77,7 @@ impl DataPlane {
         // Remove stale `Moved` entries, so that the new view routes their calls. Such an entry
         // exists when this nest owns a name but the bird runs on another nest. It is stale if the
         // name may have a new owner, or if that other nest is no longer a member.
-        for entry in self.ageing.entries() {
+        for entry in self.inactive_entries.entries() {
             let BirdPhase::Moved(moved) = entry.phase() else { continue };
             let owned = [&before, &view]
                 .iter()
@@ -108,13 +108,15 @@ impl DataPlane {
             );
         }
         waiting.extend(unsent);
-        self.ageing.close();
+        self.inactive_entries.close();
         self.recipients.close();
         self.service.close(self);
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);
-        self.aside(waiting, |plane, waiting| plane.losses.fail_all(waiting, &CallError::Leaving));
+        self.on_side_thread(waiting, |plane, waiting| {
+            plane.losses.fail_all(waiting, &CallError::Leaving)
+        });
         if let Some((abandoned, thread)) =
             self.store.get().map(|store| store.close()).zip(self.side.thread.get())
         {
@@ -124,7 +126,7 @@ impl DataPlane {
 
     /// Runs `job` with these messages on the side thread, because the job may run user code. Jobs
     /// run in the order in which they were submitted.
-    pub(super) fn aside(
+    pub(super) fn on_side_thread(
         self: &Arc<Self>,
         envelopes: Vec<Envelope>,
         job: impl FnOnce(&Arc<Self>, Vec<Envelope>) + Send + 'static,

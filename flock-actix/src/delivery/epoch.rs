@@ -1,4 +1,5 @@
-//! An *epoch* is a time in which a bird has lost nothing of its memory. It outlasts a move with a snapshot.
+//! Numbers the periods in which a bird has kept its in-memory state. A new epoch begins whenever the bird may have
+//! lost state. If the bird moves with a snapshot, its epoch continues.
 //!
 //! Watchers compare epochs, and don't rely on notices: a nest that dies can't send one.
 
@@ -62,7 +63,7 @@ pub(crate) struct SentEpoch {
 
 type Server = Box<dyn Fn(&[u8], ReplyTo) + Send + Sync>;
 
-/// A nest's part in the epochs of its birds.
+/// What a nest needs to begin epochs, and to answer questions about them.
 #[derive(Default)]
 pub(crate) struct Epochs {
     issued: AtomicU64,

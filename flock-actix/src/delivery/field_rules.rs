@@ -11,10 +11,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{
-    self, Doubted, Doubts, Loss, Rename, Slot, Unknown, Value, ValueSlot, Watch, filled,
+    self, HintCollector, Loss, LossHints, Rename, Slot, SuspectPayload, Unknown, Value, ValueSlot,
+    filled,
 };
 use crate::delivery::DataPlane;
-use crate::delivery::decode::Task;
+use crate::delivery::decode::BindingPurpose;
 use crate::error::CallError;
 
 /// What a species has declared: see the constants of `Bird`.
@@ -34,12 +35,12 @@ pub(crate) struct Decoder {
     plane: Option<Arc<DataPlane>>,
 }
 
-/// Why a value isn't taken.
+/// Why a stored value can't be used.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Unfit {
+pub(crate) enum RejectedValue {
     #[error("{0}")]
     Unreadable(String),
-    /// The text has the remedy.
+    /// A field seems to have been renamed. The text says how to fix that.
     #[error("{0}")]
     Renamed(String),
 }
@@ -50,8 +51,8 @@ impl FieldRules {
         Self { refuses_renames: self.refuses_renames && !is_allowed, ..self }
     }
 
-    /// Passes a loss on, unless it is refused.
-    pub(super) fn judge(&self, loss: Loss) -> Result<Loss, Unfit> {
+    /// Returns `loss` unchanged, or an error if it suggests a renamed field and the species refuses renames.
+    pub(super) fn check_rename(&self, loss: Loss) -> Result<Loss, RejectedValue> {
         let Some(Rename { from, to }) = loss.rename.as_ref().filter(|_| self.refuses_renames)
         else {
             return Ok(loss);
@@ -60,7 +61,7 @@ impl FieldRules {
             names.iter().take(4).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
         };
         let first = from.first().map_or("", String::as_str);
-        Err(Unfit::Renamed(format!(
+        Err(RejectedValue::Renamed(format!(
             "it has {}, which this build would drop, and lacks {}, which would get a default. If a \
              field was renamed, give it `#[serde(rename = {first:?})]`. If not, add {first:?} to the \
              species' `DROPPED_FIELDS`. FLOCK_ALLOW_RENAMES={} lifts this refusal",
@@ -89,21 +90,26 @@ impl Decoder {
         Self { rules, plane: None }
     }
 
-    /// Decodes a value, and tells what it lacks of the bytes.
+    /// Decodes a value. The `Loss` says which of the encoded fields the value's type has dropped.
     pub(crate) fn read<T: Serialize + DeserializeOwned>(
         &self,
         bytes: &[u8],
-    ) -> Result<(T, Loss), Unfit> {
+    ) -> Result<(T, Loss), RejectedValue> {
         let mut slot = None;
         let loss = self.read_into(bytes, &mut slot)?;
         Ok((filled(slot), loss))
     }
 
-    /// Like [`Self::read`], without the type.
-    pub(crate) fn read_into(&self, bytes: &[u8], slot: &mut dyn ValueSlot) -> Result<Loss, Unfit> {
-        let doubted = self.decode(bytes, slot)?;
-        self.rules
-            .judge(doubted.map(|doubted| doubted.loss(filled(slot.value()))).unwrap_or_default())
+    /// Like [`Self::read`], but not generic: the value is put into `slot`.
+    pub(crate) fn read_into(
+        &self,
+        bytes: &[u8],
+        slot: &mut dyn ValueSlot,
+    ) -> Result<Loss, RejectedValue> {
+        let suspect = self.decode(bytes, slot)?;
+        self.rules.check_rename(
+            suspect.map(|suspect| suspect.loss(filled(slot.value()))).unwrap_or_default(),
+        )
     }
 
     /// Finds the unknown fields of a value that [`Self::read`] has decoded from `bytes`, and takes them out
@@ -123,10 +129,12 @@ impl Decoder {
     pub(crate) fn read_row<T: Serialize + DeserializeOwned>(
         &self,
         bytes: &[u8],
-    ) -> Result<T, Unfit> {
+    ) -> Result<T, RejectedValue> {
         let mut slot = None::<T>;
-        if let Some(doubted) = self.decode(bytes, &mut slot)? {
-            self.rules.judge(Doubted { is_row: true, ..doubted }.loss(filled(slot.value())))?;
+        if let Some(suspect) = self.decode(bytes, &mut slot)? {
+            self.rules.check_rename(
+                SuspectPayload { is_row: true, ..suspect }.loss(filled(slot.value())),
+            )?;
         }
         Ok(filled(slot))
     }
@@ -136,38 +144,39 @@ impl Decoder {
     pub(crate) fn read_work<T: Serialize + DeserializeOwned>(
         &self,
         bytes: &[u8],
-    ) -> Result<(T, Loss), Unfit> {
+    ) -> Result<(T, Loss), RejectedValue> {
         let (value, loss) = self.read(bytes)?;
-        codec::refuse_versions(&value).map_err(Unfit::Unreadable)?;
+        codec::refuse_versions(&value).map_err(RejectedValue::Unreadable)?;
         Ok((value, loss))
     }
 
-    /// Like [`Self::read`], but blind to what `flatten`, `tag` and `untagged` drop.
+    /// Like [`Self::read`], for a type without `Serialize`. It can't notice the fields that `flatten`, `tag` and
+    /// `untagged` drop.
     pub(crate) fn read_unencodable<T: DeserializeOwned>(
         &self,
         bytes: &[u8],
-    ) -> Result<(T, Loss), Unfit> {
+    ) -> Result<(T, Loss), RejectedValue> {
         let mut slot = None;
-        let doubted = self.decode(bytes, &mut slot)?;
-        let loss = doubted.map(|doubted| doubted.visible_loss(&mut None::<T>)).unwrap_or_default();
-        Ok((filled(slot), self.rules.judge(loss)?))
+        let suspect = self.decode(bytes, &mut slot)?;
+        let loss = suspect.map(|suspect| suspect.visible_loss(&mut None::<T>)).unwrap_or_default();
+        Ok((filled(slot), self.rules.check_rename(loss)?))
     }
 
     fn decode<'a>(
         &self,
         bytes: &'a [u8],
         slot: &mut dyn Slot,
-    ) -> Result<Option<Doubted<'a>>, Unfit> {
-        let watch = Watch::begin();
+    ) -> Result<Option<SuspectPayload<'a>>, RejectedValue> {
+        let collector = HintCollector::begin();
         let decoded = match &self.plane {
             Some(plane) => plane.decode_into(bytes, slot),
             None => codec::decode_into(bytes, slot),
         };
-        let doubts = watch.end();
-        decoded.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
-        Ok(doubts.map(|doubts| Doubted {
+        let hints = collector.end();
+        decoded.map_err(|error| RejectedValue::Unreadable(error.text().to_owned()))?;
+        Ok(hints.map(|hints| SuspectPayload {
             bytes,
-            doubts,
+            hints,
             declared: self.rules.dropped,
             is_row: false,
         }))
@@ -213,12 +222,12 @@ impl DataPlane {
         bytes: &[u8],
         slot: &mut dyn ValueSlot,
     ) -> Result<(), CallError> {
-        let watch = Watch::begin();
+        let collector = HintCollector::begin();
         let decoded = self.decode_into(bytes, slot);
-        if let Some(doubts) = watch.end()
+        if let Some(hints) = collector.end()
             && let Some(value) = slot.value()
         {
-            self.refuse_rename(rules, bytes, doubts, value)
+            self.refuse_rename(rules, bytes, hints, value)
                 .map_err(|why| CallError::NotDecodable(format!("{refusal}: {why}")))?;
         }
         decoded
@@ -230,13 +239,13 @@ impl DataPlane {
         self: &Arc<Self>,
         rules: &FieldRules,
         bytes: &[u8],
-        doubts: Doubts,
+        hints: LossHints,
         value: &dyn Value,
-    ) -> Result<(), Unfit> {
+    ) -> Result<(), RejectedValue> {
         let rules = rules.allowing(&self.settings.allow_renames);
         if rules.refuses_renames {
-            let doubted = Doubted { bytes, doubts, declared: rules.dropped, is_row: false };
-            rules.judge(self.bound(Task::Encoding, || doubted.loss(value)))?;
+            let suspect = SuspectPayload { bytes, hints, declared: rules.dropped, is_row: false };
+            rules.check_rename(self.bound(BindingPurpose::Encoding, || suspect.loss(value)))?;
         }
         Ok(())
     }

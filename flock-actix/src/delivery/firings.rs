@@ -1,5 +1,4 @@
-//! The reminders in memory that were fired at an instance, and whose outcome the nest's core doesn't
-//! know yet.
+//! The in-memory reminders that have fired for an instance, and whose outcome the nest's core doesn't know yet.
 //!
 //! Such a reminder is still due on all nests. If its bird moved now, the new nest would fire it
 //! again. So the instance handles these reminders before it ends, and waits for their reports.

@@ -36,26 +36,32 @@ impl DataPlane {
 
     /// Asks the nest's core to locate the bird and, if this call allows it, to wake the bird from
     /// the store or to start it on demand.
-    pub(super) fn want(&self, entry: &Arc<BirdEntry>, info: &CallInfo) {
+    pub(super) fn request_bird(&self, entry: &Arc<BirdEntry>, info: &CallInfo) {
         let Some(store) = self.store_for(info) else {
-            return self.want_unstored(entry.name.clone(), info);
+            return self.request_unstored_bird(entry.name.clone(), info);
         };
-        if let Some(call) = self.guess(store, &entry.name, info) {
+        if let Some(call) = self.optimistic_first_call(store, &entry.name, info) {
             self.nest.submit(Input::FirstCall(call));
         } else if entry.with(|state| state.begin_look_up()) {
             store.look_up(entry.clone(), *info);
         }
     }
 
-    /// The request for a durable bird on demand, without a look at its row. The instance reads that
-    /// anyway, and gives the name back if the row has labels or another species.
+    /// Builds the request that starts a durable bird on demand without reading its row first. The instance reads
+    /// the row anyway, and releases the name if the row has labels or another species.
     ///
-    /// Only in a uniform flock does the nest that guesses also run the bird, and so learn of a mistake.
-    fn guess(&self, store: &dyn BirdStore, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
-        let may_guess = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
+    /// This is only done if `View::is_uniform`. Otherwise another nest might run the bird, and this one wouldn't
+    /// learn that it should have read the row.
+    fn optimistic_first_call(
+        &self,
+        store: &dyn BirdStore,
+        name: &BirdName,
+        info: &CallInfo,
+    ) -> Option<FirstCall> {
+        let may_skip_look_up = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
             && self.members.load().is_uniform()
             && !store.has_problem();
-        may_guess.then(|| self.first_call(name, info).ok())?
+        may_skip_look_up.then(|| self.first_call(name, info).ok())?
     }
 
     /// Whether this call may wake its bird from the store, as far as is known.
@@ -63,7 +69,7 @@ impl DataPlane {
         self.store_for(info).is_some() && !entry.with(|state| state.is_unstored())
     }
 
-    pub(super) fn want_unstored(&self, name: BirdName, info: &CallInfo) {
+    pub(super) fn request_unstored_bird(&self, name: BirdName, info: &CallInfo) {
         self.nest
             .submit(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
@@ -105,7 +111,7 @@ impl DataPlane {
                 self.first_call(&entry.name, info).map(|call| call.made)
             };
             match starts {
-                Ok(made) if made <= stopped => self.losses.fail(envelope, after_stop(entry)),
+                Ok(made) if made <= stopped => self.losses.fail(envelope, error_after_stop(entry)),
                 Ok(_) if envelope.is_over(self.now()) => {
                     self.losses.fail(envelope, CallError::TimedOut)
                 }
@@ -116,9 +122,11 @@ impl DataPlane {
     }
 }
 
-/// The error for a message from before a stop. A nest that is cut off can finish a stop long after
-/// the name has got its next bird, so it denies no bird that it has found in the store.
-fn after_stop(entry: &BirdEntry) -> CallError {
+/// The error for a message that was sent before its bird was stopped.
+///
+/// A nest that is cut off can finish a stop long after a new bird has taken the name. So if this nest has found a
+/// live row in the store, it doesn't claim that the bird doesn't exist.
+fn error_after_stop(entry: &BirdEntry) -> CallError {
     let reason = "the bird was stopped, but another nest may have started a new bird of this name";
     if entry.with(|state| state.has_found_live_row()) {
         CallError::NotStored { reason: reason.into() }

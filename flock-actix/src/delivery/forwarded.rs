@@ -30,7 +30,7 @@ pub(super) struct Forwarded {
     /// Links to peers that have left the flock, each with a deadline. Our calls over such a link
     /// don't fail when it closes, because the peer may have forwarded them. The peer has until the
     /// deadline to report where each call went. After that, the unreported calls fail.
-    parted: Mutex<Vec<(LinkId, Time)>>,
+    of_departed_peers: Mutex<Vec<(LinkId, Time)>>,
 }
 
 type Calls = VecDeque<(Time, ReplyHead)>;
@@ -49,16 +49,19 @@ impl Forwarded {
         lock(&self.calls).remove(&link).unwrap_or_default()
     }
 
-    pub(super) fn part(&self, link: LinkId, now: Time) {
-        lock(&self.parted).push((link, now + REPORT_WITHIN));
+    pub(super) fn note_peer_left(&self, link: LinkId, now: Time) {
+        lock(&self.of_departed_peers).push((link, now + REPORT_WITHIN));
     }
 
-    pub(super) fn has_parted(&self, link: LinkId) -> bool {
-        lock(&self.parted).iter().any(|(parted, _)| *parted == link)
+    pub(super) fn has_peer_left(&self, link: LinkId) -> bool {
+        lock(&self.of_departed_peers).iter().any(|(known, _)| *known == link)
     }
 
-    /// The links whose peers have left, and have had their time to report.
+    /// The links whose peers have left, and whose deadline for reports has passed.
     pub(super) fn take_overdue(&self, now: Time) -> Vec<LinkId> {
-        lock(&self.parted).extract_if(.., |(_, by)| *by <= now).map(|(link, _)| link).collect()
+        lock(&self.of_departed_peers)
+            .extract_if(.., |(_, by)| *by <= now)
+            .map(|(link, _)| link)
+            .collect()
     }
 }

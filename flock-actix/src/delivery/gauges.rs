@@ -1,4 +1,4 @@
-//! Collects the waits on this nest, by which its callers shed a rush.
+//! Measures how long work waits on this nest. The nests that call it use these figures to shed load.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -6,7 +6,7 @@ use flock_proto::MessageId;
 
 use crate::runtime::threads::thread_number;
 
-/// Threads count apart, so that they don't fight over a cache line.
+/// Threads use separate counters, to avoid contention for a cache line.
 const SHARDS: usize = 8;
 const PER_LINE: usize = 8;
 

@@ -16,7 +16,7 @@ pub(crate) struct InboxLimits {
     pub(crate) bytes: usize,
 }
 
-/// What a search does with a message in the mailbox.
+/// What to do with a message, while the mailbox is searched for one to take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pick {
     Take,

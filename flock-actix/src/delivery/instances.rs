@@ -131,7 +131,9 @@ impl Instances<'_> {
         let ended = Input::Ended { name: entry.name.clone(), fence, snapshot: None };
         let (waiting, _) = self.remove_instance(entry, BirdPhase::Gone, ended);
         let entry = entry.clone();
-        self.0.aside(waiting, move |plane, waiting| plane.release(&entry, waiting, after(why)));
+        self.0.on_side_thread(waiting, move |plane, waiting| {
+            plane.release(&entry, waiting, error_after_end(why))
+        });
     }
 
     /// Sends a command to the instance with this fencing token. Returns `false` if that instance
@@ -213,7 +215,7 @@ impl Instances<'_> {
         // its first message would otherwise be restarted forever by the same calls.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
-            // The bird's task hatches an outdated bird again, and doesn't report that.
+            // `Outdated` isn't expected here, because the bird's task hatches an outdated bird again by itself.
             InstanceEnd::Idle | InstanceEnd::Outdated => return self.instance_idled(entry, fence),
             InstanceEnd::Displaced(species) => {
                 (BirdPhase::Gone, Input::Displaced { name, fence, species }, None)
@@ -227,7 +229,9 @@ impl Instances<'_> {
                 (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
             }
             InstanceEnd::Itself => (BirdPhase::Gone, ended(None), no_such_bird),
-            InstanceEnd::Stopped(why, snapshot) => (BirdPhase::Gone, ended(snapshot), after(why)),
+            InstanceEnd::Stopped(why, snapshot) => {
+                (BirdPhase::Gone, ended(snapshot), error_after_end(why))
+            }
             InstanceEnd::NoSuchThing(reason) | InstanceEnd::NotHatched(reason) => {
                 (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
             }
@@ -261,16 +265,17 @@ impl Instances<'_> {
 
     /// Removes a durable bird that has ended for a move, and leaves it asleep in the store. Returns `false` if
     /// a message or a command has arrived meanwhile. The bird must then move after all.
-    pub(crate) fn give_name_back(
+    pub(crate) fn release_name(
         self,
         entry: &Arc<BirdEntry>,
         fence: Fence,
         species: SpeciesId,
     ) -> bool {
         self.0.table.enter(entry, BirdPhase::Gone, |state| {
-            let is_unwanted = state.inbox.is_empty() && !state.has_news();
+            let is_unwanted = state.inbox.is_empty() && !state.needs_attention();
             if is_unwanted {
-                // `Idled` would leave the record to the new owner, which would take the bird for a lost one.
+                // With `Idled`, the bird's record in the registry would pass to the new owner, which would conclude
+                // that the bird's nest was lost.
                 self.0.nest.submit(Input::Displaced { name: entry.name.clone(), fence, species });
             }
             is_unwanted
@@ -308,16 +313,16 @@ impl Instances<'_> {
             // Inform the core while holding the locks, so that the report and the phase change are
             // one atomic step. No thread can then see one without the other.
             self.0.nest.submit(input);
-            pending_end = state.let_go();
+            pending_end = state.remove_instance();
             state.next().is_none()
         });
-        self.0.watch_age(entry);
+        self.0.track_inactive(entry);
         (waiting, pending_end)
     }
 }
 
 /// Returns the error for the messages that are still queued when the nest's core ends a bird.
 /// Returns `None` if the messages go to another instance instead.
-fn after(why: EndWhy) -> Option<CallError> {
+fn error_after_end(why: EndWhy) -> Option<CallError> {
     (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
 }

@@ -30,13 +30,13 @@ impl Members {
         }
     }
 
-    /// Returns the view before.
+    /// Returns the previous view.
     pub(super) fn replace(&self, view: Arc<View>) -> Arc<View> {
         self.all_read_extended.store(older::all_read_extended(&view), Ordering::Relaxed);
         self.view.swap(view)
     }
 
-    /// Like [`Self::view`], but cheaper for a short look.
+    /// Like [`Self::view`], but cheaper if the result is dropped soon.
     #[inline]
     pub(super) fn load(&self) -> Guard<Arc<View>> {
         self.view.load()

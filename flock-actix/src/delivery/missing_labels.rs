@@ -85,7 +85,7 @@ impl DataPlane {
         missing
     }
 
-    /// The labels that the nest lacks which comes closest to meeting the need.
+    /// Finds the nest that comes closest to meeting the need, and returns the labels that it lacks.
     fn missing_from(&self, need: &Need) -> Vec<MissingLabel> {
         let view = self.view();
         if need.labels.is_empty() || older::may_include_0_1_0(&view) {

@@ -106,7 +106,7 @@ impl PendingCalls {
         let id = table.insert(timeout, PendingCall { caller, link, forwards: 0 });
         // The slot number in the id also encodes which table holds the call.
         info.id = CallId { slot: id.slot * TABLES + number, ..id };
-        info.among = u32::try_from(table.len()).unwrap_or(u32::MAX);
+        info.calls_in_flight = u32::try_from(table.len()).unwrap_or(u32::MAX);
         info.is_call = true;
         Some(())
     }

@@ -42,9 +42,9 @@ impl DataSink for FrameReceiver {
         }
     }
 
-    fn on_parted(&self, link: &Arc<dyn DataLink>) {
+    fn on_peer_left(&self, link: &Arc<dyn DataLink>) {
         if let Some(plane) = self.0.upgrade() {
-            plane.on_parted(link);
+            plane.on_peer_left(link);
         }
     }
 }
@@ -81,7 +81,7 @@ impl DataSink for Arc<DataPlane> {
             _ => None,
         };
         let kept: Vec<(NestId, CallId)> = again.iter().filter_map(call).collect();
-        if self.forwarded.has_parted(link.id()) {
+        if self.forwarded.has_peer_left(link.id()) {
             // The peer has left the flock gracefully, so it has answered or forwarded every call
             // that it received. Don't fail the calls that were sent over this link.
             self.forwarded.take(link.id());
@@ -101,8 +101,8 @@ impl DataSink for Arc<DataPlane> {
         }
     }
 
-    fn on_parted(&self, link: &Arc<dyn DataLink>) {
-        self.forwarded.part(link.id(), self.now());
+    fn on_peer_left(&self, link: &Arc<dyn DataLink>) {
+        self.forwarded.note_peer_left(link.id(), self.now());
         // The nest at the other end has left the flock. It still answers or forwards all calls that
         // it received, so this nest needn't track them any longer.
         self.forwarded.take(link.id());
@@ -130,12 +130,12 @@ impl DataPlane {
         body: &[u8],
         context: Option<&TraceContext>,
     ) {
-        self.stamps.observe(head.hlc);
+        self.timestamps.observe(head.hlc);
         if !self.members.is_me(head.dest) {
             self.relay_call(link, head, body, context);
         } else if let CallKind::Retry { .. } = head.kind {
             self.on_undelivered(head, body);
-        } else if link.is_some_and(|link| self.unproven.turns_back(&**link, head, body)) {
+        } else if link.is_some_and(|link| self.unproven.sends_back(&**link, head, body)) {
             // The call was sent back to the nest that made it.
         } else if head.species == SERVICE {
             self.on_service_call(link, head, body);
@@ -175,7 +175,7 @@ impl DataPlane {
 
     #[inline(always)]
     fn on_reply(self: &Arc<Self>, head: &ReplyHead, body: &[u8]) {
-        self.stamps.observe(head.hlc);
+        self.timestamps.observe(head.hlc);
         if !self.members.is_me(head.dest) {
             let onward = ReplyHead { hop: head.hop.saturating_add(1), ..*head };
             return self.send_reply(None, 0, onward, body);
@@ -228,7 +228,7 @@ impl DataPlane {
         body: &[u8],
     ) -> Option<Envelope> {
         let is_call = head.kind == CallKind::Call;
-        let now = link.and_then(|link| link.heard_at()).unwrap_or_else(|| self.now());
+        let now = link.and_then(|link| link.frame_received_at()).unwrap_or_else(|| self.now());
         let limit = self.settings.inbox.bytes.saturating_mul(FULL_INBOXES);
         let has_room = self.waiting_bytes.has_room(body.len(), limit);
         let mut call = BoxedCall::new(
@@ -243,7 +243,7 @@ impl DataPlane {
                     origin: head.origin,
                     is_call,
                     hop: head.hop,
-                    among: 0,
+                    calls_in_flight: 0,
                     weight: 0,
                 },
                 body: Payload::new(),

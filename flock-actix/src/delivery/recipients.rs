@@ -1,5 +1,5 @@
-//! Carries messages to actors that aren't found by a bird's name: recipients that have travelled, and the members of
-//! groups. The modules `recipient` and `groups` add the types of the messages.
+//! Carries messages to actors that aren't found by a bird's name: those whose `Recipient` was sent to another nest,
+//! and the members of groups. The modules `recipient` and `groups` add the types of the messages.
 //!
 //! All that one nest sends to another goes through one queue, in batches. A batch is repeated until it is acknowledged,
 //! and the receiver skips repeats. So messages keep their order, and outlast a broken link, a freeze and a partition.
@@ -8,7 +8,7 @@
 //!
 //! - `wire`: what nests send to each other.
 //! - `endpoints`: the traits for the two ends of a call.
-//! - `registry`: the recipients that have left this nest, and the proxies of those that have come.
+//! - `registry`: the recipients that this nest has sent, and the proxies for those that it has received.
 //! - `memberships`: this nest's members of groups. `pools`: the members of all nests, cached for `call_one`.
 //! - `member_calls`: the calls to members that a leave waits for.
 //! - `peer`: the queue and the open calls for one other nest. `peers`: all of these.

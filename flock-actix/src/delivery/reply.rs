@@ -113,7 +113,7 @@ impl ReplyTo {
         self.put(Err(error));
     }
 
-    /// Takes over the duty to answer.
+    /// Returns a copy that must send the answer. `self` no longer sends one.
     pub(crate) fn take(&mut self) -> Self {
         let armed = std::mem::take(&mut self.armed);
         Self { plane: self.plane.clone(), link: self.link.clone(), armed, ..*self }
@@ -187,11 +187,11 @@ impl DataPlane {
     pub(super) fn send_reply(
         &self,
         back: Option<&Arc<dyn DataLink>>,
-        among: u32,
+        calls_in_flight: u32,
         head: ReplyHead,
         body: &[u8],
     ) {
-        if let Err(why) = self.append_toward(back, among, &DataFrame::Reply(head, body)) {
+        if let Err(why) = self.append_toward(back, calls_in_flight, &DataFrame::Reply(head, body)) {
             self.lose_answer(back, head, why);
         }
     }
@@ -253,23 +253,23 @@ impl DataPlane {
     pub(super) fn append_toward(
         &self,
         back: Option<&Arc<dyn DataLink>>,
-        among: u32,
+        calls_in_flight: u32,
         frame: &DataFrame<'_>,
     ) -> Result<(), LinkError> {
         let (dest, _) = destination(frame);
         if let Some(link) = back
             && (link.peer() == dest || self.members.load().via(dest) == Via::Relay(link.peer()))
         {
-            let sent = frame.write(|head, body| link.append_one_of(among, head, body));
+            let sent = frame.write(|head, body| link.append_with_hint(calls_in_flight, head, body));
             if sent != Err(LinkError::Closed) {
                 return sent;
             }
         }
-        self.append_routed(among, frame)
+        self.append_routed(calls_in_flight, frame)
     }
 
     #[inline(never)]
-    fn append_routed(&self, among: u32, frame: &DataFrame<'_>) -> Result<(), LinkError> {
+    fn append_routed(&self, calls_in_flight: u32, frame: &DataFrame<'_>) -> Result<(), LinkError> {
         let (dest, hop) = destination(frame);
         // `pass_on` expects the number of completed hops, but `hop` also includes the hop that is
         // about to be made, so subtract 1. Saturate, because a frame created on this nest has `hop`
@@ -277,7 +277,7 @@ impl DataPlane {
         match pass_on(&self.members.load(), dest, hop.saturating_sub(1)) {
             Step::Forward { link, .. } => {
                 let link = self.link(link, None).ok_or(LinkError::Closed)?;
-                frame.write(|head, body| link.append_one_of(among, head, body))
+                frame.write(|head, body| link.append_with_hint(calls_in_flight, head, body))
             }
             _ => Err(LinkError::Closed),
         }

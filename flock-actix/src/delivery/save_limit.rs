@@ -22,7 +22,7 @@ pub(crate) struct SaveLimit {
 }
 
 /// Allows one bird to save until it is dropped.
-pub(crate) struct SaveTurn {
+pub(crate) struct SavePermit {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -34,11 +34,11 @@ impl Default for SaveLimit {
 }
 
 impl SaveLimit {
-    /// Waits until one more bird may save. Birds get their turns in the order in which they asked.
-    pub(crate) fn turn(&self, why: Ending) -> impl Future<Output = SaveTurn> + use<> {
+    /// Waits until one more bird may save. Birds get their permits in the order in which they asked.
+    pub(crate) fn permit(&self, why: Ending) -> impl Future<Output = SavePermit> + use<> {
         let queue = if why == Ending::Idle { &self.idle } else { &self.other };
-        let permit = queue.clone().acquire_owned();
+        let acquired = queue.clone().acquire_owned();
         // The semaphore is never closed.
-        async { SaveTurn { _permit: permit.await.ok() } }
+        async { SavePermit { _permit: acquired.await.ok() } }
     }
 }

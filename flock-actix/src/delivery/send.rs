@@ -26,9 +26,9 @@ use flock_proto::{
 
 use crate::codec::{Encoded, Format, Value};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::call_info::{CallInfo, TRY};
+use crate::delivery::call_info::{CallInfo, TRY_HOLD};
 use crate::delivery::envelope::Envelope;
-use crate::delivery::{DataPlane, MAX_WAITING, tries};
+use crate::delivery::{DataPlane, MAX_WAITING, hold_state};
 use crate::error::CallError;
 use crate::older;
 use crate::runtime::lock;
@@ -97,17 +97,17 @@ pub(crate) struct NamedBird {
 }
 
 /// How a message that is made on this nest reaches its bird.
-pub(crate) enum Way<'a> {
+pub(crate) enum DeliveryPath<'a> {
     Inbox(Cow<'a, Arc<BirdEntry>>),
     /// The bird is on another nest, and the link to that nest has room.
     Link(RemoteRoute),
-    /// [`DataPlane::dispatch`] must find out.
+    /// The path isn't known yet. [`DataPlane::dispatch`] must route the message.
     Unknown,
     /// The sender keeps the message until its transaction has committed.
     AfterCommit,
 }
 
-impl Way<'_> {
+impl DeliveryPath<'_> {
     #[inline]
     pub(crate) fn link(&self) -> Option<LinkId> {
         if let Self::Link(route) = self { Some(route.link.id()) } else { None }
@@ -153,22 +153,22 @@ impl Target {
     }
 
     #[inline(always)]
-    pub(crate) fn way(&self, plane: &DataPlane, species: SpeciesId) -> Way<'_> {
+    pub(crate) fn delivery_path(&self, plane: &DataPlane, species: SpeciesId) -> DeliveryPath<'_> {
         match self {
-            Self::Here(entry) if !entry.is_gone() => Way::Inbox(Cow::Borrowed(entry)),
-            _ => plane.find_way(self.name(), self.hash(), species),
+            Self::Here(entry) if !entry.is_gone() => DeliveryPath::Inbox(Cow::Borrowed(entry)),
+            _ => plane.find_path(self.name(), self.hash(), species),
         }
     }
 
-    /// Pushes the message into the mailbox if `way` leads to one, and otherwise routes it.
+    /// Pushes the message into the mailbox if `path` leads to one, and otherwise routes it.
     #[inline(always)]
     pub(crate) fn dispatch(
         &self,
         plane: &Arc<DataPlane>,
-        way: &Way<'_>,
+        path: &DeliveryPath<'_>,
         mut envelope: Envelope,
     ) -> Result<(), NoRoom> {
-        if let Way::Inbox(entry) = way {
+        if let DeliveryPath::Inbox(entry) = path {
             match entry.push(envelope) {
                 Ok(()) => return Ok(()),
                 Err((back, _)) => envelope = back,
@@ -179,10 +179,12 @@ impl Target {
 }
 
 impl DataPlane {
-    fn find_way(&self, name: &BirdName, hash: u64, species: SpeciesId) -> Way<'static> {
+    fn find_path(&self, name: &BirdName, hash: u64, species: SpeciesId) -> DeliveryPath<'static> {
         match self.table.find(name.as_str(), hash) {
-            Some(entry) => Way::Inbox(Cow::Owned(entry)),
-            None => self.remote_route(hash, species).map_or(Way::Unknown, Way::Link),
+            Some(entry) => DeliveryPath::Inbox(Cow::Owned(entry)),
+            None => {
+                self.remote_route(hash, species).map_or(DeliveryPath::Unknown, DeliveryPath::Link)
+            }
         }
     }
 
@@ -215,7 +217,9 @@ impl DataPlane {
         body: &[u8],
     ) -> bool {
         let head = self.head(info, name.as_str(), route.dest, route.fingerprint, remaining);
-        let append = |head: &[u8], body: &[u8]| route.link.append_one_of(info.among, head, body);
+        let append = |head: &[u8], body: &[u8]| {
+            route.link.append_with_hint(info.calls_in_flight, head, body)
+        };
         let sent = DataFrame::Call(head, body).write(append).is_ok();
         if !sent {
             self.pending.sent_over(info.id, None);
@@ -320,8 +324,8 @@ impl DataPlane {
             let &CallInfo { species, origin, hop, .. } = envelope.info();
             let callee = Callee { hash, species, received: origin != self.me() };
             match route(&self.members.load(), local, callee, hop) {
-                Step::Want if envelope.info().message == TRY => {
-                    self.losses.fail(envelope, tries::REFUSED);
+                Step::Want if envelope.info().message == TRY_HOLD => {
+                    self.losses.fail(envelope, hold_state::REFUSED);
                     return Ok(());
                 }
                 Step::Want if self.shutdown.has_left() && (callee.received || hop > 0) => {
@@ -356,8 +360,8 @@ impl DataPlane {
                 .fail_all(self.table.enter(&entry, BirdPhase::Gone, |_| true), &CallError::Leaving);
         } else if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
-            self.watch_age(&entry);
-            self.want(&entry, &info);
+            self.track_inactive(&entry);
+            self.request_bird(&entry, &info);
         }
         pushed.map_err(|(envelope, _)| envelope)
     }
@@ -393,7 +397,7 @@ impl DataPlane {
         let context = envelope.parent().and_then(Parent::context);
         let sent = envelope.with_body(self, self.format_for(&envelope, dest), &mut |body| {
             let append = |head: &[u8], body: &[u8]| {
-                link.append_traced(context.as_ref(), info.among, head, body)
+                link.append_traced(context.as_ref(), info.calls_in_flight, head, body)
             };
             DataFrame::Call(head, body).write(append)
         });
@@ -451,7 +455,8 @@ impl DataPlane {
         }
         let mut parked = lock(&self.parked);
         if self.is_closed() {
-            // Nothing would take the message out again, and it may hold this nest alive.
+            // A closed nest never retries parked messages, and the message may hold a reference that keeps this
+            // nest in memory.
             drop(parked);
             self.losses.fail(envelope, CallError::Leaving);
             return Ok(());

@@ -26,7 +26,7 @@ use crate::transport::interface::DataLink;
 const NAME: &str = "flock.feeds";
 pub(super) const SERVICE: SpeciesId = SpeciesId::of(NAME);
 
-/// A call to a nest's service. The answer says whether the store has lately taken a write of that nest.
+/// A call to a nest's service. The answer says whether that nest has written to the store within [`RECENT_WRITE`].
 pub(crate) const HAS_STORE: MessageId = MessageId::of("flock.has_store");
 
 /// A call to a nest's service about the limits and pauses of jobs.
@@ -38,7 +38,8 @@ pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 /// A call to a nest's service. The answer says since when one of its birds has kept its state.
 pub(crate) const EPOCH: MessageId = MessageId::of("flock.epoch");
 
-/// A call to a nest's service. The answer says what its build makes of a payload that another can't read whole.
+/// A call to a nest's service. The answer says how well its build decodes a payload that another build can't decode
+/// completely.
 pub(super) const READS: MessageId = MessageId::of("flock.reads");
 
 /// A call to a nest's service, with the id of a message that it has sent. The answer is its wire name.
@@ -47,8 +48,9 @@ pub(super) const NAME_OF: MessageId = MessageId::of("flock.name_of");
 /// A call to a nest's service, with a step for a bird that a transaction holds there.
 const STEP: MessageId = MessageId::of("flock.step");
 
-/// A nest writes every 2 s, and the write may take a while.
-pub(crate) const LATELY: Duration = Duration::from_secs(5);
+/// A nest whose last write is no older than this can use the store. It writes every 2 s, and a write may take a
+/// while.
+pub(crate) const RECENT_WRITE: Duration = Duration::from_secs(5);
 
 /// Sent only between the nests of a `TestFlock`. Any answer will do.
 #[cfg(feature = "testing")]
@@ -150,8 +152,8 @@ impl DataPlane {
             self.on_service_call(None, &head, body);
             return Ok(answer);
         };
-        let among = if message == STEP { info.among } else { 1 };
-        let append = |head: &[u8], body: &[u8]| link.append_one_of(among, head, body);
+        let calls_in_flight = if message == STEP { info.calls_in_flight } else { 1 };
+        let append = |head: &[u8], body: &[u8]| link.append_with_hint(calls_in_flight, head, body);
         if DataFrame::Call(head, body).write(append).is_err() {
             self.pending.remove(info.id);
             return Err(CallError::Overloaded);
@@ -168,7 +170,7 @@ impl DataPlane {
     ) {
         let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
         let mut reply = call.into_reply();
-        // Only steps are so frequent that their answers should wait for each other.
+        // Flush the answer at once. Only the steps of transactions are frequent enough to batch their answers.
         reply.alone |= head.message != STEP;
         #[cfg(feature = "testing")]
         if head.message == PING {
@@ -179,7 +181,7 @@ impl DataPlane {
         }
         if head.message == HAS_STORE {
             let unwritten_for = self.store.get().and_then(|store| store.unwritten_for());
-            return answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < LATELY));
+            return answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < RECENT_WRITE));
         }
         if head.message == EPOCH
             && let Some(server) = self.epochs.server.get()

@@ -32,7 +32,7 @@ pub(crate) struct Settings {
     pub(crate) snapshot_bytes: usize,
     /// The nest's budget of memory.
     pub(crate) memory_bytes: usize,
-    /// Computes that again when the limit of the process changes. `None` if the program has set a budget.
+    /// Computes the budget again when the limit of the process changes. `None` if the program has set a budget.
     pub(crate) default_budget: Option<fn() -> usize>,
     /// Whether durable birds on demand stay awake until that budget is used up.
     pub(crate) stays_awake: bool,
@@ -46,7 +46,7 @@ pub(crate) struct Settings {
     pub(crate) keep_keys_for: Duration,
     /// How long a copy of overwritten values lives.
     pub(crate) keep_copies_for: Duration,
-    /// How long an outbox message is tried after errors that may pass.
+    /// How long an outbox message is tried after transient errors.
     pub(crate) deliver_within: Duration,
     /// The wire names of the species whose renamed fields aren't refused.
     pub(crate) allow_renames: Vec<String>,
@@ -70,7 +70,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// The part of the leave timeout in which unused birds go to sleep, before the others move.
-    pub(crate) fn time_to_dismiss(&self) -> Duration {
+    pub(crate) fn time_to_evict(&self) -> Duration {
         if self.stays_awake { self.leave_timeout / 10 } else { Duration::ZERO }
     }
 

@@ -6,7 +6,7 @@ use crate::runtime::watched::Watched;
 
 #[derive(Default)]
 pub(crate) struct Shutdown {
-    /// Set once the core has said goodbye. It then answers no question about a bird.
+    /// Set once the core has told the other nests that this one has left. It then answers no lookup of a bird.
     left: AtomicBool,
     closed: AtomicBool,
     /// Set to `true` if this nest takes too long to leave the flock. Its birds then end without

@@ -42,7 +42,8 @@ impl SideThread {
         }
     }
 
-    /// Waits before a call is repeated, on any runtime. Ends early if this nest shuts down.
+    /// Waits before a call is repeated. The timer runs on the side thread, so the caller's runtime needs no timers.
+    /// Ends early if this nest shuts down.
     pub(crate) async fn pause(&self, time: Duration) {
         let (timer, elapsed) = oneshot::channel::<()>();
         self.spawn(async move {

@@ -31,7 +31,7 @@ pub(crate) type SpeciesTable = BTreeMap<SpeciesId, Species>;
 
 #[derive(Debug)]
 pub(crate) struct Species {
-    /// The wire name of the species, which is also that in the store. It is the first that it had.
+    /// The name of the species on the wire and in the store. It stays the same if the species is renamed.
     pub(crate) name: &'static str,
     /// The name that the species has now, for operators.
     pub(crate) shown_as: &'static str,
@@ -49,7 +49,8 @@ pub(crate) struct Species {
     pub(crate) has_methods: bool,
     /// Whether the inbox may call any of its methods.
     pub(crate) has_inbox: bool,
-    /// If it has any, the bird that is named after the species always runs, and follows them.
+    /// The schedules that the species declares. If there are any, the bird that is named after the species always
+    /// runs, and executes them.
     pub(crate) schedules: Vec<&'static DeclaredSchedule>,
     pub(crate) needs: crate::store::Capabilities,
     pub(crate) args_of_name: Option<ArgsOfName>,

@@ -30,7 +30,7 @@ pub(crate) struct Stats {
     pub(crate) thread_lag: Mutex<SortedMap<&'static str, Histogram>>,
     /// For each blocked worker thread: what blocks it, and how long it has been blocked.
     pub(crate) blocked: Mutex<Vec<(String, Duration)>>,
-    /// The record of each worker thread, which has the times of its handlers.
+    /// The activity of each worker thread, which includes how long its handlers take.
     pub(crate) workers: OnceLock<Vec<Arc<Activity>>>,
 }
 

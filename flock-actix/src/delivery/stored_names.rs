@@ -35,7 +35,8 @@ pub(crate) trait BirdStore: Any + Send + Sync {
     /// How long the birds wait for the store.
     fn load(&self) -> Load;
 
-    /// How long ago the store has last taken a write of this nest's own row, if it has one.
+    /// The time since this nest's last successful write to the store. `None` if it has no row in the table of
+    /// nests.
     fn unwritten_for(&self) -> Option<Duration>;
 
     /// Gives up all commits and reads. Dropping the result fails their calls, which runs user code.
@@ -66,7 +67,7 @@ impl DataPlane {
                 self.check_stored_labels(&call);
                 self.nest.submit(Input::FirstCall(call));
             }
-            Ok(None) => self.want_unstored(entry.name.clone(), info),
+            Ok(None) => self.request_unstored_bird(entry.name.clone(), info),
             Err(error) => {
                 if let CallError::NotHatched { reason } = &error
                     && let Some(species) = self.species(info.species)

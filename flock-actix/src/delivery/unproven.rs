@@ -1,4 +1,4 @@
-//! Sends back the calls of members that may have another store.
+//! Sends back the calls of members that haven't yet proved that they share this nest's store.
 //!
 //! This nest opens no link to such a member. If the member runs version 0.1.2, its calls can still
 //! arrive through a third nest that relays them.
@@ -12,13 +12,13 @@ use crate::runtime::lock;
 use crate::transport::interface::DataLink;
 
 #[derive(Debug, Default)]
-pub(crate) struct Unproven {
-    /// Spares each call the lock.
+pub(crate) struct UnprovenMembers {
+    /// Whether `members` has any. Each call checks this first, to avoid the lock.
     is_any: AtomicBool,
     members: Mutex<Vec<NestId>>,
 }
 
-impl Unproven {
+impl UnprovenMembers {
     pub(crate) fn set(&self, members: Vec<NestId>) {
         self.is_any.store(!members.is_empty(), Ordering::Relaxed);
         *lock(&self.members) = members;
@@ -27,7 +27,7 @@ impl Unproven {
     /// If an unproven member has made this call, sends it back over `link` and returns `true`. Its
     /// nest tries again until the deadline, by which the proof may have come.
     #[inline]
-    pub(super) fn turns_back(&self, link: &dyn DataLink, head: &CallHead<'_>, body: &[u8]) -> bool {
+    pub(super) fn sends_back(&self, link: &dyn DataLink, head: &CallHead<'_>, body: &[u8]) -> bool {
         self.is_any.load(Ordering::Relaxed) && self.check(link, head, body)
     }
 

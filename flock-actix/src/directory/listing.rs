@@ -1,5 +1,5 @@
-//! What one reading of the table of nests shows. The rows are outside data: their number is
-//! limited, and their texts are checked.
+//! What one reading of the table of nests shows. The rows are untrusted input: their number is limited, and their
+//! texts are checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,8 +91,8 @@ impl Listing {
         older.filter(runs).filter_map(|listed| NestName::new(&listed.row.name).ok()).collect()
     }
 
-    /// The ids of the rows that were written within `span`, and are stale or aren't those of these `members`. A nest
-    /// that leaves in order removes its row, and one that is restarted has two.
+    /// The ids of the rows that were written within `span`, and are stale or aren't those of these `members`. A
+    /// nest that leaves gracefully removes its row, and one that is restarted has two.
     pub(super) fn lost_nests(
         &self,
         span: Duration,

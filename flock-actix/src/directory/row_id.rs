@@ -1,5 +1,6 @@
-//! The id of a nest's row, which also tells the newest format of records that the nest reads, and whether it
-//! has inbox methods. These aren't new fields of `NestRow`, because a user's own `Store` for version 0.1.2 wouldn't keep them.
+//! The id of a nest's row, which also tells the newest format of records that the nest reads, and whether it has
+//! inbox methods. These aren't new fields of `NestRow`, because a user's own `Store` for version 0.1.2 wouldn't
+//! keep them.
 
 /// The highest 24 bits. Four bits for the format follow, and 36 random ones.
 const TAG: u64 = 0xf1_0c4b;

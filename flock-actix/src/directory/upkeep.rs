@@ -1,4 +1,4 @@
-//! Troubles of the store that fail no call, and so would go unnoticed.
+//! Problems with the store's background maintenance. They fail no call, and so would go unnoticed.
 
 use flock_proto::Shown;
 
@@ -7,26 +7,26 @@ use crate::store::StoreError;
 
 #[derive(Debug, Default)]
 pub(crate) struct Upkeep {
-    renewal: Trouble,
-    expiry: Trouble,
-    warning: Trouble,
-    /// Whether the last renewal has found the store away. The commits that wait report that.
-    is_away: bool,
+    renewal: Problem,
+    expiry: Problem,
+    warning: Problem,
+    /// Whether the last renewal has found the store unavailable. The commits that wait report that.
+    is_unavailable: bool,
     has_expiry_failed: bool,
 }
 
 impl Upkeep {
-    /// A sentence for each trouble that lasts.
-    pub(crate) fn troubles(&self) -> Vec<Advice> {
+    /// A sentence for each current problem.
+    pub(crate) fn problems(&self) -> Vec<Advice> {
         [&self.renewal, &self.expiry, &self.warning]
             .iter()
-            .filter_map(|trouble| trouble.0.clone())
+            .filter_map(|problem| problem.0.clone())
             .collect()
     }
 
     pub(super) fn on_renewal(&mut self, error: Option<&StoreError>) {
-        self.is_away = error.is_some_and(StoreError::may_pass);
-        self.renewal.set(error.filter(|_| !self.is_away).map(|error| {
+        self.is_unavailable = error.is_some_and(StoreError::is_transient);
+        self.renewal.set(error.filter(|_| !self.is_unavailable).map(|error| {
             Advice::with_error(
                 "this nest can't renew its row, so new nests may not find it. Check its rights in \
                  the database.",
@@ -35,11 +35,11 @@ impl Upkeep {
         }));
     }
 
-    /// An error that may pass counts only the second time in a row.
+    /// A transient error counts only the second time in a row.
     pub(super) fn on_expiry(&mut self, error: Option<&StoreError>) {
-        let error = error.filter(|_| !self.is_away);
+        let error = error.filter(|_| !self.is_unavailable);
         let is_repeated = std::mem::replace(&mut self.has_expiry_failed, error.is_some());
-        self.expiry.set(error.filter(|error| is_repeated || !error.may_pass()).map(|error| {
+        self.expiry.set(error.filter(|error| is_repeated || !error.is_transient()).map(|error| {
             Advice::with_error(
                 "expiry fails, so old receipts and deletion markers pile up. Check the nest's \
                  rights and the database's time limits.",
@@ -53,11 +53,11 @@ impl Upkeep {
     }
 }
 
-/// Logs its beginning and its end.
+/// A problem that may be present or not. It is logged when it begins and when it ends.
 #[derive(Debug, Default)]
-struct Trouble(Option<Advice>);
+struct Problem(Option<Advice>);
 
-impl Trouble {
+impl Problem {
     fn set(&mut self, now: Option<Advice>) {
         match (&self.0, &now) {
             (None, Some(why)) => {

@@ -7,7 +7,7 @@ use serde_json::Value;
 pub struct Report {
     /// Empty if the bird has these values already.
     pub differences: Vec<Difference>,
-    /// That of the differences' places and old values.
+    /// A digest of the differences' paths and old values.
     pub digest: String,
     /// The copy that undoes the patch, if it has changed anything.
     pub undo: Option<String>,

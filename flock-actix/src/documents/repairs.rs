@@ -16,7 +16,7 @@ for_clients! {
         pub differences: Differences,
         pub notes: Vec<String>,
         pub effects: Since,
-        /// That of the bird before the restore.
+        /// The digest of the bird before the restore.
         pub digest: String,
         /// The copy that undoes the restore.
         pub undo: Option<String>,

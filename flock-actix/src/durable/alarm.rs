@@ -14,7 +14,7 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 
 /// The same on a nest whose birds stay awake, where idle ones must cost nothing. If the clock is set forward,
 /// the search for due rows wakes them, as it wakes sleeping birds.
-const LONGEST_LINGERING: Duration = Duration::from_hours(24);
+const LONGEST_SLEEP_IF_STAYING_AWAKE: Duration = Duration::from_hours(24);
 
 pub(crate) struct Alarm {
     longest: Duration,
@@ -24,7 +24,8 @@ pub(crate) struct Alarm {
 
 impl Alarm {
     pub(crate) const fn new(plane: &DataPlane) -> Self {
-        let longest = if plane.settings.stays_awake { LONGEST_LINGERING } else { LONGEST_SLEEP };
+        let longest =
+            if plane.settings.stays_awake { LONGEST_SLEEP_IF_STAYING_AWAKE } else { LONGEST_SLEEP };
         Self { longest, timer: None }
     }
 

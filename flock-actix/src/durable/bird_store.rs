@@ -21,7 +21,7 @@ impl BirdStore for Arc<Storage> {
     fn look_up(&self, entry: Arc<BirdEntry>, info: CallInfo) {
         let reads = self.reads.clone();
         entry.home.clone().spawn(async move {
-            let found = match reads.load_patiently(&entry.name).await {
+            let found = match reads.load_with_retries(&entry.name).await {
                 Ok(None) => Ok(None),
                 Ok(Some(row)) => {
                     entry.with(|state| state.keep_looked_up(row.clone()));
@@ -43,7 +43,8 @@ impl BirdStore for Arc<Storage> {
 
     fn load(&self) -> Load {
         let now = self.clocks.now();
-        // Between the attempts at a store that fails, the gauges show nothing.
+        // The gauges measure only the operations that are running, so they would show no wait between the retries at
+        // a failing store.
         let commits =
             if self.has_problem() { Wait::ENDLESS } else { self.committer.gauge.read(now) };
         let jobs_lag = self.jobs.types().iter().any(|slots| slots.lags(self.clocks.system_time()));
@@ -59,7 +60,7 @@ impl BirdStore for Arc<Storage> {
     }
 
     fn close(&self) -> Box<dyn Send> {
-        self.history.close();
+        self.rollback_detector.close();
         self.reads.close();
         Box::new(self.committer.close())
     }

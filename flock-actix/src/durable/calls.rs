@@ -1,11 +1,12 @@
 //! How a durable bird takes a call. A call with an idempotency key becomes a commit in these steps:
 //!
-//! 1. `terms`: the caller wraps the message with its key, and repeats it until it has an answer.
-//! 2. `admission`: the call waits in the mailbox until the bird has looked up the key's *receipt*.
-//! 3. `dispatch`: unwraps the message, and asks `claims` about it. If there is a receipt, its answer is the
-//!    call's. Otherwise the call gets a *claim*, and its handler runs.
-//! 4. `answers`: takes the handler's answer. Its claim writes the receipt into the handler's turn, ends the
-//!    turn, and holds the answer. A handler of several turns first writes a receipt without an answer.
+//! 1. `terms`: the caller wraps the message with its key, and retries it until it has an answer.
+//! 2. `admission`: the call waits in the mailbox until the bird has looked up the key's receipt, which is the stored
+//!    record that a call with this key was handled.
+//! 3. `dispatch`: unwraps the message, and asks `deduplication` about it. If there is a receipt, its answer is the
+//!    call's. Otherwise its handler runs, with a `PendingReceipt`.
+//! 4. `answers`: takes the handler's answer, writes the receipt into the handler's turn, ends the turn, and holds the
+//!    answer. A handler of several turns first writes a receipt without an answer.
 //! 5. `turns` seals the receipt and the handler's changes as one version. When the bird yields, its gate in
 //!    `storage` offers that version to the committer, and releases the answer once the store has it.
 //!
@@ -15,18 +16,23 @@
 //! A message from an outbox takes the same steps, with one receipt for its whole outbox. A plain call
 //! has no receipt, and a fresh read makes `admission` check the row.
 //!
-//! `repeats` recognises a keyed call that another build has sent first. `methods` ends the turns of methods
-//! that no caller waits for. `parked` keeps back the answers for `until_some`. `refusal` says why a bird
-//! hasn't taken a message. `operators` replaces receipts in a restore or an erasure. `outcomes` lets a caller read a receipt itself.
+//! The other files:
+//!
+//! - `repeats`: recognises the repeat of a keyed call that another build has sent first.
+//! - `methods`: ends the turns of methods that no caller waits for.
+//! - `waiters`: keeps the calls of `until_some` open until they have an outcome.
+//! - `refusal`: why a bird hasn't taken a message.
+//! - `operators`: replaces receipts in a restore or an erasure.
+//! - `outcomes`: lets a caller read a receipt from the store itself.
 
 pub(super) mod admission;
 pub(crate) mod answers;
-pub(super) mod claims;
+pub(super) mod deduplication;
 pub(super) mod dispatch;
 pub(super) mod methods;
 pub(crate) mod operators;
 pub(crate) mod outcomes;
-pub(crate) mod parked;
 pub(super) mod refusal;
 pub(crate) mod repeats;
 pub(crate) mod terms;
+pub(crate) mod waiters;

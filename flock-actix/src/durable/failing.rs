@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::collections::SortedMap;
 use crate::durable::format::record::Record;
-use crate::durable::format::spellings::Cause;
+use crate::durable::format::sentinels::Cause;
 use crate::durable::jobs::backlog::Backlogs;
 use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
 use crate::durable::jobs::waits::LongWaits;
@@ -72,24 +72,25 @@ pub(crate) struct FailedWakeUps {
     pub(crate) why: Arc<str>,
 }
 
-/// What the last search of the store has found, for each species in this nest's slots.
+/// What the last search of this nest's shards has found, for each species.
 #[derive(Debug, Default)]
-pub(crate) struct Findings(Mutex<SortedMap<&'static str, Found>>);
+pub(crate) struct FailureSummaries(Mutex<SortedMap<&'static str, FailureSummary>>);
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Found {
-    /// How many birds have work that fails, and in how many that isn't just a first failure.
+pub(crate) struct FailureSummary {
+    /// How many birds have work that fails, and in how many of them that is more than an occasional error.
     pub(crate) birds: usize,
     pub(crate) lasting: usize,
-    /// Some of that work, with what is lasting first.
+    /// Some of that work, with the lasting failures first.
     pub(crate) work: Vec<FailingWork>,
     pub(crate) long_waits: Option<LongWaits>,
     pub(crate) backlogs: Backlogs,
 }
 
 impl FailingWork {
-    /// The jobs, reminders and returns of a row that fail. Only its sender's nest knows why a message does.
-    /// If the bird's `wake_ups` fail, so does all that was due at the last one.
+    /// The failing jobs, reminders and returned messages of a row. Messages in the outbox aren't included, because
+    /// only their sender's nest knows why they fail. If the bird's `wake_ups` fail, all work that was due at the last
+    /// one counts as failing.
     pub(crate) fn in_row(
         row: &Row,
         record: &Record,
@@ -104,7 +105,7 @@ impl FailingWork {
                 Stage::Parked => i64::MAX,
             };
             match missed(due) {
-                // Only its bird has yet to learn of that.
+                // An operator has dropped the job. It only waits for its bird to wake and take that result.
                 Some(_) if job.ends_as == Some(FailureKind::Dropped) => None,
                 Some(wake_ups) => Some(Self::of_job(row, job).held_up_by(wake_ups)),
                 None => (!is_live || job.fails()).then(|| Self::of_job(row, job)),
@@ -113,8 +114,8 @@ impl FailingWork {
         let reminders = record.reminders.all().iter().filter(|_| is_live);
         let reminders = reminders.filter_map(|reminder| match missed(reminder.fires_at()) {
             Some(wake_ups) => Some(Self::of_reminder(row, reminder).held_up_by(wake_ups)),
-            // Each reminder that was due at a restart gets a first mark.
-            None if reminder.is_marked() && reminder.failures() == 1 => None,
+            // A first crash marker is no failure, because every reminder that was due at a restart gets one.
+            None if reminder.has_crash_marker() && reminder.failures() == 1 => None,
             None => reminder.retry.map(|_| Self::of_reminder(row, reminder)),
         });
         jobs.chain(reminders).collect()
@@ -189,7 +190,7 @@ impl FailingWork {
         self.waits_for == Some(Awaited::Bird)
     }
 
-    /// Whether this is more than the occasional error that a retry mends.
+    /// Whether this is more than an occasional error that the next retry overcomes.
     pub(crate) fn is_lasting(&self, now: i64) -> bool {
         self.attempts >= Some(LASTING_FAILURES)
             || now.saturating_sub(self.since_ms.saturating_mul(1000)) >= LASTING_AGE
@@ -226,12 +227,12 @@ impl WorkKind {
     }
 }
 
-impl Findings {
-    pub(crate) fn set(&self, species: &'static str, found: Found) {
+impl FailureSummaries {
+    pub(crate) fn set(&self, species: &'static str, found: FailureSummary) {
         lock(&self.0).insert(species, found);
     }
 
-    pub(crate) fn each<T>(&self, read: impl Fn(&'static str, &Found) -> T) -> Vec<T> {
+    pub(crate) fn each<T>(&self, read: impl Fn(&'static str, &FailureSummary) -> T) -> Vec<T> {
         lock(&self.0).iter().map(|(species, found)| read(species, found)).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Flags: notes in the store that a bird needs an operator's attention, such as after a restore. They
+//! Flags: notes in the store which say that a bird needs an operator's attention, such as after a restore. They
 //! outlast restarts, and the health of each nest shows them.
 //!
 //! This file has what a nest knows of them.
@@ -24,7 +24,8 @@ use crate::collections::SortedMap;
 use crate::durable::flags::subject::Subject;
 use crate::runtime::lock;
 
-/// How many flags of each kind a nest knows. Birds raise no further ones, but restores and views do.
+/// How many flags of each kind a nest keeps in memory. Beyond that, birds raise no further flags, but restores and
+/// views still do.
 pub(crate) const MAX_KNOWN: usize = 1000;
 
 /// Why a bird is in [`Problem::BirdsFlagged`](crate::Problem::BirdsFlagged).
@@ -65,8 +66,8 @@ type Unwritten = SortedMap<Flagged, Option<String>>;
 pub(crate) struct Flags {
     state: Mutex<State>,
     changed: Notify,
-    /// Held during each read and write of the store, so that no read overtakes a write.
-    turn: tokio::sync::Mutex<()>,
+    /// Held during each read and write of the store, so that a slow read can't undo a later write in memory.
+    store_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -154,7 +155,7 @@ impl Flags {
         }
     }
 
-    /// Takes what the store has, except where this nest has yet to write a change.
+    /// Replaces the known flags by the `stored` ones, and keeps the changes that this nest has yet to write.
     fn learn(&self, mut stored: Known) {
         let mut state = lock(&self.state);
         state

@@ -2,8 +2,10 @@
 //!
 //! - `record`: all that a row keeps. Each feature defines its own part of it.
 //! - `wake_at`: the column by which sleeping birds are found. `time`: times as they are stored.
-//! - `receipts`: what has taken effect. `key_space`: the keys of maps. `copies`: kept copies.
-//! - `spellings`: the states that are stored as a text or a time.
+//! - `receipts`: the records by which repeats are recognised.
+//! - `key_space`: the keys of maps and logs.
+//! - `copies`: the old values that are kept for a restore.
+//! - `sentinels`: the states that are stored as a special text or time.
 //! - `effects`: whether jobs or messages have begun or ended between two versions of a record.
 //! - `damage`: whether a record in an export can be read.
 
@@ -14,6 +16,6 @@ pub(crate) mod effects;
 pub(crate) mod key_space;
 pub(crate) mod receipts;
 pub(crate) mod record;
-pub(crate) mod spellings;
+pub(crate) mod sentinels;
 pub(crate) mod time;
 pub(crate) mod wake_at;

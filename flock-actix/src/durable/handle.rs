@@ -42,9 +42,10 @@ impl EventTurns {
         }));
     }
 
-    /// Returns a flag whose address tells the open turn from others, and a future. That resolves to `true`
-    /// when the turn is committed, and to `false` if it is undone while the instance goes on.
-    /// `None` during `hatch`, when the bird has no followers.
+    /// Returns a flag and a future for the open turn, or `None` during `hatch`, when the bird has no followers.
+    ///
+    /// Each turn has its own flag, so the flag's address identifies the turn. The future resolves to `true` when the
+    /// turn is committed, and to `false` if it is undone while the instance goes on.
     pub(crate) fn committed(
         &self,
     ) -> Option<(Arc<AtomicBool>, impl Future<Output = Result<bool, CallError>> + Send + use<>)>

@@ -2,29 +2,28 @@
 //!
 //! The life of a job:
 //!
-//! 1. **It is started.** `Stored::run`, in `job.rs`, adds it to the open turn (`participant.rs`). It commits
-//!    in the bird's record, in the stage `Ready`. `stored.rs` has the stages.
-//! 2. **An attempt begins.** After the bird's messages, `runner.rs` takes a slot (`slots.rs`), and commits
-//!    the stage `Running`. Once that is confirmed, `supervised.rs` runs the job's code on a thread for jobs.
-//! 3. **It is retried.** `steps.rs` decides what follows from the attempt's `outcome`, by `policy.rs`. After
-//!    an error that may pass, or the death of its nest, the job is `Pausing`, and then runs again. An attempt
-//!    that a death has cut off usually doesn't count towards the policy's limit (`cuts.rs`), and
-//!    progress starts the count anew (`patience.rs`).
-//! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done.rs`), and removes the
-//!    job in the same turn. Only a result that the method hasn't taken is stored, in the stage `Ended`. It
-//!    is offered again later.
+//! 1. **It is started.** `Stored::run`, in `job.rs`, adds it to the open turn (`participant.rs`). It commits in the
+//!    bird's record, in the stage `Ready`. `stored.rs` has the stages.
+//! 2. **An attempt begins.** After the bird's messages, `runner.rs` takes a slot (`slots.rs`), and commits the stage
+//!    `Running`. Once that is confirmed, `supervised.rs` runs the job's code on a thread for jobs.
+//! 3. **It is retried.** `steps.rs` decides what follows from the attempt's `outcome`, by `policy.rs`. After a
+//!    transient error, or the death of its nest, the job is `Pausing`, and then runs again. An attempt that a death
+//!    has cut off usually doesn't count towards the policy's limit (`interruptions.rs`), and progress resets the
+//!    count (`retry_budget.rs`).
+//! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done.rs`), and removes the job in
+//!    the same turn. The result is stored only if that method fails, or is suspected of killing its process. The job
+//!    is then in the stage `Ended` until the result is delivered.
 //!
 //! The other files:
 //!
 //! - `attempt`: what a job's code gets, and its errors. `ask`: the job that calls another bird.
-//! - `attempts`: the attempts of one bird, which outlive its instances. `delayed_move`: how a move waits
-//!   for them.
-//! - `leave`: what attempts know of their nest's leave, and which it has cut off.
+//! - `attempts`: the attempts of one bird, which outlive its instances. `delayed_move`: how a move waits for them.
+//! - `leave`: tells attempts that their nest is leaving, and lists those that this has cut off.
 //! - `progress`: an attempt's reports and checkpoints. `checkpoint`: decodes the latter.
 //! - `limits`: limits for the whole flock. `pauses`: the types that an operator has paused.
 //! - `nest_jobs`: what the jobs of one nest share.
 //! - `waits`: the jobs that wait long for a slot or a move. `backlog`: how many wait.
-//! - `streak`: the attempts at a type since its last success.
+//! - `streak`: the failed attempts at a type since its last success.
 //! - `search`: where a nest looks for sleeping birds with jobs.
 //! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
 //! - `operators`: what operators read and change.
@@ -36,9 +35,9 @@ pub(crate) mod attempt;
 pub(super) mod attempts;
 pub(super) mod backlog;
 pub(crate) mod checkpoint;
-mod cuts;
 mod delayed_move;
 pub(crate) mod done;
+mod interruptions;
 pub(crate) mod job;
 pub(crate) mod leave;
 pub(crate) mod limits;
@@ -46,10 +45,10 @@ pub(crate) mod nest_jobs;
 pub(crate) mod operators;
 mod outcome;
 pub(super) mod participant;
-mod patience;
 pub(crate) mod pauses;
 pub(crate) mod policy;
 pub(crate) mod progress;
+mod retry_budget;
 pub(crate) mod runner;
 pub(super) mod search;
 pub(super) mod slots;

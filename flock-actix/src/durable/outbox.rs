@@ -9,7 +9,7 @@
 //! - `test_attempts`: when a message is tried again while a test moves the time.
 //! - `operators`: what operators read and change.
 //!
-//! The receiver's side is in `calls/claims`. The tests are in `tests/durable/outbox`.
+//! The receiver's side is in `durable/calls`. The tests are in `tests/durable/outbox`.
 
 pub(crate) mod attempts;
 pub(super) mod backlog;

@@ -5,7 +5,7 @@
 //! - `changed_times`: when one of those fires next, after a build has changed its times.
 //! - `stored`: their form in the record.
 //! - `participant`: how turns change and fire them. `firing`: the reminder that is being handled.
-//! - `at_risk`: the handlers that nothing repeats.
+//! - `at_risk`: reports interrupted handlers whose reminders won't fire again.
 //! - `runner`: fires the reminders of a bird that is awake.
 //! - `operators`: what operators read and change.
 //!

@@ -1,41 +1,43 @@
 //! The store of one nest: how its birds read and commit.
 //!
-//! The way of a change:
+//! The path of a change:
 //!
 //! - `gate`: holds the answers of one instance until the state that they could have seen is committed.
 //!   `version`: what one commit writes of a bird.
-//! - `committer`: commits the changes of many birds together, and repeats failed commits.
-//! - `queues`: the committer's lanes, in which small writes pass large ones and those that fail.
-//!   `entrant`: what waits there.
-//! - `held_up`: the birds whose commits fail or wait alone.
+//! - `committer`: commits the changes of many birds together, and retries failed commits.
+//! - `queues`: the committer's lanes, in which small writes overtake large ones and those that fail.
+//!   `pending_commit`: the trait of what waits in those queues.
+//! - `held_up`: the birds whose commits were isolated from the others, because they fail or are huge.
 //!
 //! The other parts:
 //!
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
-//! - `key_filter`: the receipts that needn't be read. `key_listing`: makes that filter for a bird with many.
-//! - `notes`: small values that belong to the whole flock. `work_pause`: the one that pauses all its work.
-//! - `history`: whether the store still has what it has confirmed.
+//! - `key_filter`: knows that a receipt doesn't exist, which saves its read. `key_listing`: builds that filter for a
+//!   bird with many receipts.
+//! - `metadata`: small values that belong to the whole flock. `work_pause`: the value that pauses all background
+//!   work.
+//! - `rollback_detector`: notices that the store has lost commits that it had confirmed.
 //! - `spot_checks`: whether the birds that are awake still match their rows.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
-//! - `trust`: whether another instance of a bird may have run unnoticed.
-//! - `clocks`: the times by which birds work. `warned`: the warnings that were given.
+//! - `read_lease`: whether birds may answer from memory without checking their rows.
+//! - `clocks`: the clocks that durable birds use. `warned`: the warnings that this nest has already logged.
 
 pub(crate) mod client;
 pub(crate) mod clocks;
 mod committer;
-pub(crate) mod entrant;
 pub(crate) mod gate;
 pub(crate) mod held_up;
-pub(crate) mod history;
 pub(crate) mod key_filter;
 pub(crate) mod key_listing;
 mod loader;
-pub(crate) mod notes;
+pub(crate) mod metadata;
 pub(crate) mod outage;
+pub(crate) mod pending_commit;
 pub(crate) mod queues;
+pub(crate) mod read_lease;
 pub(crate) mod reads;
+pub(crate) mod rollback_detector;
 pub(crate) mod spot_checks;
-pub(crate) mod trust;
 pub(crate) mod version;
 pub(super) mod warned;
 pub(crate) mod work_pause;
@@ -50,7 +52,7 @@ use flock_proto::{Event, NestName};
 use crate::delivery::send::Target;
 use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
-use crate::durable::failing::Findings;
+use crate::durable::failing::FailureSummaries;
 use crate::durable::flags::Flags;
 use crate::durable::inbox::nest_inbox::NestInbox;
 use crate::durable::jobs::nest_jobs::NestJobs;
@@ -59,14 +61,14 @@ use crate::durable::signals::announced::AnnouncedDeletions;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::committer::Committer;
-use crate::durable::storage::history::History;
 use crate::durable::storage::queues::Lane;
 use crate::durable::storage::reads::Reads;
+use crate::durable::storage::rollback_detector::RollbackDetector;
 use crate::durable::storage::spot_checks::SpotChecks;
 use crate::durable::storage::warned::Warned;
-use crate::durable::strays::KnownStrays;
 use crate::durable::transactions::nest_transactions::NestTransactions;
-use crate::durable::views::kept::NestViews;
+use crate::durable::unreachable_birds::KnownUnreachableBirds;
+use crate::durable::views::nest_views::NestViews;
 use crate::runtime::threads::Executor;
 use crate::store::Store;
 
@@ -78,7 +80,7 @@ pub(crate) struct Storage {
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) client: Arc<Client>,
     pub(crate) reads: Arc<Reads>,
-    pub(crate) history: Arc<History>,
+    pub(crate) rollback_detector: Arc<RollbackDetector>,
     spot_checks: SpotChecks,
     pub(crate) committer: Arc<Committer>,
     pub(crate) keep_copies_for: Duration,
@@ -92,8 +94,8 @@ pub(crate) struct Storage {
     pub(crate) views: NestViews,
     pub(super) transactions: NestTransactions,
     pub(crate) deaths: Deaths,
-    pub(crate) failing: Findings,
-    pub(crate) strays: KnownStrays,
+    pub(crate) failing: FailureSummaries,
+    pub(crate) unreachable_birds: KnownUnreachableBirds,
     pub(super) flags: Flags,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warned: Warned,
@@ -107,18 +109,18 @@ impl Storage {
         is_work_paused: bool,
     ) -> Arc<Self> {
         let client = Arc::new(client);
-        let history = History::new(client.clone());
+        let rollback_detector = RollbackDetector::new(client.clone());
         Arc::new(Self {
             flock: client.flock.clone(),
             store: client.store.clone(),
             directory,
             clocks: client.clocks.clone(),
             reads: Reads::new(client.clone()),
-            committer: Committer::new(client.clone(), history.clone()),
+            committer: Committer::new(client.clone(), rollback_detector.clone()),
             deaths: Deaths::new(client.clocks.clone()),
             keep_copies_for,
             is_work_paused,
-            history,
+            rollback_detector,
             spot_checks: SpotChecks::default(),
             client,
             outboxes: Backlog::default(),
@@ -126,8 +128,8 @@ impl Storage {
             jobs: NestJobs::default(),
             views: NestViews::default(),
             transactions: NestTransactions::default(),
-            failing: Findings::default(),
-            strays: KnownStrays::default(),
+            failing: FailureSummaries::default(),
+            unreachable_birds: KnownUnreachableBirds::default(),
             flags: Flags::default(),
             deletions: AnnouncedDeletions::default(),
             warned: Warned::default(),
@@ -138,23 +140,23 @@ impl Storage {
     ///
     /// This is a downcast, because a reference holds only the data plane, which can't name this type. All
     /// other code is handed the storage, or takes it from its `Flock` or its gate.
-    pub(super) fn behind(bird: &Target) -> Option<&Arc<Self>> {
+    pub(super) fn of_bird(bird: &Target) -> Option<&Arc<Self>> {
         let store: &dyn Any = &**bird.home()?.store.get()?;
         store.downcast_ref()
     }
 
-    /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down.
-    /// Commits and the reads for hatches run `near_birds`.
+    /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down. Commits and the
+    /// reads for hatches run on `near_birds`, and all other reads on `loads_on`.
     pub(super) fn start(&self, near_birds: &Executor, loads_on: &Executor) {
         for lane in Lane::ALL {
             near_birds.spawn(self.committer.clone().run(lane));
         }
-        self.history.start(loads_on);
+        self.rollback_detector.start(loads_on);
         self.reads.start(near_birds, loads_on);
     }
 
-    /// A nest on this store that can't read records of this format. It couldn't run such a bird, and
-    /// would lose its outbox when deleting it.
+    /// Returns a nest on this store that can't read records of this format, if there is one. That nest couldn't run a
+    /// bird with such a record, and would lose the bird's outbox when deleting it.
     pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
         self.nests_before_format(format).into_iter().next()
     }

@@ -1,6 +1,5 @@
-//! The turns of one instance of a durable bird. A *turn* is one synchronous run of the bird's code,
-//! and a transaction: when it ends, all its changes are *sealed* as the bird's next version, or all
-//! are discarded.
+//! The turns of one instance of a durable bird. A turn is one synchronous run of the bird's code, and it is atomic.
+//! When it ends, either all its changes are sealed, which makes them the bird's next version, or all are discarded.
 //!
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
@@ -8,7 +7,7 @@
 //!   own. `entries`: one map with its types. `unknown_fields`: what another build has stored in them.
 //! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
-//! - `passing_refusal`: whether a method's `Err` may pass.
+//! - `transient_refusal`: whether a method's `Err` follows from a temporary refusal, so that a retry may succeed.
 //!
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
 //! to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with its turn.
@@ -22,12 +21,12 @@ pub(crate) mod machine;
 pub(crate) mod maps;
 pub(crate) mod participant;
 mod parts;
-mod passing_refusal;
 pub(crate) mod receipts;
 mod row;
 pub(crate) mod state;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
+mod transient_refusal;
 pub(crate) mod unknown_fields;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
@@ -36,12 +35,12 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use crate::durable::reminders::stored::PendingChange;
-use crate::durable::storage::gate::{Gate, Haste, HeldAnswer, Release};
+use crate::durable::storage::gate::{Gate, HeldAnswer, Release, Urgency};
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::Turn;
 use crate::durable::turns::parts::Participants;
-use crate::durable::turns::passing_refusal::PassingRefusal;
+use crate::durable::turns::transient_refusal::TransientRefusal;
 use crate::durable::warnings;
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
@@ -52,7 +51,7 @@ pub(crate) struct Turns {
     is_polled: Cell<bool>,
     stop: Cell<Stop>,
     waiting: RefCell<Option<Box<Waiting>>>,
-    passing_refusal: PassingRefusal,
+    transient_refusal: TransientRefusal,
 }
 
 /// What waits until a transaction releases the open turn.
@@ -88,7 +87,7 @@ impl Turns {
             is_polled: Cell::new(false),
             stop,
             waiting: RefCell::default(),
-            passing_refusal: PassingRefusal::default(),
+            transient_refusal: TransientRefusal::default(),
         })
     }
 
@@ -128,22 +127,22 @@ impl Turns {
 
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut Participants, Turn<'_>) -> R) -> R {
         if !self.is_polled.get() && self.machine().is_held() {
-            self.on_intrusion();
+            self.on_change_while_held();
         }
         self.expect_end();
         self.machine.borrow_mut().change(&self.gate, change)
     }
 
-    /// Call this when the bird's code is refused something that a later turn may get: for lack of room that
-    /// comes by itself, or because of an old nest.
-    pub(crate) fn note_passing_refusal(&self) {
-        self.passing_refusal.note(self.machine().discards.turn());
+    /// Call this when Flock refuses the bird's code something that a later turn may get. For example, the bird's
+    /// outbox is full for now, or a nest of an older version is still running.
+    pub(crate) fn note_transient_refusal(&self) {
+        self.transient_refusal.note(self.machine().discards.turn());
     }
 
     /// Whether the method that has just returned has met such a refusal.
     #[inline]
-    pub(crate) fn take_passing_refusal(&self) -> bool {
-        self.passing_refusal.take(|| self.machine().discards.turn())
+    pub(crate) fn take_transient_refusal(&self) -> bool {
+        self.transient_refusal.take(|| self.machine().discards.turn())
     }
 
     /// Resolves when the open turn and all earlier ones are committed.
@@ -159,7 +158,8 @@ impl Turns {
         committed
     }
 
-    /// Code that shares the state with a task of its own can change it between two polls.
+    /// Makes sure that the open turn will be ended. A separate task that shares the state can change it between two
+    /// polls of the bird, and then the bird's own task must be woken.
     fn expect_end(&self) {
         if !self.is_polled.get() && !self.machine().is_dirty() {
             self.gate.wake_task();
@@ -168,11 +168,11 @@ impl Turns {
 
     /// Holds an answer until all that it could have seen is committed.
     pub(crate) fn hold(&self, since: u64, release: Release) {
-        self.hold_with(Haste::Urgent, since, release);
+        self.hold_with(Urgency::Urgent, since, release);
     }
 
-    pub(crate) fn hold_with(&self, haste: Haste, since: u64, release: Release) {
-        let held = HeldAnswer { since, needs: self.version(), haste, release };
+    pub(crate) fn hold_with(&self, urgency: Urgency, since: u64, release: Release) {
+        let held = HeldAnswer { since, needs: self.version(), urgency, release };
         self.machine.borrow_mut().hold(held);
     }
 
@@ -211,13 +211,13 @@ impl Turns {
     #[inline]
     pub(crate) fn end_call(&self, how: End) -> Result<(), CallError> {
         let why = self.end(how);
-        self.blame_call().or(why).map_or(Ok(()), |why| Err(CallError::NotEncodable(why)))
+        self.note_failed_call().or(why).map_or(Ok(()), |why| Err(CallError::NotEncodable(why)))
     }
 
-    /// If the instance has halted because a turn can't be stored, notes that a call fails for that
-    /// reason, and returns it.
-    pub(crate) fn blame_call(&self) -> Option<String> {
-        self.machine.borrow_mut().blame_call()
+    /// If the instance has halted because a turn can't be stored, returns the reason, and records that a caller gets
+    /// it as an error.
+    pub(crate) fn note_failed_call(&self) -> Option<String> {
+        self.machine.borrow_mut().note_failed_call()
     }
 
     /// Runs one poll of the bird's `hatch`, which must not unwind.
@@ -240,11 +240,13 @@ impl Turns {
 
     #[inline]
     fn run<R>(self: &Rc<Self>, poll: impl FnOnce() -> R) -> R {
-        match self.gate.take_news() {
+        match self.gate.take_updates() {
             None => {}
             Some((_, true)) => _ = self.end(End::Halt(Halt::Superseded)),
             Some((pending, false)) if self.machine().is_held() => self.postpone(pending),
-            Some((pending, false)) => pending.into_iter().for_each(|change| self.grant(change)),
+            Some((pending, false)) => {
+                pending.into_iter().for_each(|change| self.apply_reminder_change(change))
+            }
         }
         let outer = CURRENT.replace(Some(self.clone()));
         let polled = poll();
@@ -253,7 +255,7 @@ impl Turns {
     }
 
     /// Applies a change from the handle `Reminders`, and answers when it is committed.
-    fn grant(&self, PendingChange { change, answer }: PendingChange) {
+    fn apply_reminder_change(&self, PendingChange { change, answer }: PendingChange) {
         let list = self.change(|parts, turn| {
             change.map_or(Ok(()), |(name, new)| parts.reminders.put_by_handle(turn, &name, new))?;
             Ok(parts.reminders.list().clone())
@@ -265,11 +267,11 @@ impl Turns {
         let release = Box::new(move |verdict: Result<(), CallError>| {
             drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
         });
-        let held = HeldAnswer { since: 0, needs: 0, haste: Haste::Urgent, release };
+        let held = HeldAnswer { since: 0, needs: 0, urgency: Urgency::Urgent, release };
         self.machine.borrow_mut().await_open_turn(held);
     }
 
-    /// Keeps the actor's coming stop from marking the row.
+    /// Makes the actor's coming stop end only the instance. The row isn't marked as stopped.
     pub(crate) fn outlive_instance(&self) {
         self.stop.set(Stop::EndsInstance);
     }

@@ -1,21 +1,46 @@
-//! Views: queries across durable birds. `store/views.rs` has their tables, and the rule by which a store
-//! knows whether a view is complete.
+//! Views: queries across durable birds.
 //!
-//! - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
-//! - `long_keys`: shortens the keys that don't fit a position.
-//! - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
+//! `store/views.rs` has their tables, and the rule by which a store knows whether a view is complete. The files here
+//! use these words of its public API:
+//!
+//! | word | meaning |
+//! |---|---|
+//! | source | what a group of rows is computed from: a bird's state, one entry of a map, or one item of a log |
+//! | position | a row's encoded sort key, with a suffix that makes it unique |
+//! | gap | a marker in the store, which says that one bird's rows may be out of date |
+//! | scan | the first pass of a fill over all stored birds |
+//! | filler | the nest that holds the lease to fill one version of a view |
+//! | basis | the precondition of a fill's write, such as the stamp that the bird had when it was read |
+//!
+//! Defining a view:
+//!
+//! - `definition`: a view's function with its types erased.
 //! - `table`: what `#[derive(Table)]` needs to make views of a stored struct.
-//! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
+//! - `key`: keys whose bytes sort as their values do. `long_keys`: shortens those that are too long for an index.
+//! - `field`, `cell`: a field as SQL sees it.
+//! - `row`: encodes rows, and checks their limits.
+//!
+//! Writing and reading rows:
+//!
+//! - `nest_views`: the views of this nest. `participant`: runs them when a turn ends.
 //! - `query`, `cursor`: reading a view.
-//! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
-//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `throttle`: paces the fills.
+//! - `operators`: the progress and the problems of views, for health, metrics and the admin API.
+//!
+//! Background work:
+//!
+//! - `maintenance`: declares this nest's views, and decides which it fills and which version SQL shows.
+//! - `fill`: fills a view from stored birds. `recompute`: computes their rows. `throttle`: paces the fills.
 //! - `indexes`: builds a view's indexes and statistics.
-//! - `sample`: finds a function that has changed without its version.
-//! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
-//! - `widening`: the same for wider numbers, without an option. `spelling`: recognises the narrower row.
-//! - `backfill`: gives a table's stored rows their new columns. `column_change`: how the columns differ.
-//! - `left_out`: the birds that only a withdrawn build can read. `withdrawn`: the fields that it has left.
-//! - `operators`: what operators read.
+//! - `sample`: detects a function that has changed although its `version` wasn't raised.
+//!
+//! Deploys and rollbacks:
+//!
+//! - `continuation`: reuses the rows of an earlier version, if `continues` or `extends` says so.
+//! - `comparison`: finds out whether that is safe.
+//! - `widening`: reuses them automatically if only numbers got wider. `spelling`: recognises the narrower row type.
+//! - `backfill`: adds a table's new columns to its stored rows. `column_change`: how the columns differ.
+//! - `left_out`: excludes the birds that only a rolled-back build can read.
+//! - `unknown_fields`: preserves the fields that such a build has added to a table's rows.
 //!
 //! The tests are in `tests/views`.
 
@@ -29,10 +54,11 @@ pub(crate) mod definition;
 pub(crate) mod field;
 mod fill;
 mod indexes;
-pub(super) mod kept;
 pub(crate) mod key;
 mod left_out;
 pub(crate) mod long_keys;
+pub(crate) mod maintenance;
+pub(super) mod nest_views;
 pub(crate) mod operators;
 pub(super) mod participant;
 pub(crate) mod query;
@@ -42,6 +68,5 @@ mod sample;
 pub(crate) mod spelling;
 pub(crate) mod table;
 mod throttle;
-pub(crate) mod upkeep;
+mod unknown_fields;
 pub(crate) mod widening;
-mod withdrawn;

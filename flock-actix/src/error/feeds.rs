@@ -15,9 +15,9 @@ pub enum FollowError {
     /// The bird was stopped or deleted while it was followed.
     #[error("the bird was stopped")]
     Stopped,
-    /// The call for the snapshot has failed, or an item can't be decoded. Once a follower has had a
-    /// snapshot, only errors that won't pass end it, such as [`Grounded`](CallError::Grounded), or
-    /// [`Crashed`](CallError::Crashed) if its own message panics.
+    /// The call for the snapshot has failed, or an item can't be decoded. Once a follower has had a snapshot, only
+    /// permanent errors end it, such as [`Grounded`](CallError::Grounded), or [`Crashed`](CallError::Crashed) if its
+    /// own message panics.
     #[error(transparent)]
     Call(#[from] CallError),
     /// The bird's instance has no [`Feed`](crate::Feed).

@@ -92,7 +92,7 @@ impl HttpError {
 
     /// Logs what the client doesn't learn.
     fn caused_by(self, cause: &(dyn Error + 'static)) -> Self {
-        // The nest logs a rush once.
+        // A shed request isn't logged, because the nest logs each period of overload once.
         if self.status >= 500 && !self.is_shed {
             log(self.status, cause);
         }

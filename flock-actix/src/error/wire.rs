@@ -27,11 +27,11 @@ impl CallError {
             Self::Interrupted => 6,
             Self::TimedOut => 7,
             Self::OutcomeUnknown => 8,
-            // `Busy` arises on the calling nest, and never travels.
+            // `Busy` arises on the calling nest, and is never sent.
             Self::Overloaded | Self::Busy => 9,
             Self::Leaving => 10,
             Self::NotDecodable(_) => 11,
-            // A transaction's refusal never travels as an error.
+            // A transaction's refusal is never sent as an error.
             Self::NotEncodable(_) | Self::Transaction(_) => 12,
             Self::Unbound => 13,
             Self::UnknownSpecies => 14,

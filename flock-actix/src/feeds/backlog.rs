@@ -1,4 +1,5 @@
-//! Limits the weight of the records that wait for slow followers or slow nests.
+//! Limits the memory of the records that wait for slow followers or slow nests. A record's weight is its size in
+//! bytes, plus a fixed overhead.
 
 use std::sync::Arc;
 
@@ -6,8 +7,8 @@ use crate::memory::{Budget, Charge, Usage};
 
 const MAX_QUEUE: usize = 8 << 20;
 
-/// Once all queues of a nest weigh this much, or a quarter of its budget, the limit for each is
-/// [`MAX_QUEUE_WHEN_FULL`]. So the feeds whose followers keep up go on.
+/// Once all queues of a nest together weigh this much, or a quarter of its memory budget, the limit for each queue
+/// drops to [`MAX_QUEUE_WHEN_FULL`]. Feeds whose followers keep up have short queues, so they keep working.
 const MAX_NEST: usize = 256 << 20;
 const MAX_QUEUE_WHEN_FULL: usize = 64 << 10;
 

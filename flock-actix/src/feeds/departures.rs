@@ -1,4 +1,5 @@
-//! Notices that the flock has lost a nest. The browsers of that nest need time to find another.
+//! Records when a nest last disappeared from the member list. The browsers that were connected to it need time to
+//! reconnect to another nest, before their users count as absent.
 
 use std::sync::Mutex;
 
@@ -7,23 +8,23 @@ use flock_proto::{NestId, Time, View};
 use crate::runtime::lock;
 
 #[derive(Default)]
-pub(crate) struct Departures(Mutex<Seen>);
+pub(crate) struct Departures(Mutex<State>);
 
 #[derive(Default)]
-struct Seen {
+struct State {
     members: Vec<NestId>,
     last_departure: Option<Time>,
 }
 
 impl Departures {
     pub(super) fn note(&self, view: &View, now: Time) {
-        let mut seen = lock(&self.0);
+        let mut state = lock(&self.0);
         let members = || view.members().iter().map(|member| member.id);
-        if members().ne(seen.members.iter().copied()) {
-            if seen.members.iter().any(|id| view.member(*id).is_none()) {
-                seen.last_departure = Some(now);
+        if members().ne(state.members.iter().copied()) {
+            if state.members.iter().any(|id| view.member(*id).is_none()) {
+                state.last_departure = Some(now);
             }
-            seen.members = members().collect();
+            state.members = members().collect();
         }
     }
 

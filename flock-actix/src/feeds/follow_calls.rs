@@ -1,11 +1,14 @@
 //! Makes the calls of this nest's followers, and repeats them when a follower has lost its cursor.
 //!
-//! The nest does this, and not the followers' own tasks, so that a follower that isn't being read
-//! stays present and holds up nobody. Each bird has a queue, which a few tasks work off. While the
-//! bird doesn't answer, only one of the returning followers calls it.
+//! The nest makes these calls, and not the followers' own tasks. So a follower that isn't being read stays present,
+//! and blocks no other. Each bird has a queue, which a few tasks process.
 //!
-//! A repeated call carries the timestamp of the bird's nest from the follower's last start. So it
-//! can't undo a stop that the follower hasn't heard of, for the minute that nests remember it.
+//! A follower is *new* until its first call has succeeded, and *returning* when it repeats the call. While the bird
+//! doesn't answer, only one of the returning followers calls it.
+//!
+//! A repeated call must not start a bird again that was stopped in the meantime. So it carries the timestamp that
+//! the bird's nest gave the follower with its last snapshot. This works for the minute in which nests remember a
+//! stop.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};
@@ -28,7 +31,8 @@ use crate::feeds::wire::{
 };
 use crate::runtime::lock;
 
-/// How many calls this nest makes to one bird at a time. They leave room in the bird's mailbox.
+/// How many calls this nest makes to one bird at a time. The limit leaves room in the bird's mailbox for other
+/// calls.
 const CALLS_PER_BIRD: usize = 32;
 
 /// How many calls this nest repeats at a time. After the death of another nest they all wait for a
@@ -52,13 +56,13 @@ impl Default for FollowCalls {
     }
 }
 
-/// Exists while it has tasks.
+/// The followers that wait to call one bird. The queue is removed when its last task ends.
 #[derive(Default)]
 struct Queue {
-    new: VecDeque<Waiting>,
-    returning: VecDeque<Waiting>,
+    new: VecDeque<QueuedFollower>,
+    returning: VecDeque<QueuedFollower>,
     tasks: usize,
-    /// Whether the last call had an outcome that is final.
+    /// Whether the last call succeeded or failed for good, as opposed to failing with a transient error.
     is_answering: bool,
     failures: u32,
     /// The presence list of the lost feed, until a returning follower takes it to the bird.
@@ -66,7 +70,7 @@ struct Queue {
 }
 
 /// A follower that waits for its call. It ends if this is dropped, which a nest does at shutdown.
-struct Waiting {
+struct QueuedFollower {
     follower: Weak<Follower>,
     /// When a new follower stops trying. `None` for a returning one, which never does.
     until: Option<Time>,
@@ -74,7 +78,7 @@ struct Waiting {
     crashes: u32,
 }
 
-impl Waiting {
+impl QueuedFollower {
     /// Returns the follower, for which nothing more is to be done here.
     fn finish(mut self) -> Option<Arc<Follower>> {
         std::mem::take(&mut self.follower).upgrade()
@@ -85,7 +89,7 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for QueuedFollower {
     fn drop(&mut self) {
         self.follower.upgrade().inspect(|follower| follower.end(CallError::Leaving.into()));
     }
@@ -101,7 +105,7 @@ impl Queue {
 impl FollowCalls {
     pub(super) fn begin(&self, plane: &Arc<DataPlane>, follower: &Arc<Follower>) {
         let until = Some(plane.now() + plane.settings.call_deadline);
-        let waiting = Waiting { follower: Arc::downgrade(follower), until, crashes: 0 };
+        let waiting = QueuedFollower { follower: Arc::downgrade(follower), until, crashes: 0 };
         self.change(plane, &key(&follower.request), |queue| queue.new.push_back(waiting));
     }
 
@@ -117,7 +121,11 @@ impl FollowCalls {
             followers.into_iter().filter(|(follower, join_id)| follower.lose_cursor(*join_id))
         {
             bird.get_or_insert_with(|| key(&follower.request));
-            waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None, crashes: 0 });
+            waiting.push(QueuedFollower {
+                follower: Arc::downgrade(&follower),
+                until: None,
+                crashes: 0,
+            });
         }
         let Some(bird) = bird else { return };
         self.change(plane, &bird, |queue| {
@@ -144,7 +152,7 @@ impl FollowCalls {
     }
 
     /// Returns a task's next follower. After `None`, the task must end.
-    fn next(&self, key: &Key) -> Option<(Waiting, Option<Inherited>)> {
+    fn next(&self, key: &Key) -> Option<(QueuedFollower, Option<Inherited>)> {
         let mut queues = lock(&self.queues);
         let queue = queues.get_mut(key)?;
         if let Some(new) = queue.new.pop_front() {
@@ -171,13 +179,13 @@ impl FollowCalls {
         }
     }
 
-    /// Queues a follower again after a passing error, and ends the new followers that can't wait.
-    /// Returns how long the task must pause.
+    /// Queues a follower again after a transient error, and ends the new followers that may not retry or are past
+    /// their deadline. Returns how long the task must pause.
     fn on_failure(
         &self,
         plane: &DataPlane,
         key: &Key,
-        waiting: Waiting,
+        waiting: QueuedFollower,
         error: &CallError,
     ) -> Duration {
         tracing::debug!(bird = %key.0, "can't follow the bird at the moment: {error}");
@@ -185,15 +193,16 @@ impl FollowCalls {
         let Some(queue) = queues.get_mut(key) else { return Duration::ZERO };
         (queue.is_answering, queue.failures) = (false, queue.failures.saturating_add(1));
         let pause = match waiting.until {
-            Some(_) if !is_on_the_way(error) => Duration::ZERO,
+            Some(_) if !is_retryable_at_first_call(error) => Duration::ZERO,
             _ => pause(queue.failures, key.0.hash64() ^ plane.me().0),
         };
         match waiting.until {
             None => queue.returning.push_back(waiting),
-            Some(_) if is_on_the_way(error) => queue.new.push_front(waiting),
+            Some(_) if is_retryable_at_first_call(error) => queue.new.push_front(waiting),
             Some(_) => failed.push(waiting),
         }
-        let is_late = |waiting: &mut Waiting| waiting.until.is_some_and(|until| until <= now);
+        let is_late =
+            |waiting: &mut QueuedFollower| waiting.until.is_some_and(|until| until <= now);
         failed.extend(std::iter::from_fn(|| queue.new.pop_front_if(is_late)));
         drop(queues);
         failed.into_iter().for_each(|waiting| waiting.end(error.clone().into()));
@@ -226,7 +235,7 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
         drop(permit);
         calls.give_back(&key, inherited.filter(|_| outcome.is_err()));
         if let Err(FollowError::Call(error)) = &outcome
-            && is_passing(error)
+            && is_retryable(error)
             && waiting.crashes < ATTEMPTS_THAT_CRASH
         {
             drop(follower);
@@ -248,7 +257,7 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
 }
 
 /// Whether a call that has failed in this way may succeed later. A returning follower repeats it.
-const fn is_passing(error: &CallError) -> bool {
+const fn is_retryable(error: &CallError) -> bool {
     !matches!(
         error,
         CallError::NoSuchBird
@@ -260,8 +269,9 @@ const fn is_passing(error: &CallError) -> bool {
     )
 }
 
-/// Whether the error is transient. The call is then retried, even if it is a follower's first.
-const fn is_on_the_way(error: &CallError) -> bool {
+/// Whether the call is retried even if it is a follower's first. That is so if its outcome is unknown, unless it
+/// has timed out.
+const fn is_retryable_at_first_call(error: &CallError) -> bool {
     error.leaves_doubt() && !matches!(error, CallError::TimedOut)
 }
 
@@ -298,7 +308,8 @@ async fn call(
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
     let answer = plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await;
     *crashes += match answer {
-        // The cause is certain, and each further attempt would cost all followers a snapshot.
+        // Give up at once. This message has certainly caused the panic, and each further crash would make all
+        // followers fetch a new snapshot.
         Ok(Err(Refusal::Panicked)) => ATTEMPTS_THAT_CRASH,
         Err(CallError::Crashed) => 1,
         _ => 0,

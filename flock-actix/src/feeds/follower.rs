@@ -11,7 +11,7 @@ use crate::delivery::DataPlane;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
 use crate::feeds::record::{Content, Record};
-use crate::feeds::replica::{Cursor, Over};
+use crate::feeds::replica::{Cursor, CursorEnd};
 use crate::feeds::wire::{Granted, Presence};
 use crate::memory::{Charge, Usage};
 use crate::runtime::lock;
@@ -24,7 +24,8 @@ const MAX_UNREAD: usize = 64 << 20;
 pub(crate) struct Request {
     pub(crate) bird: BirdName,
     pub(crate) species: SpeciesId,
-    /// Refines `NoSuchBird` from the hash of the bird's name, if calls can start the bird.
+    /// Replaces `NoSuchBird` with a more precise error, given the hash of the bird's name. Set if calls can start
+    /// the bird.
     pub(crate) why_not_started: Option<fn(&DataPlane, u64, SpeciesId) -> CallError>,
     pub(crate) message: MessageId,
     pub(crate) body: Bytes,
@@ -34,7 +35,7 @@ pub(crate) struct Request {
     pub(crate) user: Option<Box<User>>,
 }
 
-/// For whom a follower reads.
+/// The user for whom a follower reads, and what it gets besides public events and presence.
 pub(crate) struct User {
     pub(crate) name: String,
     /// The log whose items the follower gets.
@@ -71,11 +72,11 @@ struct State {
     /// Whether the nest is to call the bird for this follower, or is doing so.
     is_waiting: bool,
     /// What the reader gets when its cursor has no further record: first `start`, then `end`.
-    start: Option<Box<(Cursor, Option<Unread>)>>,
+    start: Option<Box<(Cursor, Option<UnreadSnapshot>)>>,
     end: Option<Box<FollowError>>,
     /// The snapshot with which the bird has refused the follower.
     refusal: Option<Box<Bytes>>,
-    /// Whether the reader has come to wait for `start`.
+    /// Whether the reader is waiting for `start`. The snapshot is then kept even beyond [`MAX_UNREAD`].
     is_awaited: bool,
     waker: Option<Waker>,
 }
@@ -88,7 +89,7 @@ pub(crate) struct Start {
 }
 
 /// A snapshot that waits for its reader.
-struct Unread {
+struct UnreadSnapshot {
     start: Start,
     _charge: Charge,
 }
@@ -100,7 +101,7 @@ impl Follower {
         (state.join_id, state.made)
     }
 
-    /// Notes that the cursor with this join id has no future. Returns whether a call must be made.
+    /// Notes that the cursor with this join id will get no further record. Returns whether a call must be made.
     pub(super) fn lose_cursor(&self, join_id: u64) -> bool {
         let mut state = lock(&self.state);
         let must_call = state.join_id == Some(join_id) && !state.is_waiting && state.end.is_none();
@@ -115,7 +116,8 @@ impl Follower {
         let (join_id, mut state) = (cursor.join_id, lock(&self.state));
         self.set_waiting(&mut state, false);
         (state.join_id, state.made) = (Some(join_id), made.max(state.made));
-        // A replica that closed before this point has found the follower still waiting.
+        // If the replica has closed before this point, it found the follower still waiting, and didn't queue a new
+        // call. So that is done below.
         let (is_closed, is_stopped) = (cursor.is_closed(), cursor.is_stopped());
         let kept = self.keep(start, std::mem::take(&mut state.is_awaited));
         let (unread, waker) = (state.start.replace(Box::new((cursor, kept))), state.waker.take());
@@ -130,12 +132,14 @@ impl Follower {
         }
     }
 
-    fn keep(&self, start: Start, is_awaited: bool) -> Option<Unread> {
+    fn keep(&self, start: Start, is_awaited: bool) -> Option<UnreadSnapshot> {
         let (budget, bytes) = (&self.plane.memory, start.snapshot.len());
         let has_room =
             budget.used_by(Usage::Snapshots) + bytes <= MAX_UNREAD.min(budget.nominal() / 4);
-        (is_awaited || has_room)
-            .then(|| Unread { start, _charge: Charge::new(budget, Usage::Snapshots, bytes) })
+        (is_awaited || has_room).then(|| UnreadSnapshot {
+            start,
+            _charge: Charge::new(budget, Usage::Snapshots, bytes),
+        })
     }
 
     /// Ends the follower because its bird was stopped, unless it has a newer cursor.
@@ -260,7 +264,7 @@ impl Reader {
                 }
             };
             self.is_over = true;
-            if over == Over::Lagged {
+            if over == CursorEnd::Lagged {
                 Feeds::of(&self.follower.plane).counts.lags.fetch_add(1, Ordering::Relaxed);
                 self.call_again();
             }
@@ -270,7 +274,7 @@ impl Reader {
             drop(state);
             let (cursor, unread) = *start;
             (self.cursor, self.is_over) = (Some(cursor), unread.is_none());
-            let Some(Unread { start, .. }) = unread else {
+            let Some(UnreadSnapshot { start, .. }) = unread else {
                 self.call_again();
                 return self.poll_as(waker, decoded);
             };

@@ -27,7 +27,7 @@ use crate::feeds::wire::{
     self, FollowAnswer, FollowCall, Granted, LogExtent, MAX_SNAPSHOT, Refusal,
 };
 use crate::in_flight::LazyInFlight;
-use crate::in_flight::blame::Blame;
+use crate::in_flight::panic_watch::PanicWatch;
 use crate::runtime::tasks;
 
 type Snapshot = Arc<Completion<Bytes>>;
@@ -62,7 +62,7 @@ pub(crate) fn on_follow(
     let mut reply = Some(reply);
     let refuse =
         || reply.take().into_iter().for_each(|reply| answer(reply, Ok(Err(Refusal::Panicked))));
-    let blame = first_turn(&follow, in_flight, || handle(inner), refuse);
+    let panic_watch = first_turn(&follow, in_flight, || handle(inner), refuse);
     let Some(reply) = reply else { return };
     let early = match snapshot.poll(&Context::from_waker(Waker::noop())) {
         Poll::Ready(Err(error)) => return reply.fail(error),
@@ -80,12 +80,14 @@ pub(crate) fn on_follow(
             Poll::Pending => poll_fn(|cx| snapshot.poll(cx)).await,
         };
         let outcome = admission.finish(snapshot.and_then(check_size)).await;
-        let outcome = match (outcome, blame.and_then(|blame| blame.has_panicked())) {
-            (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
-            (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
-            (outcome, _) => outcome,
-        };
-        // Many large snapshots at once would fill the buffer that other answers need.
+        let outcome =
+            match (outcome, panic_watch.and_then(|panic_watch| panic_watch.has_panicked())) {
+                (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
+                (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
+                (outcome, _) => outcome,
+            };
+        // Wait while the link is congested, because many large snapshots at once would fill the buffer that other
+        // answers need.
         while let Some(link) = reply.link.as_ref().filter(|link| link.is_over_high_water()) {
             link.drained().await;
         }
@@ -130,17 +132,17 @@ fn first_turn(
     in_flight: &LazyInFlight,
     handle: impl FnOnce(),
     on_panic: impl FnOnce(),
-) -> Option<Rc<Blame>> {
+) -> Option<Rc<PanicWatch>> {
     if follow.replaces.is_none() {
         handle();
         return None;
     }
     let in_flight = in_flight.get_or_init(Rc::default);
-    let blame = Blame::new(&in_flight.excuses, follow.gives_up);
-    in_flight.blame.set(Some(blame.clone()));
-    blame.run(handle, on_panic);
-    in_flight.blame.set(None);
-    Some(blame)
+    let panic_watch = PanicWatch::new(&in_flight.crash_exemptions, follow.gives_up);
+    in_flight.panic_watch.set(Some(panic_watch.clone()));
+    panic_watch.run(handle, on_panic);
+    in_flight.panic_watch.set(None);
+    Some(panic_watch)
 }
 
 fn check_size(snapshot: Bytes) -> Result<Bytes, CallError> {

@@ -1,7 +1,8 @@
-//! Answers the call with which a socket asks how far its feed is.
+//! Answers the call with which a WebSocket asks for the current position of its feed.
 //!
-//! The call goes to the bird by its name, as the socket's command did. If it went to the feed, an instance that a
-//! rival has replaced could answer, and the client would get an acknowledgement without its events.
+//! The call is routed by the bird's name, like the socket's command before it. If it went straight to the
+//! publisher, an instance that a rival has replaced could answer. The client would then get the command's
+//! acknowledgement without the command's events.
 
 use tokio::sync::oneshot;
 

@@ -1,4 +1,4 @@
-//! Brings a follower's call together with its cursor in a replica.
+//! Matches a follower's call with its cursor in a replica.
 //!
 //! The snapshot comes as the call's answer, and the position among the events comes over the
 //! subscription. Either may be first. Both carry the same *join id*.
@@ -19,7 +19,7 @@ type Waiter = (Weak<Follower>, oneshot::Sender<(Cursor, Record)>);
 #[derive(Default)]
 pub(super) struct PendingJoins(Mutex<SortedMap<u64, Waiter>>);
 
-/// Is valid until it is taken or dropped.
+/// An entry of [`PendingJoins`]. Dropping it removes the entry, unless a replica has taken that already.
 pub(super) struct PendingJoin<'a> {
     joins: &'a PendingJoins,
     pub(super) id: u64,

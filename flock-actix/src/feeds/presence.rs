@@ -1,7 +1,8 @@
 //! Who is present in a feed.
 //!
-//! The presence list knows each *connection*: a follower that is present. What it *shows* lags
-//! behind that, so that changes go out in batches, and a name that comes back soon never leaves.
+//! Each follower that is present is one connection, and a name may have several. The list that followers are shown
+//! lags behind the connections. So changes go out in batches, and a name that reconnects within a grace period
+//! never leaves the list.
 //!
 //! - `hidden`: the names whose followers are being checked again.
 //!
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::collections::SortedMap;
-use crate::feeds::presence::hidden::Hidden;
+use crate::feeds::presence::hidden::HiddenNames;
 use crate::feeds::record::{Change, Record, entry_weight};
 
 /// The limit for the weight of all connections.
@@ -27,7 +28,8 @@ const MAX_WEIGHT: usize = 4 << 20;
 /// How long a name stays after its last connection has ended. A browser reloads its page in less.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long the names of followers that have lost their feed wait after the last one has returned.
+/// How long the names of followers that have lost their feed stay in the list. The time restarts whenever one of
+/// these names returns.
 const RETURN_WITHIN: Duration = Duration::from_secs(2);
 
 /// Sorted by name, and then by age.
@@ -48,14 +50,15 @@ pub(super) enum LeaveReason {
     Returns,
 }
 
-/// How long a name keeps what it shows.
+/// How long the shown list keeps a name's old entry, although its connections have changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Hold {
+enum Grace {
     Until(Time),
+    /// Until `returns_until`: see [`RETURN_WITHIN`].
     WhileOthersReturn,
 }
 
-const NO_HOLD: Hold = Hold::Until(Time::from_micros(0));
+const NO_GRACE: Grace = Grace::Until(Time::from_micros(0));
 
 #[derive(Default)]
 pub(super) struct PresenceList {
@@ -63,10 +66,10 @@ pub(super) struct PresenceList {
     connected_weight: usize,
     shown: SortedMap<Arc<str>, Bytes>,
     shown_weight: usize,
-    /// The names for which `shown` may differ from `connections`.
-    unsettled: SortedMap<Arc<str>, Hold>,
+    /// The names for which `shown` may differ from `connections`, until the next flush after their grace period.
+    pending: SortedMap<Arc<str>, Grace>,
     returns_until: Time,
-    hidden: Hidden,
+    hidden: HiddenNames,
 }
 
 impl PresenceList {
@@ -84,11 +87,12 @@ impl PresenceList {
     ) {
         let is_first = self.newest(&connection.name).is_none();
         let is_hidden = self.hidden.contains(&connection.name);
-        let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
-        // A name's connections return in any order, so it keeps its hold, and thereby its value.
+        let grace = self.pending.entry(connection.name.clone()).or_insert(NO_GRACE);
+        // A name's connections return in any order. So a return doesn't end the grace period, during which the
+        // shown value stays the same.
         if !is_return {
-            *hold = NO_HOLD;
-        } else if is_first && (is_hidden || *hold == Hold::WhileOthersReturn) {
+            *grace = NO_GRACE;
+        } else if is_first && (is_hidden || *grace == Grace::WhileOthersReturn) {
             self.returns_until = now + RETURN_WITHIN;
         }
         self.connected_weight += entry_weight(&connection.name, &value);
@@ -99,30 +103,31 @@ impl PresenceList {
         let Some(value) = self.connections.remove(connection) else { return };
         self.connected_weight -= entry_weight(&connection.name, &value);
         let is_last = self.newest(&connection.name).is_none();
-        let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
+        let grace = self.pending.entry(connection.name.clone()).or_insert(NO_GRACE);
         match reason {
             LeaveReason::Returns => {
-                (*hold, self.returns_until) = (Hold::WhileOthersReturn, now + RETURN_WITHIN);
+                (*grace, self.returns_until) = (Grace::WhileOthersReturn, now + RETURN_WITHIN);
             }
-            LeaveReason::Gone if is_last && *hold != Hold::WhileOthersReturn => {
-                *hold = Hold::Until(now + LINGER);
+            LeaveReason::Gone if is_last && *grace != Grace::WhileOthersReturn => {
+                *grace = Grace::Until(now + LINGER);
             }
             LeaveReason::Gone => {}
         }
     }
 
-    /// Shows no name until it joins again. No connection may be left.
+    /// Takes all names off the shown list, until they join again. All connections must have left before.
     pub(super) fn hide_all(&mut self, now: Time) {
         self.hidden.add(std::mem::take(&mut self.shown), now);
         self.shown_weight = 0;
-        self.unsettled.clear();
+        self.pending.clear();
         self.returns_until = now + RETURN_WITHIN;
     }
 
-    /// Lets a name that waits for its followers to return leave with the next batch.
-    pub(super) fn give_up_on(&mut self, name: &str) {
-        if let Some(hold @ Hold::WhileOthersReturn) = self.unsettled.get_mut(name) {
-            *hold = NO_HOLD;
+    /// Ends the grace period of a name that waits for its followers to return. Without a connection, it leaves with
+    /// the next batch.
+    pub(super) fn stop_waiting_for(&mut self, name: &str) {
+        if let Some(grace @ Grace::WhileOthersReturn) = self.pending.get_mut(name) {
+            *grace = NO_GRACE;
         }
     }
 
@@ -136,23 +141,24 @@ impl PresenceList {
     ) -> Option<Change> {
         let mut change = Change::default();
         for (name, value) in list.joined() {
-            let is_known = self.shown.contains_key(&**name) || self.unsettled.contains_key(&**name);
+            let is_known = self.shown.contains_key(&**name) || self.pending.contains_key(&**name);
             let is_known = is_known || self.hidden.contains(name);
             if !is_known && self.shown_weight < MAX_WEIGHT && valid(name, value) {
                 let name = Arc::from(&**name);
                 self.show(&name, Some(value.clone()), &mut change);
-                self.unsettled.insert(name, Hold::WhileOthersReturn);
+                self.pending.insert(name, Grace::WhileOthersReturn);
                 self.returns_until = now + RETURN_WITHIN;
             }
         }
         (!change.joined.is_empty()).then_some(change)
     }
 
-    /// Shows what is due. Returns the change, unless it is empty.
-    pub(super) fn settle(&mut self, now: Time) -> Option<Change> {
+    /// Updates the shown list for the names that are new, or whose grace period is over. Returns the change, unless
+    /// it is empty.
+    pub(super) fn flush(&mut self, now: Time) -> Option<Change> {
         let (shown, returns_until) = (&self.shown, self.returns_until);
-        let due = self.unsettled.remove_if(|name, hold| {
-            let until = if let Hold::Until(until) = *hold { until } else { returns_until };
+        let due = self.pending.remove_if(|name, grace| {
+            let until = if let Grace::Until(until) = *grace { until } else { returns_until };
             until <= now || !shown.contains_key(name)
         });
         let (due, mut change): (Vec<_>, _) = (due.collect(), Change::default());
@@ -162,14 +168,14 @@ impl PresenceList {
         (!change.joined.is_empty() || !change.left.is_empty()).then_some(change)
     }
 
-    /// Returns what the bird is told after [`settle`](Self::settle) has returned `change`.
-    pub(super) fn news_for_bird(&mut self, change: Option<&Change>, now: Time) -> Option<Change> {
-        let news = self.hidden.news(change, self.returns_until <= now, now);
-        (!news.joined.is_empty() || !news.left.is_empty()).then_some(news)
+    /// Returns what the bird is told after [`flush`](Self::flush) has returned `change`.
+    pub(super) fn change_for_bird(&mut self, change: Option<&Change>, now: Time) -> Option<Change> {
+        let filtered = self.hidden.filter_change(change, self.returns_until <= now, now);
+        (!filtered.joined.is_empty() || !filtered.left.is_empty()).then_some(filtered)
     }
 
-    pub(super) fn is_settled(&self) -> bool {
-        self.unsettled.is_empty() && self.hidden.is_empty()
+    pub(super) fn is_flushed(&self) -> bool {
+        self.pending.is_empty() && self.hidden.is_empty()
     }
 
     pub(super) fn is_connected(&self, name: &str) -> bool {
@@ -224,8 +230,8 @@ mod tests {
     }
 
     /// The change that is due, as in `+ada=red -bob`.
-    fn settled(presence: &mut PresenceList, millis: u64) -> String {
-        let Change { joined, left } = presence.settle(at(millis)).unwrap_or_default();
+    fn flushed(presence: &mut PresenceList, millis: u64) -> String {
+        let Change { joined, left } = presence.flush(at(millis)).unwrap_or_default();
         let joined = joined.iter().map(|(name, value)| format!("+{name}={}", value.escape_ascii()));
         joined.chain(left.iter().map(|name| format!("-{name}"))).collect::<Vec<_>>().join(" ")
     }
@@ -234,14 +240,14 @@ mod tests {
     fn a_name_that_comes_back_within_a_second_never_leaves() {
         let mut presence = PresenceList::default();
         presence.join(connection("ada", 1), "red".into(), false, at(0));
-        assert_eq!(settled(&mut presence, 0), "+ada=red");
+        assert_eq!(flushed(&mut presence, 0), "+ada=red");
         presence.leave(&connection("ada", 1), LeaveReason::Gone, at(0));
-        assert_eq!(settled(&mut presence, 999), "");
+        assert_eq!(flushed(&mut presence, 999), "");
         presence.join(connection("ada", 2), "red".into(), false, at(999));
-        assert_eq!(settled(&mut presence, 5000), "");
+        assert_eq!(flushed(&mut presence, 5000), "");
         presence.leave(&connection("ada", 2), LeaveReason::Gone, at(5000));
-        assert_eq!(settled(&mut presence, 6000), "-ada");
-        assert!(presence.is_settled() && presence.connected_weight + presence.shown_weight == 0);
+        assert_eq!(flushed(&mut presence, 6000), "-ada");
+        assert!(presence.is_flushed() && presence.connected_weight + presence.shown_weight == 0);
     }
 
     #[test]
@@ -255,10 +261,10 @@ mod tests {
             Some(3)
         );
         presence.join(connection("ada", 1), "old".into(), true, at(1500));
-        assert_eq!(settled(&mut presence, 3000), "");
+        assert_eq!(flushed(&mut presence, 3000), "");
         presence.join(connection("ada", 2), "new".into(), true, at(3000));
         presence.join(connection("bob", 3), "new".into(), true, at(3000));
-        assert_eq!(settled(&mut presence, 4999), "");
-        assert_eq!(settled(&mut presence, 5000), "-cy");
+        assert_eq!(flushed(&mut presence, 4999), "");
+        assert_eq!(flushed(&mut presence, 5000), "-cy");
     }
 }

@@ -1,11 +1,11 @@
-//! The feed of one instance of a bird: puts its events, its followers' beginnings and its changes of
-//! presence into one order, and passes them to a *subscription* for each nest that has followers.
+//! The feed of one instance of a bird: puts its events, the joins of its followers and its changes of presence into
+//! one order, and passes them to a *subscription* for each nest that has followers.
 //!
 //! - `subscription`: the followers of one nest, and the records that they get.
 //! - `held`: the steps that wait for a commit. `table`: all feeds of a nest.
-//! - `attendance`: who is there, for a bird that expects users.
+//! - `watcher`: tells a bird that expects users which of them are connected.
 //!
-//! The way of an event:
+//! The path of an event:
 //!
 //! 1. `Feed::publish` encodes it into a *record*.
 //! 2. For a durable bird, the record waits until its turn is committed, and so does everything
@@ -13,19 +13,18 @@
 //! 3. Each subscription queues it in its pull server, or passes it to this nest's replica.
 //! 4. The follower's nest pulls a batch, and hands it to its replicas, which wake their followers.
 //!
-//! Only the publisher opens and closes subscriptions, so two nests can't disagree about one. It
-//! closes one whose queue is full. It closes all if an event is refused, or if the bird ends,
-//! merges a state or rechecks its followers. Every version understands that, and repeats its
-//! followers' calls.
+//! Only the publisher opens and closes subscriptions, so two nests can't disagree about one. It closes one whose
+//! queue is full. It closes all if an event is refused, or if the bird ends, merges a state or rechecks its
+//! followers. The follower's nest then repeats its followers' calls, which works with every version of Flock.
 //!
 //! A private record goes only to the subscriptions that have had a follower with a user, so a nest
 //! of an older version gets none. The follower's nest skips the records for other users before
 //! anything decodes them.
 
-pub(crate) mod attendance;
 pub(crate) mod held;
 mod subscription;
 pub(super) mod table;
+pub(crate) mod watcher;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -40,9 +39,9 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::feeds::presence::{Connection, LeaveReason, PresenceList};
-use crate::feeds::publisher::attendance::Watcher;
-use crate::feeds::publisher::held::{HeldSteps, Hold};
+use crate::feeds::publisher::held::{HeldSteps, Precondition};
 use crate::feeds::publisher::subscription::{Sink, Subscription};
+use crate::feeds::publisher::watcher::Watcher;
 use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Change, Content, Record, Signal};
 use crate::feeds::replica::Replica;
@@ -51,8 +50,9 @@ use crate::feeds::wire::{
 };
 use crate::runtime::{lock, tasks};
 
-/// Names that a feed inherits at a greater age come from a rival instance, and are news to its bird.
-const SUCCEEDS_WITHIN: Duration = Duration::from_secs(10);
+/// A presence list that a returning follower brings within this time comes from the bird's previous instance. One
+/// that comes later is from a rival, so the bird is told of its names as joins.
+const HANDOVER_WINDOW: Duration = Duration::from_secs(10);
 
 /// Tells the bird about a change of presence.
 pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
@@ -81,16 +81,18 @@ pub(crate) struct Publisher {
 struct State {
     subscriptions: Vec<Subscription>,
     presence: PresenceList,
-    /// A task works them off.
+    /// While there are any, a task runs `release_held`.
     held: HeldSteps,
     listener: Option<Listener>,
     watcher: Watcher,
     /// Keeps the bird awake while it has followers.
     awake: Option<Arc<AtomicBool>>,
+    /// Set once the commit of a turn has failed. From then on, only `Step::Close` is applied.
     is_undone: bool,
     is_closed: bool,
 }
 
+/// An operation on a feed. Steps are applied in the order in which they were submitted.
 pub(crate) enum Step {
     Publish(Record),
     Join(Box<Join>),
@@ -98,12 +100,12 @@ pub(crate) enum Step {
     Restart,
     /// Like `Restart`, but nobody is present until that snapshot has admitted them.
     Recheck,
-    /// Tells how many records a subscription has got.
+    /// Reports how many records a subscription has been sent.
     Locate {
         subscription: u64,
         to: oneshot::Sender<u64>,
     },
-    /// Follows the end of the instance.
+    /// Closes all subscriptions, because the instance has ended.
     Close {
         is_stopped: bool,
     },
@@ -118,7 +120,7 @@ pub(crate) struct Join {
     pub(super) presence: Option<Presence>,
     /// Whether the snapshot may still refuse the follower. It is then present only once it is
     /// [admitted](Publisher::admit).
-    pub(super) is_on_trial: bool,
+    pub(super) is_provisional: bool,
     pub(super) inherited: Option<Inherited>,
     pub(super) extras: Option<Extras>,
     pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
@@ -127,16 +129,17 @@ pub(crate) struct Join {
 pub(super) struct Joined {
     pub(super) subscription: u64,
     pub(super) session: Option<Session>,
-    /// Set if the follower is on trial, and is to be present.
-    arrival: Option<Arrival>,
+    /// Set if the follower is provisional, and will become present when it is admitted.
+    pending_presence: Option<PendingPresence>,
 }
 
 /// A follower that has a subscription, and is about to become present.
-struct Arrival {
+struct PendingPresence {
     join_id: u64,
     presence: Presence,
     is_return: bool,
-    /// A follower that has lagged still has its old place, so the limits don't apply to it.
+    /// Whether the follower still has its old entry in the subscription, as it does after it has lagged. The limits
+    /// don't apply to it then.
     has_slot: bool,
 }
 
@@ -203,20 +206,24 @@ impl Publisher {
         lock(&self.state).listener = Some(listener);
     }
 
-    /// Takes a step after all earlier ones, and after what `hold` returns, if anything.
-    pub(crate) fn take(self: &Arc<Self>, step: Step, hold: impl FnOnce() -> Option<Hold>) {
+    /// Applies a step after all earlier ones. If `precondition` returns one, the step also waits for that.
+    pub(crate) fn take(
+        self: &Arc<Self>,
+        step: Step,
+        precondition: impl FnOnce() -> Option<Precondition>,
+    ) {
         let mut state = lock(&self.state);
-        let is_unheard = matches!(&step, Step::Publish(record) if !state.is_wanted(record));
+        let has_no_receiver = matches!(&step, Step::Publish(record) if !state.is_wanted(record));
         let is_void = state.is_undone && !matches!(step, Step::Close { .. });
-        if state.is_closed || is_void || (is_unheard && state.held.is_empty()) {
+        if state.is_closed || is_void || (has_no_receiver && state.held.is_empty()) {
             return;
         }
-        let hold = hold();
+        let precondition = precondition();
         let is_first = state.held.is_empty();
-        if hold.is_none() && is_first {
+        if precondition.is_none() && is_first {
             return self.apply(&mut state, step);
         }
-        state.held.push(step, hold);
+        state.held.push(step, precondition);
         drop(state);
         if is_first && let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(tasks::erased(self.clone().release_held()));
@@ -233,7 +240,7 @@ impl Publisher {
     }
 
     /// Publishes a signal at once, if its sender is a follower on this nest (`None`) or another one.
-    pub(super) fn pass_on(self: &Arc<Self>, nest: Option<NestId>, signal: Signal) {
+    pub(super) fn forward_signal(self: &Arc<Self>, nest: Option<NestId>, signal: Signal) {
         let state = &mut *lock(&self.state);
         let (subscription, join_id) = signal.from;
         let own = state
@@ -247,16 +254,17 @@ impl Publisher {
 
     async fn release_held(self: Arc<Self>) {
         loop {
-            let verdict = lock(&self.state).held.take_first_verdict();
-            let verdict = match verdict {
-                Some(verdict) => verdict.await,
+            let should_apply = lock(&self.state).held.take_first_condition();
+            let should_apply = match should_apply {
+                Some(should_apply) => should_apply.await,
                 None => Ok(true),
             };
             let mut state = lock(&self.state);
             let Some(step) = state.held.pop() else { return };
-            // A turn that is lost ends the instance, and no later event may follow the gap.
-            state.is_undone |= verdict.is_err();
-            if (!state.is_undone && verdict == Ok(true)) || matches!(step, Step::Close { .. }) {
+            // A failed commit ends the instance. Later events are dropped, too, so that followers see no gap.
+            state.is_undone |= should_apply.is_err();
+            if (!state.is_undone && should_apply == Ok(true)) || matches!(step, Step::Close { .. })
+            {
                 self.apply(&mut state, step);
             }
             if state.held.is_empty() {
@@ -311,7 +319,7 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, join_id, replaces, presence, is_on_trial, inherited, extras, joined } =
+        let Join { nest, join_id, replaces, presence, is_provisional, inherited, extras, joined } =
             join;
         if joined.is_closed() {
             return;
@@ -323,7 +331,7 @@ impl Publisher {
         if let Some((_, list)) = inherited.filter(|(feed, _)| *feed != self.id) {
             let is_valid = |name: &str, value: &[u8]| self.check_presence(name, value).is_ok();
             if let Some(change) = state.presence.inherit(&list, is_valid, now) {
-                if now.since(self.opened) > SUCCEEDS_WITHIN {
+                if now.since(self.opened) > HANDOVER_WINDOW {
                     state.listener.iter().for_each(|tell| tell(&change));
                 }
                 self.broadcast(state, &Record::new(Content::Presence(change)));
@@ -348,51 +356,57 @@ impl Publisher {
             let subscription = &mut state.subscriptions[at];
             extras.into_iter().for_each(|extras| subscription.grant(extras));
             let is_return = replaces.is_some();
-            let mut arrival =
-                presence.map(|presence| Arrival { join_id, presence, is_return, has_slot });
-            let connection = arrival
-                .take_if(|_| !is_on_trial)
-                .map(|arrival| arrival.connect(subscription.id, &mut state.presence, now));
+            let mut pending_presence =
+                presence.map(|presence| PendingPresence { join_id, presence, is_return, has_slot });
+            let connection =
+                pending_presence.take_if(|_| !is_provisional).map(|pending_presence| {
+                    pending_presence.connect(subscription.id, &mut state.presence, now)
+                });
             subscription.followers.insert(join_id, connection);
             subscription.send(plane, Item::Joined(join_id));
             Joined {
                 subscription: subscription.id,
                 session: subscription.server().map(|server| server.session),
-                arrival,
+                pending_presence,
             }
         });
         self.note_changes(state);
         let _ = joined.send(outcome);
     }
 
-    /// Makes a follower present that has passed its trial, unless it has lost its subscription since.
+    /// Makes a provisional follower present after its snapshot has accepted it, unless it has lost its subscription
+    /// since.
     pub(super) fn admit(self: &Arc<Self>, joined: &mut Joined) -> Result<(), Refusal> {
-        let Some(arrival) = joined.arrival.take() else { return Ok(()) };
+        let Some(pending_presence) = joined.pending_presence.take() else { return Ok(()) };
         let state = &mut *lock(&self.state);
         let subscription =
             state.subscriptions.iter_mut().find(|candidate| candidate.id == joined.subscription);
-        let Some(slot) =
-            subscription.and_then(|subscription| subscription.followers.get_mut(&arrival.join_id))
+        let Some(slot) = subscription
+            .and_then(|subscription| subscription.followers.get_mut(&pending_presence.join_id))
         else {
             return Ok(());
         };
-        let Presence { name, value, .. } = &arrival.presence;
-        if !arrival.has_slot && !state.presence.has_room(name, value) {
+        let Presence { name, value, .. } = &pending_presence.presence;
+        if !pending_presence.has_slot && !state.presence.has_room(name, value) {
             return Err(Refusal::TooManyPresent);
         }
-        *slot = Some(arrival.connect(joined.subscription, &mut state.presence, self.plane().now()));
+        *slot = Some(pending_presence.connect(
+            joined.subscription,
+            &mut state.presence,
+            self.plane().now(),
+        ));
         self.note_changes(state);
         Ok(())
     }
 
     /// Stops keeping a name for a returning follower that was refused.
-    pub(super) fn give_up_on(&self, name: &str) {
-        lock(&self.state).presence.give_up_on(name);
+    pub(super) fn stop_waiting_for(&self, name: &str) {
+        lock(&self.state).presence.stop_waiting_for(name);
     }
 
-    /// Gives a refused follower on another nest a subscription of its own, which ends where it begins.
-    /// So the follower gets its snapshot, and neither an event nor a name.
-    pub(super) fn turn_away(&self, nest: NestId, join_id: u64) -> Session {
+    /// Refuses a follower whose nest can't decode a refusal. The follower gets a subscription of its own, which is
+    /// stopped at once. So it receives its snapshot, but no event and no presence list.
+    pub(super) fn refuse_old_nest(&self, nest: NestId, join_id: u64) -> Session {
         let feeds = Feeds::of(self.plane());
         let id = feeds.fresh_number();
         let server = feeds.servers.open_subscription(self.plane(), nest, id);
@@ -410,8 +424,8 @@ impl Publisher {
         let id = feeds.fresh_number();
         lock(&feeds.publishers.by_subscription).insert(id, self.clone());
         let sink = match nest {
-            Some(nest) => Sink::Elsewhere(feeds.servers.open_subscription(plane, nest, id)),
-            None => Sink::Here(Replica::new(plane, id, None, feeds.clients.ended_here.clone())),
+            Some(nest) => Sink::Remote(feeds.servers.open_subscription(plane, nest, id)),
+            None => Sink::Local(Replica::new(plane, id, None, feeds.clients.ended_here.clone())),
         };
         let subscription = Subscription::new(id, sink);
         subscription.send(plane, Item::Opened(self.id, state.presence.list()));
@@ -458,19 +472,19 @@ impl Publisher {
 
     /// Schedules the next batch of presence, or lets a bird without followers become idle.
     fn note_changes(self: &Arc<Self>, state: &mut State) {
-        if !state.presence.is_settled() && !self.plane().is_closed() {
-            let mut unsettled = lock(&Feeds::of(self.plane()).publishers.unsettled);
-            unsettled.entry(self.id.1).or_insert_with(|| self.clone());
+        if !state.presence.is_flushed() && !self.plane().is_closed() {
+            let mut unflushed = lock(&Feeds::of(self.plane()).publishers.unflushed);
+            unflushed.entry(self.id.1).or_insert_with(|| self.clone());
         } else if state.subscriptions.is_empty() {
             state.awake = None;
         }
     }
 
-    fn settle_presence(self: &Arc<Self>, now: Time) {
+    fn flush_presence(self: &Arc<Self>, now: Time) {
         let state = &mut *lock(&self.state);
-        let change = state.presence.settle(now);
+        let change = state.presence.flush(now);
         state.watcher.wake();
-        if let Some(news) = state.presence.news_for_bird(change.as_ref(), now) {
+        if let Some(news) = state.presence.change_for_bird(change.as_ref(), now) {
             state.listener.iter().for_each(|tell| tell(&news));
         }
         if let Some(change) = change {
@@ -480,7 +494,7 @@ impl Publisher {
     }
 }
 
-impl Arrival {
+impl PendingPresence {
     fn connect(self, subscription: u64, list: &mut PresenceList, now: Time) -> Box<Connection> {
         let Presence { name, value, since } = self.presence;
         let follower = (subscription, self.join_id);

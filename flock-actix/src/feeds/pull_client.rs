@@ -16,14 +16,15 @@ use tokio::time::sleep;
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::error::CallError;
-use crate::feeds::pull_server::{HOLD_FOR, PULL_WITHIN};
+use crate::feeds::pull_server::{LONG_POLL_TIME, PULL_WITHIN};
 use crate::feeds::replica::{EndedFollowers, Replica};
 use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
 use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
 
-/// The deadline of one call. The other nest holds a pull for a part of that time.
-const ANSWER_WITHIN: Duration = HOLD_FOR.saturating_mul(4);
+/// The deadline of one call. A pull is a long poll, which the other nest may leave unanswered for a part of that
+/// time.
+const ANSWER_WITHIN: Duration = LONG_POLL_TIME.saturating_mul(4);
 
 /// The pause before a failed call is repeated, and in which ended followers are collected.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -115,7 +116,7 @@ impl PullClient {
             match plane.call_service(self.session.0, id, &body, ANSWER_WITHIN).await {
                 Ok(answer) => return Some(answer),
                 Err(CallError::NotDecodable(_)) => return None,
-                Err(_) if plane.now().since(begun) > PULL_WITHIN + HOLD_FOR => return None,
+                Err(_) if plane.now().since(begun) > PULL_WITHIN + LONG_POLL_TIME => return None,
                 Err(_) => sleep(PAUSE).await,
             }
         }

@@ -27,13 +27,13 @@ use crate::feeds::wire::{
 use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
 
-/// A batch is full at this weight. Each subscription may add [`SHARE`] to it before the next has
-/// its turn.
-const BATCH: usize = 256 << 10;
-const SHARE: usize = 32 << 10;
+/// A batch is full at this weight. Each subscription may add [`MAX_PER_SUBSCRIPTION`] to it before the next
+/// subscription is served.
+const MAX_BATCH: usize = 256 << 10;
+const MAX_PER_SUBSCRIPTION: usize = 32 << 10;
 
-/// A pull is answered after this time even if there is nothing to send.
-pub(super) const HOLD_FOR: Duration = Duration::from_secs(1);
+/// A pull is a long poll. It is answered after this time even if there is nothing to send.
+pub(super) const LONG_POLL_TIME: Duration = Duration::from_secs(1);
 
 /// A session ends if its nest doesn't pull for this long.
 pub(super) const PULL_WITHIN: Duration = Duration::from_secs(10);
@@ -106,7 +106,8 @@ impl PullServer {
         } else if number.wrapping_add(1) == state.sent && !state.last.is_empty() {
             reply.send(Ok(state.last.clone()));
         } else {
-            // The other nest has lost its place. The next sweep closes the subscriptions.
+            // The other nest asks for a batch that is neither the next nor the last. The next sweep closes the
+            // subscriptions.
             state.is_closed = true;
             end_session(reply);
         }
@@ -131,12 +132,12 @@ impl State {
 
     fn next_batch(&mut self) -> Batch {
         let (mut batch, mut total) = (Batch::new(), 0);
-        while total < BATCH
+        while total < MAX_BATCH
             && let Some(subscription) = self.ready.pop_front()
             && let Some(queue) = self.queues.get_mut(&subscription)
         {
             let (mut items, mut share) = (Vec::new(), 0);
-            while share < SHARE
+            while share < MAX_PER_SUBSCRIPTION
                 && let Some(item) = queue.items.pop_front()
             {
                 share += weight(&item);
@@ -160,7 +161,7 @@ impl State {
     /// its followers.
     fn check(&mut self, view: &View, now: Time) -> Option<LeaveReason> {
         let waited = now.since(self.pulled);
-        let is_due = self.pull.is_some() && waited >= HOLD_FOR;
+        let is_due = self.pull.is_some() && waited >= LONG_POLL_TIME;
         if self.peer.is_gone(view, now) {
             return Some(LeaveReason::Gone);
         }
@@ -248,7 +249,7 @@ impl PullServers {
             }
             SIGNAL if let Ok(SendSignal(session, signal)) = codec::decode(body) => {
                 if plane.members.is_me(session.0) {
-                    Feeds::of(plane).publishers.pass_on(Some(origin), signal);
+                    Feeds::of(plane).publishers.forward_signal(Some(origin), signal);
                 }
                 reply.send(wire::encode(&()));
             }

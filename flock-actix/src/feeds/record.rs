@@ -50,7 +50,7 @@ pub(crate) struct LogItem {
     pub(crate) value: Option<Bytes>,
 }
 
-/// What one socket tells the others, past the bird.
+/// A message from one WebSocket to the others of its bird. It doesn't pass through the bird's mailbox.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Signal {
     /// The sender's subscription and join id.

@@ -1,8 +1,8 @@
-//! This nest's end of a subscription: the presence list, and one ring of records for all followers
-//! of the bird.
+//! This nest's end of a subscription: the presence list, and one ring buffer of records for all followers of the
+//! bird.
 //!
-//! A follower has only a position in the ring. A record stays until the last follower has read it,
-//! or until the ring is too heavy. The followers that still needed it then get a new snapshot.
+//! A follower has only a position in the ring. A record stays until the last follower has read it, or until the
+//! ring exceeds its size limit. The followers that still needed it then get a new snapshot.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};
@@ -39,7 +39,7 @@ struct State {
     ring: Ring,
     slots: Slab<Slot>,
     /// How many slots have a waker.
-    sleepers: usize,
+    waker_count: usize,
     is_closed: bool,
     is_stopped: bool,
 }
@@ -113,7 +113,7 @@ impl Replica {
             list: None,
             ring: Ring { records: VecDeque::new(), first: 0, at_end: 0, backlog },
             slots: Slab::new(),
-            sleepers: 0,
+            waker_count: 0,
             is_closed: false,
             is_stopped: false,
         });
@@ -200,10 +200,11 @@ impl State {
     }
 
     fn take_wakers(&mut self) -> Vec<Waker> {
-        let sleepers = std::mem::take(&mut self.sleepers);
-        let mut wakers = Vec::with_capacity(sleepers);
-        wakers
-            .extend(self.slots.iter_mut().filter_map(|(_, slot)| slot.waker.take()).take(sleepers));
+        let waker_count = std::mem::take(&mut self.waker_count);
+        let mut wakers = Vec::with_capacity(waker_count);
+        wakers.extend(
+            self.slots.iter_mut().filter_map(|(_, slot)| slot.waker.take()).take(waker_count),
+        );
         wakers
     }
 }
@@ -219,7 +220,7 @@ pub(super) struct Cursor {
 
 /// Why a cursor has no further record.
 #[derive(PartialEq, Eq)]
-pub(super) enum Over {
+pub(super) enum CursorEnd {
     Closed,
     Lagged,
 }
@@ -256,11 +257,11 @@ impl Cursor {
         &mut self,
         waker: &Waker,
         take: impl FnOnce(&Record) -> T,
-    ) -> Poll<Result<T, Over>> {
+    ) -> Poll<Result<T, CursorEnd>> {
         let state = &mut *lock(&self.replica.state);
         let ring = &mut state.ring;
         let Some(at) = self.position.checked_sub(ring.first) else {
-            return Poll::Ready(Err(Over::Lagged));
+            return Poll::Ready(Err(CursorEnd::Lagged));
         };
         if let Some((record, readers)) = ring.records.get_mut(at as usize) {
             let taken = take(record);
@@ -273,11 +274,11 @@ impl Cursor {
             return Poll::Ready(Ok(taken));
         }
         if state.is_closed {
-            return Poll::Ready(Err(Over::Closed));
+            return Poll::Ready(Err(CursorEnd::Closed));
         }
         match &mut state.slots[self.slot].waker {
             Some(known) => known.clone_from(waker),
-            none => (*none, state.sleepers) = (Some(waker.clone()), state.sleepers + 1),
+            none => (*none, state.waker_count) = (Some(waker.clone()), state.waker_count + 1),
         }
         Poll::Pending
     }
@@ -287,7 +288,7 @@ impl Drop for Cursor {
     fn drop(&mut self) {
         let mut state = lock(&self.replica.state);
         let slot = state.slots.remove(self.slot);
-        state.sleepers -= usize::from(slot.waker.is_some());
+        state.waker_count -= usize::from(slot.waker.is_some());
         state.ring.readers(self.position).into_iter().for_each(|readers| *readers -= 1);
         state.ring.trim();
         let is_open = !state.is_closed;

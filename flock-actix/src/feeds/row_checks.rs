@@ -12,12 +12,12 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::NEVER_STARTS;
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
-use crate::durable::storage::trust::Epoch;
+use crate::durable::storage::read_lease::Epoch;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::runtime::lock;
 
-/// The pause between two rounds of checks while this nest is in doubt, or the store fails.
+/// The pause between two passes over the birds. They repeat while a rival may be running, or the store fails.
 const PAUSE: Duration = Duration::from_secs(2);
 
 const CHECKS_AT_ONCE: usize = 256;
@@ -27,14 +27,15 @@ pub(super) struct RowChecks(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The epoch of trust in which all followed birds have seen their rows.
+    /// The epoch in which all followed birds last checked their rows. A new epoch begins whenever a rival may have
+    /// run without this nest's knowledge.
     checked: Option<Epoch>,
     next_round: Time,
 }
 
 impl RowChecks {
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, storage: &Storage, now: Time) {
-        let (epoch, mut state) = (storage.client.trust.epoch(now), lock(&self.0));
+        let (epoch, mut state) = (storage.client.read_lease.epoch(now), lock(&self.0));
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;
         }

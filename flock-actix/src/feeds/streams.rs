@@ -13,9 +13,9 @@ use crate::runtime::lock;
 pub(crate) struct Streams {
     must_end: AtomicBool,
     wakers: Mutex<Slab<Waker>>,
-    pub(crate) open_sockets: Headcount,
+    pub(crate) open_sockets: SocketCounter,
     /// The sockets that run the commands of a client that has left.
-    pub(crate) finishing_sockets: Headcount,
+    pub(crate) finishing_sockets: SocketCounter,
 }
 
 impl Streams {
@@ -31,7 +31,8 @@ impl Streams {
     }
 }
 
-/// One stream's entry. Not a `Notify`, which would take a lock of the whole nest for each event of each stream.
+/// Tells one stream when it must end. This isn't a `Notify`, which would take a lock of the whole nest for each
+/// event of each stream.
 pub(crate) struct StreamEnd {
     streams: Arc<Streams>,
     /// The key of its waker, and a copy of that.
@@ -65,19 +66,20 @@ impl Drop for StreamEnd {
     }
 }
 
+/// Counts sockets, and lets a shutdown wait until there are none.
 #[derive(Default)]
-pub(crate) struct Headcount(watch::Sender<()>);
+pub(crate) struct SocketCounter(watch::Sender<()>);
 
-/// Is counted until it is dropped.
+/// A socket is counted until this is dropped.
 #[cfg(feature = "ws")]
-pub(crate) struct Counted {
+pub(crate) struct SocketGuard {
     _receiver: watch::Receiver<()>,
 }
 
-impl Headcount {
+impl SocketCounter {
     #[cfg(feature = "ws")]
-    pub(crate) fn enter(&self) -> Counted {
-        Counted { _receiver: self.0.subscribe() }
+    pub(crate) fn enter(&self) -> SocketGuard {
+        SocketGuard { _receiver: self.0.subscribe() }
     }
 
     #[cfg(feature = "metrics")]

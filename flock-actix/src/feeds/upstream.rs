@@ -1,4 +1,5 @@
-//! What a socket's follower asks of its feed after it has begun: how far the feed is, and to pass a signal on.
+//! The requests that a WebSocket's follower makes after it has joined: for the feed's current position, and to
+//! forward a signal.
 
 use std::time::Duration;
 
@@ -16,17 +17,17 @@ use crate::runtime::tasks::BoxFuture;
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// A place in a feed. It holds for one cursor.
+/// A position in a feed. It is valid only for the cursor with this join id.
 #[derive(Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct FeedPosition {
     join_id: u64,
     position: u64,
 }
 
 impl Reader {
-    /// Finds the place behind all events that the bird has published until now. Never resolves if the follower
+    /// Finds the position after all events that the bird has published until now. Never resolves if the follower
     /// gets a new snapshot or its end instead.
-    pub(crate) fn locate(&self) -> BoxFuture<'static, Place> {
+    pub(crate) fn locate(&self) -> BoxFuture<'static, FeedPosition> {
         let Some(cursor) = self.cursor() else { return Box::pin(std::future::pending()) };
         let (subscription, join_id) = cursor.id();
         let plane = self.plane().clone();
@@ -38,17 +39,17 @@ impl Reader {
             loop {
                 let info = CallInfo::new(plane.me(), species, LOCATE);
                 match plane.call_encoded(locate.bird.as_str(), info, &call, ANSWER_WITHIN).await {
-                    Ok(Some(position)) => return Place { join_id, position },
+                    Ok(Some(position)) => return FeedPosition { join_id, position },
                     Ok(None) | Err(_) => sleep(PAUSE).await,
                 }
             }
         })
     }
 
-    /// Whether the follower has read all records before this place.
-    pub(crate) fn has_reached(&self, place: Place) -> bool {
+    /// Whether the follower has read all records before this position.
+    pub(crate) fn has_reached(&self, target: FeedPosition) -> bool {
         self.cursor().is_some_and(|cursor| {
-            cursor.join_id == place.join_id && cursor.position() >= place.position
+            cursor.join_id == target.join_id && cursor.position() >= target.position
         })
     }
 
@@ -61,7 +62,7 @@ impl Reader {
         let plane = self.plane().clone();
         Some(Box::pin(async move {
             match session {
-                None => Feeds::of(&plane).publishers.pass_on(None, signal),
+                None => Feeds::of(&plane).publishers.forward_signal(None, signal),
                 Some(session) => {
                     let Ok(call) = wire::encode(&SendSignal(session, signal)) else { return };
                     let _ = plane.call_service::<()>(session.0, SIGNAL, &call, ANSWER_WITHIN).await;

@@ -81,7 +81,7 @@ pub(crate) struct Granted {
 /// A log at the moment of a snapshot. The items from `end` on come as records.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct LogExtent {
-    /// Tells the log from that of an earlier bird with the same name.
+    /// Distinguishes the log from that of an earlier bird with the same name.
     pub(crate) id: u64,
     pub(crate) first: u64,
     pub(crate) end: u64,
@@ -175,8 +175,8 @@ impl Item {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
 
-/// Asks how many records a subscription has got once all events until now have gone out. The answer is `None` if
-/// the bird's instance doesn't have that subscription.
+/// Asks how many records a subscription has been sent, once all events that were published before this call have
+/// gone out. The answer is `None` if the bird's instance doesn't have that subscription.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Locate {
     pub(super) bird: BirdName,

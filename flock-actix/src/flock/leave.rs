@@ -3,13 +3,13 @@
 //! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
 //! running even if that caller stops waiting, and all callers get the same outcome.
 //!
-//! Birds that stay awake unused go to sleep first. Then:
+//! Birds that are unused, and awake only because of `stay_awake`, go to sleep first. Then:
 //!
 //! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
 //! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
 //!    remaining birds then get up to a second to end.
-//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can
-//!    still forward the calls that reach it late, and the rest of raised mailboxes.
+//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can still forward the
+//!    calls that reach it late, and the remaining messages of mailboxes that `set_mailbox_capacity` has enlarged.
 //! 4. It stops its threads once all peers have closed their connections, or after a second.
 
 use std::sync::{Arc, OnceLock};
@@ -105,19 +105,19 @@ impl NestParts {
         let began = Instant::now();
         let lost_before = self.plane.losses.lost_casts();
         let backlogs_before = self.plane.backlogs.finished();
-        self.dismiss_unused_birds().await;
+        self.put_unused_birds_to_sleep().await;
         if let Some(storage) = &self.storage {
             // The rest of the time is for the birds' calls, their last commits and their moves.
             storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
         }
-        self.hand_over_rates().await;
+        self.store_job_rates().await;
         self.plane.recipients.member_calls.drain(&self.plane).await;
         self.plane.recipients.peers.flush(&self.plane).await;
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
         let Answer::Left { left_behind } = answer else { return Err(RequestError::Leaving) };
         self.plane.shutdown.note_left();
         // An attempt may have been on the way to its thread when the leave began.
-        self.hand_over_rates().await;
+        self.store_job_rates().await;
         if let Some(storage) = self.storage.clone().filter(|_| left_behind.is_empty()) {
             // Not on the control thread, because a store may be a user's code.
             let _ = self.threads.executors.at(None).spawn(orphans::note_clean_leave(storage)).await;
@@ -148,8 +148,8 @@ impl NestParts {
         Ok(Departure { left_behind, cut_off })
     }
 
-    /// Returns whether the peers have read the raised mailboxes that this leave has sent. That can take
-    /// seconds, and closing a link discards what its buffers hold.
+    /// Waits until the peers have read the messages that this leave has forwarded from enlarged mailboxes, and
+    /// returns whether they have. That can take seconds, and closing a link discards what its buffers hold.
     async fn hand_over_backlogs(&self, finished_before: usize) -> bool {
         let plane = &self.plane;
         let Some(links) = self.links.upgrade() else { return true };
@@ -171,23 +171,25 @@ impl NestParts {
         is_confirmed
     }
 
-    /// Calls to the busy birds would otherwise wait until the nests have listed all the unused ones to each other.
-    async fn dismiss_unused_birds(&self) {
+    /// Puts the unused birds to sleep before the others move. Otherwise calls to the busy birds would wait until the
+    /// nests have exchanged the records of all the unused ones.
+    async fn put_unused_birds_to_sleep(&self) {
         let plane = &self.plane;
         if plane.settings.stays_awake {
             let dismissed = async {
-                plane.memory.dismiss(NOT_WORTH_A_MOVE, 0, plane.wall).await;
+                plane.memory.evict_unused(NOT_WORTH_A_MOVE, 0, plane.wall).await;
                 // The core removes an idle bird's record only while this nest owns the name. The next owner
                 // would take the bird for a lost one.
                 plane.memory.idle_ends.reported().await;
             };
             // The rest sleep when they are told to move.
-            let _ = tokio::time::timeout(plane.settings.time_to_dismiss(), dismissed).await;
+            let _ = tokio::time::timeout(plane.settings.time_to_evict(), dismissed).await;
         }
     }
 
-    /// Stores when this nest's attempts have begun. A store that fails doesn't delay the leave.
-    async fn hand_over_rates(&self) {
+    /// Stores when this nest has begun its attempts at jobs, so that rate limits still count them after it has left.
+    /// A store that fails doesn't delay the leave.
+    async fn store_job_rates(&self) {
         let Some(storage) = &self.storage else { return };
         for slots in storage.jobs.types() {
             if let Some(journal) = &slots.journal

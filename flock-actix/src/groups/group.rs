@@ -29,6 +29,7 @@ pub struct Group<M> {
     message: PhantomData<fn(M)>,
 }
 
+/// # Groups of actors
 impl Flock {
     /// Returns a handle to the [group](crate::groups) with this name. This method sends nothing.
     ///

@@ -67,8 +67,8 @@ fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option
     if let Err(why) = access.hosts.check_host(request) {
         return Some(error(StatusCode::MISDIRECTED_REQUEST, why));
     }
-    // Browsers send `Origin` for the page's own scripts, too. Behind a proxy that replaces `Host`,
-    // refusing these would leave nothing that could show the refusal.
+    // Only the API checks `Origin`. Browsers send it for the page's own scripts, too. Behind a proxy that replaces
+    // `Host`, those would be refused, and the page couldn't show the error.
     if is_api && let Err(why) = access.hosts.check_origin(request) {
         return Some(error(StatusCode::FORBIDDEN, why));
     }

@@ -12,9 +12,9 @@ use crate::durable::retry::Remedy;
 use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::error::RequestError;
 use crate::http::{Context, ErrorKind, access, error};
-use crate::inspector::{Absent, Inspector, Query};
-use crate::repair::remedy::Selection;
+use crate::inspector::{Inspector, NoAnswer, Query};
 use crate::repair::restore::request::Refusal;
+use crate::repair::retry_or_drop::Selection;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
 use crate::runtime::tasks;
@@ -52,7 +52,7 @@ struct Body {
     /// tools round large numbers.
     to: Option<String>,
     number: Option<String>,
-    /// Lets a deletion or an erasure take effect once.
+    /// The idempotency key of a deletion or an erasure.
     key: Option<String>,
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn respond(
     if let Some(refusal) = refuse(&context, &request) {
         return refusal;
     }
-    to_the_end(async move {
+    run_to_completion(async move {
         let action = request.match_info().query("action");
         match perform(&context.inspector, &request, &body).await {
             Err(why) => error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
@@ -123,7 +123,7 @@ async fn perform(
         "retry" | "drop" => {
             let which: Selection = serde_json::from_slice(body)?;
             let remedy = if action == "retry" { Remedy::Retry } else { Remedy::Drop };
-            logged(treat(inspector, remedy, &which).await, &which.words())
+            logged(retry_or_drop(inspector, remedy, &which).await, &which.words())
         }
         "restart" => {
             let Restart { name, job } = serde_json::from_slice(body)?;
@@ -142,7 +142,7 @@ async fn perform(
     }
 }
 
-/// The response to a request that may change nothing.
+/// Returns the error response if this request isn't allowed to change anything.
 pub(super) fn refuse(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
     if context.site.access.token.is_none() {
         let why = "the API is read-only; set a token with `Builder::http_token`";
@@ -156,7 +156,7 @@ pub(super) fn refuse(context: &Context, request: &HttpRequest) -> Option<HttpRes
 }
 
 /// Runs an action in a separate task, so that its result is logged even if the client disconnects.
-pub(super) async fn to_the_end(
+pub(super) async fn run_to_completion(
     action: impl Future<Output = HttpResponse> + 'static,
 ) -> HttpResponse {
     let closed = |_| error(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down");
@@ -199,8 +199,8 @@ async fn act(
             let done = inspector.pause_jobs(name.clone(), action == "pause-jobs").await;
             return done.map(|()| DONE).map_err(refused);
         }
-        "drain" => return weigh(inspector, name, Query::Drain).await,
-        "undrain" => return weigh(inspector, name, Query::Undrain).await,
+        "drain" => return drain_or_undrain(inspector, name, Query::Drain).await,
+        "undrain" => return drain_or_undrain(inspector, name, Query::Undrain).await,
         _ => {
             return Err((StatusCode::NOT_FOUND, format!("POST one of: {}", NAMES.join(", "))));
         }
@@ -243,12 +243,13 @@ pub(super) fn refusal(error: RequestError) -> (StatusCode, String) {
     (status, format!("{error}{}", cause.unwrap_or_default()))
 }
 
-async fn treat(inspector: &Inspector, remedy: Remedy, selection: &Selection) -> Outcome {
+async fn retry_or_drop(inspector: &Inspector, remedy: Remedy, selection: &Selection) -> Outcome {
     if selection.words().iter().all(Option::is_none) && !selection.all {
         let why = "the body is invalid: name a `bird`, `species`, `kind` or `work`, or set `all`";
         return Err((StatusCode::BAD_REQUEST, why.into()));
     }
-    let (changed, done) = inspector.treat(remedy, selection.clone()).await.map_err(refusal)?;
+    let (changed, done) =
+        inspector.retry_or_drop(remedy, selection.clone()).await.map_err(refusal)?;
     Ok(Done { done, changed: Some(changed), ..DONE })
 }
 
@@ -273,7 +274,7 @@ async fn stop(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
     Ok(Done { deleted_reminders: names, ..DONE })
 }
 
-async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
+async fn drain_or_undrain(inspector: &Inspector, name: &str, query: Query) -> Outcome {
     let view = inspector.flock.plane().view();
     let Some(nest) = view.members().iter().find(|member| member.name.as_str() == name) else {
         return Err((StatusCode::NOT_FOUND, "no nest of this name is alive".to_owned()));
@@ -287,7 +288,7 @@ async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
     }
     match inspector.ask::<Result<(), String>>(nest.id, query).await {
         Ok(done) => done.map(|()| DONE).map_err(|why| (StatusCode::CONFLICT, why)),
-        Err(why @ Absent::Unsupported) => Err((StatusCode::CONFLICT, format!("the nest {why}"))),
+        Err(why @ NoAnswer::Unsupported) => Err((StatusCode::CONFLICT, format!("the nest {why}"))),
         Err(why) => Err((
             StatusCode::GATEWAY_TIMEOUT,
             format!("the nest {why}; its weight may still change"),

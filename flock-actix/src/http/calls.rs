@@ -11,7 +11,7 @@ use crate::codec::as_json;
 use crate::durable::calls::terms::{MAX_KEY, Terms};
 use crate::durable::inbox::{call, json};
 use crate::error::CallError;
-use crate::http::actions::{answer, log, refuse, to_the_end};
+use crate::http::actions::{answer, log, refuse, run_to_completion};
 use crate::http::{Context, error};
 
 /// The largest encoded answer that is shown.
@@ -48,7 +48,7 @@ pub(super) async fn respond(
                 return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}"));
             }
         };
-    to_the_end(async move {
+    run_to_completion(async move {
         let flock = &context.inspector.flock;
         let send_if_exists = async |body: &[u8]| {
             let outcome = call::send_if_exists(flock.plane(), flock.storage(), &bird, body).await;
@@ -91,9 +91,9 @@ pub(super) fn refusal_if_exists(error: &CallError) -> (StatusCode, String) {
         }
         error => call::explain(error),
     };
-    // Tells a run over many birds that another attempt is worthwhile.
-    let may_pass = error.is_transient() && !error.leaves_doubt();
-    (if may_pass { StatusCode::SERVICE_UNAVAILABLE } else { status(error) }, why)
+    // The status 503 tells `flockctl each` that another attempt is worthwhile.
+    let is_worth_retrying = error.is_transient() && !error.leaves_doubt();
+    (if is_worth_retrying { StatusCode::SERVICE_UNAVAILABLE } else { status(error) }, why)
 }
 
 fn status(error: &CallError) -> StatusCode {

@@ -12,7 +12,7 @@ use crate::durable::calls::terms::{MAX_KEY, Terms, Wrapped};
 use crate::durable::inbox::call;
 use crate::durable::patches::wire::{PATCH, Patch};
 use crate::error::CallError;
-use crate::http::actions::{answer, log, refuse, to_the_end};
+use crate::http::actions::{answer, log, refuse, run_to_completion};
 use crate::http::calls::refusal_if_exists;
 use crate::http::{Context, error};
 
@@ -59,7 +59,7 @@ pub(super) async fn respond(
         Ok(payload) => payload,
         Err(why) => return error(StatusCode::BAD_REQUEST, why),
     };
-    to_the_end(async move {
+    run_to_completion(async move {
         let keyed = Terms::Once { key: key.as_bytes(), is_repeat: false };
         let terms = if apply { keyed } else { Terms::Fresh };
         let body = Wrapped { terms, message: PATCH, payload: &payload }.write();

@@ -1,5 +1,4 @@
-//! Handles the HTTP requests that list a bird's kept copies, restore it, take back an upgrade, and deal
-//! with flags.
+//! Handles the HTTP requests that list a bird's kept copies, restore it, undo an upgrade, and list or clear flags.
 
 use actix_web::http::StatusCode;
 use actix_web::web::{self, Data, Payload, Query};
@@ -97,7 +96,9 @@ pub(super) fn post<T: DeserializeOwned + 'static, F: Future<Output = HttpRespons
 ) -> Route {
     web::post().to(move |context: Data<Context>, http: HttpRequest, body: Payload| async move {
         match read(&context, &http, body).await {
-            Ok(request) => actions::to_the_end(act(context.inspector.clone(), http, request)).await,
+            Ok(request) => {
+                actions::run_to_completion(act(context.inspector.clone(), http, request)).await
+            }
             Err(response) => response,
         }
     })

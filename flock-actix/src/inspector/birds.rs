@@ -1,9 +1,10 @@
 //! Searches for birds, and looks up the details of a single bird. Each nest searches its own birds,
 //! because only the owner knows a bird's state.
 //!
-//! The nests search at different moments, so all of them can miss a bird that wakes or moves. A search
-//! therefore also takes the names from the registry, which a move doesn't change, and from the store,
-//! which sleep doesn't change. The first of these three that has a name gives its row.
+//! The nests search at different moments, so all of them can miss a bird that wakes or moves. A search therefore
+//! also takes the names from the registry, which a move doesn't change, and from the store, which sleep doesn't
+//! change. If several of these sources have a name, its row comes from the first: the nests, then the registry,
+//! then the store.
 
 use std::collections::BinaryHeap;
 
@@ -51,7 +52,7 @@ pub(crate) struct Search {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Found {
+pub(super) struct SearchResult {
     /// The number of matches on all pages.
     total: usize,
     /// The first matches after `Search::after`. An extra row beyond the page size indicates that
@@ -89,10 +90,10 @@ impl Search {
     }
 
     /// Searches the birds that belong to the nest `owner`. Blocks the calling thread.
-    pub(super) fn run(&self, flock: &Flock, view: &View, owner: NestId) -> Option<Found> {
+    pub(super) fn run(&self, flock: &Flock, view: &View, owner: NestId) -> Option<SearchResult> {
         let nest = &view.member(owner)?.name;
         if !self.nest.is_empty() && self.nest != nest.as_str() {
-            return Some(Found::default());
+            return Some(SearchResult::default());
         }
         let plane = flock.plane();
         let mut matches = Matches::new(self);
@@ -103,7 +104,7 @@ impl Search {
     }
 
     /// Searches the birds of all nests, for those that no nest lists. Blocks the calling thread.
-    fn run_on_registry(&self, flock: &Flock) -> Option<Found> {
+    fn run_on_registry(&self, flock: &Flock) -> Option<SearchResult> {
         let mut matches = Matches::new(self);
         census::scan_all(flock, |bird| {
             matches.add(&bird, || if bird.grounded { "grounded" } else { "pending" });
@@ -111,7 +112,7 @@ impl Search {
         Some(matches.into_found(flock.plane(), &flock.plane().view()))
     }
 
-    /// Whether the registry tells which birds match. Of the states, it has only `grounded`.
+    /// Whether the registry has enough to answer this search. The only state that it knows is `grounded`.
     fn suits_registry(&self) -> bool {
         self.nest.is_empty() && self.takes("grounded")
     }
@@ -158,14 +159,14 @@ impl<'a> Matches<'a> {
         }
     }
 
-    fn into_found(self, plane: &DataPlane, view: &View) -> Found {
+    fn into_found(self, plane: &DataPlane, view: &View) -> SearchResult {
         let birds = self.first.into_iter().map(|(name, species, owner, state)| Row {
             name,
             species: plane.species(species).map(|species| species.name.to_owned()),
             nest: owner.and_then(|owner| view.member(owner)).map(|member| member.name.clone()),
             state: state.to_owned(),
         });
-        Found { total: self.total, birds: birds.collect() }
+        SearchResult { total: self.total, birds: birds.collect() }
     }
 }
 
@@ -262,7 +263,7 @@ impl Inspector {
     pub(crate) async fn birds(&self, mut search: Search) -> Option<Value> {
         search.species = wire_name(self.flock.plane(), &search.species).into();
         let (all, sleepers) = tokio::join!(self.registered_birds(&search), self.sleepers(&search));
-        let Found { total: registered, mut birds } = all?;
+        let SearchResult { total: registered, mut birds } = all?;
         let store_error = sleepers.as_ref().err().cloned();
         let Sleepers { birds: asleep, also_registered, total, is_total_partial, searched_to } =
             sleepers.unwrap_or_default();
@@ -286,9 +287,9 @@ impl Inspector {
     }
 
     /// A name may have several rows, of which the first is the best.
-    async fn registered_birds(&self, search: &Search) -> Option<Found> {
+    async fn registered_birds(&self, search: &Search) -> Option<SearchResult> {
         let view = self.flock.plane().view();
-        let mut all = Found::default();
+        let mut all = SearchResult::default();
         for (member, answer) in self.ask_all(&view, |_| Query::Search(search.clone())).await {
             let found = match answer {
                 Ok(found) => found,
@@ -302,7 +303,8 @@ impl Inspector {
             all.total = all.total.saturating_add(found.total);
             all.birds.extend(found.birds);
         }
-        // After the nests, so that a bird that has gone to sleep or was stopped isn't shown as pending.
+        // The registry is read after the nests, so that a bird that has just gone to sleep or was stopped isn't
+        // shown as pending.
         if search.suits_registry() {
             let search = search.clone();
             all.birds.extend(self.scan(move |flock| search.run_on_registry(flock)).await?.birds);

@@ -8,7 +8,7 @@ use crate::error::advice::Advice;
 use crate::inspector::symptom::Symptom;
 
 /// A problem with all nests that have it. Its example and its error are those of the first.
-struct Shared<'a> {
+struct MergedProblem<'a> {
     nests: SortedSet<&'a NestName>,
     symptom: Symptom,
     /// The text of the first nest. An older nest sends no topic, but may send the same text.
@@ -18,12 +18,12 @@ struct Shared<'a> {
 /// The field `causes` of `/api/cluster`.
 pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
     let all = merged(symptoms);
-    let cause_of = |effect: &Shared<'_>| {
+    let cause_of = |effect: &MergedProblem<'_>| {
         let mut topics = effect.symptom.explained_by.iter();
         topics.find_map(|topic| all.iter().position(|other| other.symptom.topic == *topic))
     };
     let causes = all.iter().enumerate().filter(|(_, problem)| cause_of(problem).is_none());
-    let causes = causes.map(|(at, Shared { nests, symptom, .. })| {
+    let causes = causes.map(|(at, MergedProblem { nests, symptom, .. })| {
         let effects = all.iter().filter(|problem| cause_of(problem) == Some(at));
         let effects: Vec<_> = effects.map(|effect| effect.symptom.wording.advice().text).collect();
         let Advice { text, error } = symptom.wording.advice();
@@ -33,8 +33,8 @@ pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
     causes.collect()
 }
 
-fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<Shared<'a>> {
-    let mut all = Vec::<Shared<'a>>::new();
+fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<MergedProblem<'a>> {
+    let mut all = Vec::<MergedProblem<'a>>::new();
     for (nest, symptom) in symptoms {
         let text = symptom.wording.advice().text;
         match all
@@ -46,7 +46,7 @@ fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<Shared<'a>> {
                 shared.symptom.wording.merge(&symptom.wording);
                 shared.symptom.explained_by.retain(|topic| symptom.explained_by.contains(topic));
             }
-            None => all.push(Shared {
+            None => all.push(MergedProblem {
                 nests: SortedSet::from_iter([*nest]),
                 symptom: symptom.clone(),
                 first_text: text,

@@ -41,11 +41,11 @@ impl Inspector {
         wanted: Request,
         with_values: bool,
     ) -> Result<Value, Refusal> {
-        self.beside(|plane, storage| async move {
+        self.spawn_on_store(|plane, storage| async move {
             require(&storage, Capabilities::COPIES)?;
             match wanted {
                 Request { name: Some(name), species: None, copy, after } => {
-                    let row = storage.client.patiently(|| storage.reads.preview(&name)).await?;
+                    let row = storage.client.with_retries(|| storage.reads.preview(&name)).await?;
                     let species = row.ok_or(RequestError::NoSuchBird)?.row.species;
                     let withheld = stored::why_withheld(&plane, &species, with_values);
                     let copies = Copies { storage: &storage, name: &name };

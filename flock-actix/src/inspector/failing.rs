@@ -19,18 +19,18 @@ const MAX_LISTED: usize = 1000;
 /// The failing work that one nest knows of.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Share {
+pub(crate) struct FailingSummary {
     /// For each durable species of the nest: its birds with failing jobs, reminders or returns.
     pub(crate) birds: SortedMap<String, usize>,
     pub(crate) work: Vec<FailingWork>,
     has_more: bool,
 }
 
-impl Share {
+impl FailingSummary {
     pub(super) fn of(flock: &Flock) -> Self {
         let Some(storage) = flock.storage() else { return Self::default() };
         let durable = flock.plane().all_species().filter(|species| species.rules.durable);
-        let mut share = Self {
+        let mut summary = Self {
             birds: durable.map(|species| (species.name.into(), 0)).collect(),
             ..Self::default()
         };
@@ -38,14 +38,14 @@ impl Share {
             let mut listed: Vec<&BirdName> = found.work.iter().map(|work| &work.bird).collect();
             sort_by(&mut listed, Ord::cmp);
             listed.dedup();
-            share.has_more |= listed.len() < found.birds;
-            share.birds.insert(species.into(), found.birds);
-            share.work.extend(found.work);
+            summary.has_more |= listed.len() < found.birds;
+            summary.birds.insert(species.into(), found.birds);
+            summary.work.extend(found.work);
         }
-        share.work.extend(outbox::stalls(storage).into_iter().map(outbox::as_work));
-        share.has_more |= share.work.len() > MAX_OF_NEST;
-        share.work.truncate(MAX_OF_NEST);
-        share
+        summary.work.extend(outbox::stalls(storage).into_iter().map(outbox::as_work));
+        summary.has_more |= summary.work.len() > MAX_OF_NEST;
+        summary.work.truncate(MAX_OF_NEST);
+        summary
     }
 }
 
@@ -59,11 +59,12 @@ fn with_remedies(mut work: Value, awaited: Option<&Awaited>) -> Value {
 }
 
 impl Inspector {
-    /// Also returns the nests that haven't answered.
-    pub(crate) async fn shares(&self) -> (Share, Vec<String>) {
-        let (view, mut all, mut silent) = (self.flock.plane().view(), Share::default(), Vec::new());
-        for (nest, share) in self.ask_all::<Share>(&view, |_| Query::Failing).await {
-            let Ok(Share { birds, work, has_more }) = share else {
+    /// Sums up the failing work of all nests. Also returns the nests that haven't answered.
+    pub(crate) async fn gather_failing(&self) -> (FailingSummary, Vec<String>) {
+        let (view, mut all, mut silent) =
+            (self.flock.plane().view(), FailingSummary::default(), Vec::new());
+        for (nest, summary) in self.ask_all::<FailingSummary>(&view, |_| Query::Failing).await {
+            let Ok(FailingSummary { birds, work, has_more }) = summary else {
                 silent.push(nest.name.to_string());
                 continue;
             };
@@ -79,12 +80,13 @@ impl Inspector {
 
     /// The answer to `/api/failing`.
     pub(crate) async fn failing(&self) -> Value {
-        let (Share { mut birds, mut work, has_more }, silent) = self.shares().await;
+        let (FailingSummary { mut birds, mut work, has_more }, silent) =
+            self.gather_failing().await;
         birds.retain(|_, count| *count > 0);
         sort_by(&mut work, |a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
         // While the members change, two nests may have found the same row.
         work.dedup_by(|a, b| (&a.bird, a.kind, &a.id) == (&b.bird, b.kind, &b.id));
-        // A store that fails is a problem of its own, and an older nest has no inbox.
+        // Errors are ignored: a failing store is reported as a separate problem, and an older nest has no inbox.
         let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
         // Both actions change a row of the inbox, whatever it waits for.

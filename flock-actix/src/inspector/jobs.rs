@@ -59,7 +59,7 @@ pub(super) fn of_nest(flock: &Flock) -> Types {
 }
 
 impl Inspector {
-    /// Also returns the nests that haven't answered.
+    /// Sums up the figures of all nests. Also returns the nests that haven't answered.
     pub(crate) async fn job_types(&self) -> (Types, Vec<String>) {
         let view = self.flock.plane().view();
         let mut all = Types::new();

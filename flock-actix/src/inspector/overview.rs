@@ -14,12 +14,12 @@ use crate::error::amounts::Count;
 use crate::inspector::report::{LISTED, Report, most_waited_for};
 use crate::inspector::species::AllSpecies;
 use crate::inspector::symptom::Symptom;
-use crate::inspector::{Absent, Inspector, Query, causes};
+use crate::inspector::{Inspector, NoAnswer, Query, causes};
 use crate::monitor::census;
 use crate::monitor::health::wording::Wording;
 use crate::runtime::lock;
 
-/// Requests that arrive within this time share one round of queries.
+/// Requests that arrive within this time share the same reports.
 const SHARED_FOR: Duration = Duration::from_millis(300);
 
 /// If a peer sends no report, this nest counts that peer's birds locally. This is how often it
@@ -37,16 +37,16 @@ const SILENT: &str =
 #[derive(Default)]
 pub(super) struct Reports {
     gathered: Option<Instant>,
-    nests: SortedMap<NestName, Known>,
+    nests: SortedMap<NestName, KnownNest>,
 }
 
 #[derive(Default)]
-struct Known {
+struct KnownNest {
     /// The nest's last report, and when it arrived.
     last: Option<(Report, Instant)>,
     is_fresh: bool,
     /// Set if the nest is a member but didn't report.
-    absent: Option<Absent>,
+    no_answer: Option<NoAnswer>,
     owned: usize,
     grounded: usize,
     /// When this nest last counted the peer's birds locally, and the membership hash at that time.
@@ -80,7 +80,7 @@ impl Reports {
                 problems.push((nest, Symptom::plain(&text)));
             }
         }
-        for (nest, Known { grounded, .. }) in
+        for (nest, KnownNest { grounded, .. }) in
             self.nests.iter().filter(|(_, known)| known.grounded > 0)
         {
             let wording = Wording::counted(
@@ -91,7 +91,8 @@ impl Reports {
             );
             problems.push((nest, Symptom::new(Kind::BirdsGrounded.about(""), wording)));
         }
-        for (nest, _) in self.nests.iter().filter(|(_, known)| known.absent == Some(Absent::Silent))
+        for (nest, _) in
+            self.nests.iter().filter(|(_, known)| known.no_answer == Some(NoAnswer::Silent))
         {
             problems.push((nest, Symptom::plain(SILENT)));
         }
@@ -111,13 +112,13 @@ impl Inspector {
         let states = lock(&self.flock.core().status).states.clone();
         reports.nests.retain(|name, known| {
             if view.members().iter().all(|member| member.name != *name) {
-                *known = Known { last: known.last.take(), ..Known::default() };
+                *known = KnownNest { last: known.last.take(), ..KnownNest::default() };
             }
             states.contains_key(name)
         });
         for (member, answer) in answers {
             let known = reports.nests.entry(member.name.clone()).or_default();
-            (known.is_fresh, known.absent) = (answer.is_ok(), answer.as_ref().err().copied());
+            (known.is_fresh, known.no_answer) = (answer.is_ok(), answer.as_ref().err().copied());
             let is_recent =
                 |(of, at): (_, Instant)| of == view.fingerprint() && at.elapsed() < RECOUNT_EVERY;
             match answer {
@@ -179,7 +180,7 @@ impl Inspector {
     pub(crate) async fn nests(&self) -> Option<Value> {
         let (reports, plane) = (self.reports().await?, self.flock.plane());
         let (view, status) = (plane.view(), lock(&self.flock.core().status).clone());
-        let (unknown, birds) = (Known::default(), reports.birds().max(1));
+        let (unknown, birds) = (KnownNest::default(), reports.birds().max(1));
         let nests = status.states.iter().map(|(name, (state, since))| {
             let member = view.members().iter().find(|member| member.name == *name);
             let profile = member.and_then(|member| member.profile.as_ref());
@@ -199,7 +200,7 @@ impl Inspector {
                 birds: known.owned,
                 bird_share: known.owned as f64 / birds as f64,
                 stale: !known.is_fresh,
-                stale_reason: known.absent.map(|why| why.to_string()),
+                stale_reason: known.no_answer.map(|why| why.to_string()),
                 age_seconds: known.last.as_ref().map(|(_, at)| at.elapsed().as_secs_f64()),
                 figures: known.last.as_ref().map(|(report, _)| report.figures.clone()),
             })

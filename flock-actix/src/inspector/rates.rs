@@ -11,7 +11,7 @@ use crate::monitor::census::Calls;
 /// The time over which the p99 is computed.
 pub(super) const WINDOW: Duration = Duration::from_secs(10);
 
-/// Counters that only grow.
+/// One reading of counters that only grow.
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) count: u64,

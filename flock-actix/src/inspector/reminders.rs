@@ -21,7 +21,7 @@ impl From<Reminder> for ListedReminder {
 }
 
 /// The reminders of a bird, the earliest first.
-pub(crate) struct Listing {
+pub(crate) struct ReminderListing {
     pub(crate) reminders: Vec<ListedReminder>,
     /// `None` if the registry lacks the name.
     pub(super) species: Option<SpeciesId>,
@@ -34,23 +34,30 @@ pub(crate) struct Listing {
 
 impl Inspector {
     /// Returns `None` if this nest is shut down.
-    pub(crate) async fn reminders(&self, name: &BirdName) -> Option<Listing> {
+    pub(crate) async fn reminders(&self, name: &BirdName) -> Option<ReminderListing> {
         let bird = name.clone();
         let read = move |nest: &Nest| (nest.find(&bird), nest.reminders_of(&bird));
         let (bird, in_memory) = self.flock.inspect(read).await?;
         let mut reminders: Vec<ListedReminder> =
             in_memory.iter().map(|reminder| Reminder::of(reminder).into()).collect();
         let species = bird.map(|bird| bird.species);
-        let keeper = self.keeper(species);
-        let stored = match keeper {
+        let durable_host = self.durable_host(species);
+        let stored = match durable_host {
             None => Some(Vec::new()),
             Some(_) if self.flock.storage().is_some() => stored(&self.flock, name).await,
-            Some(keeper) => self.ask(keeper, Query::StoredReminders(name.clone())).await.ok(),
+            Some(durable_host) => {
+                self.ask(durable_host, Query::StoredReminders(name.clone())).await.ok()
+            }
         };
         let is_complete = stored.is_some();
         reminders.extend(stored.into_iter().flatten());
         sort_by_key(&mut reminders, |reminder| reminder.due_ms);
-        Some(Listing { reminders, species, is_durable: keeper.is_some(), is_complete })
+        Some(ReminderListing {
+            reminders,
+            species,
+            is_durable: durable_host.is_some(),
+            is_complete,
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Searches the durable birds that exist only in the store.
 //!
-//! No index finds a part of a name, so a search reads names in small pages, and no transaction is long.
-//! When its time is up, it says how far it has come.
+//! No index can search for a part of a name. So a search reads all names in small pages, which keeps each database
+//! transaction short. When its time is up, it returns how far it has come.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ const NAMES_AT_ONCE: usize = 2048;
 pub(super) struct Sleepers {
     /// The first matches after the search's cursor: one more than its limit, if there are as many.
     pub(crate) birds: Vec<Row>,
-    /// The same for the stored birds that are in the registry. They aren't counted here, and their rows
-    /// stand in if they fall asleep before their nests list them.
+    /// The same for the stored birds that are in the registry. They aren't counted here, and their rows are used if
+    /// they fall asleep before their nests list them.
     pub(super) also_registered: Vec<Row>,
     pub(super) total: usize,
     /// Whether there may be more matches than `total`.
@@ -65,18 +65,18 @@ impl Inspector {
         &self,
         search: &Search,
         species: &[String],
-        patience: Duration,
+        time_budget: Duration,
     ) -> Result<Sleepers, String> {
-        let (begun, _turn) = (Instant::now(), self.state.store_scans.acquire().await);
+        let (begun, _permit) = (Instant::now(), self.state.store_scans.acquire().await);
         let (part, mut found) = (search.name.to_lowercase(), Sleepers::default());
-        // Only the first page of a search by name reads on, for its total.
+        // Only the first page of a search by name keeps reading after it is full, to count all matches.
         let counts_all = !part.is_empty() && search.after.is_empty();
         // The species that is furthest behind goes next, so all names up to its cursor have been seen.
         let mut cursors: SortedSet<_> =
             species.iter().map(|name| (search.after.clone(), name)).collect();
         while let Some((after, species)) = cursors.pop_first() {
             let is_full = found.birds.get(search.limit()).is_some_and(|row| row.name <= after);
-            if after > search.after && (begun.elapsed() > patience || (is_full && !counts_all)) {
+            if after > search.after && (begun.elapsed() > time_budget || (is_full && !counts_all)) {
                 found.searched_to = Some(after);
                 break;
             }
@@ -118,7 +118,7 @@ pub(super) async fn page(
     after: &str,
 ) -> Result<(Vec<ListedBird>, Option<String>), String> {
     let storage = flock.storage().ok_or("the nest has no store")?;
-    // A store in memory never yields.
+    // Lets other tasks run, because the futures of a store in memory never yield.
     tokio::task::yield_now().await;
     let after = BirdName::new(after).ok();
     let read = storage.store.browse(&storage.flock, species, after.as_ref(), NAMES_AT_ONCE);

@@ -14,7 +14,7 @@ use crate::delivery::species::Sleep;
 use crate::documents::nests::{self, CallFigures, Named};
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, Window, is_failure};
-use crate::monitor::census::{Calls, Census, Kind, handler_times};
+use crate::monitor::census::{Calls, Census, SpeciesAndMessage, handler_times};
 
 /// The figures by the wire name of each species.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ struct Species {
 
 /// The recent tallies of each kind of call.
 #[derive(Default)]
-pub(super) struct Windows(SortedMap<Kind, Window>);
+pub(super) struct Windows(SortedMap<SpeciesAndMessage, Window>);
 
 impl Windows {
     /// The figures of this nest.
@@ -48,7 +48,7 @@ impl Windows {
         now: Instant,
         flock: &Flock,
         census: &Census,
-        kinds: &SortedMap<Kind, Calls>,
+        kinds: &SortedMap<SpeciesAndMessage, Calls>,
     ) -> AllSpecies {
         let mut all = SortedMap::<String, Species>::new();
         let failing = flock

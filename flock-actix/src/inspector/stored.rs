@@ -37,13 +37,13 @@ pub(super) type Lookup = Result<Option<Kept>, String>;
 impl Inspector {
     /// Finds a nest that has this durable species, or any durable species for `None`. Prefers this
     /// nest.
-    pub(super) fn keeper(&self, species: Option<SpeciesId>) -> Option<NestId> {
+    pub(super) fn durable_host(&self, species: Option<SpeciesId>) -> Option<NestId> {
         let view = self.flock.plane().view();
-        let keepers = view.members().iter().filter(|member| {
+        let hosts = view.members().iter().filter(|member| {
             let mut durable = member.profile.iter().flat_map(|profile| &profile.durable);
             durable.any(|&its| species.is_none_or(|species| its == species))
         });
-        keepers.map(|member| member.id).min_by_key(|&id| id != view.me())
+        hosts.map(|member| member.id).min_by_key(|&id| id != view.me())
     }
 
     /// `with_state` says whether the client may see the state.
@@ -53,10 +53,10 @@ impl Inspector {
             let answer = self.ask::<Lookup>(nest, query).await;
             answer.map_err(|why| format!("a nest with the store {why}"))?
         };
-        let Some(first) = self.keeper(None) else { return Ok(None) };
+        let Some(first) = self.durable_host(None) else { return Ok(None) };
         let Some(kept) = ask(first).await? else { return Ok(None) };
         // Only a nest that has the species knows whether it hides its state.
-        match self.keeper(Some(SpeciesId::of(&kept.species))) {
+        match self.durable_host(Some(SpeciesId::of(&kept.species))) {
             Some(second) if second != first && with_state => ask(second).await,
             _ => Ok(Some(kept)),
         }
@@ -157,7 +157,7 @@ impl Kept {
     }
 }
 
-/// Several maps or logs share the room of two.
+/// How many entries to show of each map or log. All of them together show up to about twice [`LISTED`].
 fn room_for_each(count: usize) -> usize {
     LISTED.min(2 * LISTED / count.clamp(1, LISTED_MAPS))
 }

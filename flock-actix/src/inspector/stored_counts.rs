@@ -1,4 +1,4 @@
-//! Counts the birds in the store. That takes time for each, so requests share a recent count.
+//! Counts the birds in the store. That reads every name, so requests share a recent count.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl Inspector {
 
     /// `None` until a count has ended.
     pub(super) async fn stored_counts(&self) -> Result<Option<Counts>, String> {
-        if self.keeper(None).is_none() {
+        if self.durable_host(None).is_none() {
             return Ok(Some(Counts::default()));
         }
         self.ask_store(Query::StoredCounts(self.durable_species().await)).await
@@ -41,14 +41,14 @@ impl Inspector {
     pub(super) async fn count_stored(
         &self,
         species: Vec<String>,
-        patience: Duration,
+        time_budget: Duration,
     ) -> Result<Option<Counts>, String> {
         let counts = &self.state.stored_counts;
-        if let Some(task) = counts.renewal(count(self.flock.without_keeper(), species)) {
+        if let Some(task) = counts.renewal(count(self.flock.without_shutdown_guard(), species)) {
             self.flock.plane().spawn(task);
         }
-        // Lists of birds and views wait for this after their own work.
-        counts.within(patience / 4).await
+        // Only a quarter of the time, because the lists of birds and views wait for this after their own work.
+        counts.within(time_budget / 4).await
     }
 }
 

@@ -15,7 +15,8 @@ pub(super) struct Symptom {
     pub(super) explained_by: Vec<Topic>,
 }
 
-/// Nests whose symptoms have the same topic have the same problem, whatever their counts and examples are.
+/// The key by which symptoms are grouped. Nests whose symptoms have the same topic have the same problem, whatever
+/// their counts and examples are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Topic {
     pub(super) kind: Kind,

@@ -32,11 +32,11 @@ impl Inspector {
     }
 
     /// Reads from this nest's store.
-    pub(super) async fn list_views(&self, patience: Duration) -> Result<Vec<Version>, String> {
+    pub(super) async fn list_views(&self, time_budget: Duration) -> Result<Vec<Version>, String> {
         let plane = self.flock.plane();
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
-        let mut progress = views::progress(plane, storage, patience).await?;
+        let mut progress = views::progress(plane, storage, time_budget).await?;
         let mut all = within(STORE_DEADLINE, views.list(&storage.flock)).await?;
         sort_by(&mut all, |a, b| a.name.cmp(&b.name));
         Ok(all
@@ -49,8 +49,9 @@ impl Inspector {
 
 impl Version {
     fn new(progress: Option<Progress>, view: ListedView) -> Self {
-        // Before its first step, a scan has only a lower bound. And no scan has 0: that count is of the
-        // time before a removal.
+        // While the fill is scanning the birds, its progress is ignored in two cases. Before the first step,
+        // `missing` is only a lower bound. And a count of 0 is impossible during a scan, so it dates from before
+        // the view was removed.
         let progress = progress.filter(|progress| {
             view.is_active
                 && view.scanned_to.as_ref().is_none_or(|to| !to.is_empty() && progress.missing > 0)

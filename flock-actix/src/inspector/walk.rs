@@ -43,7 +43,7 @@ pub(crate) async fn page<F: Future>(
 
 impl Inspector {
     /// Runs work on the store in a task of its own, because an operation of the store must run to its end.
-    pub(crate) async fn beside<
+    pub(crate) async fn spawn_on_store<
         T: Send + 'static,
         F: Future<Output = Result<T, Refusal>> + Send + 'static,
     >(

@@ -32,13 +32,15 @@ const MOST_FACTOR: u64 = 1024;
 /// The lowest budget holds a few birds, because each may be far larger than its estimate.
 const LEAST_LIMIT: u64 = 32 << 10;
 
-/// After a cut, the birds get this many measurements to sleep. The budget then rises once in as many.
-const CALM_FOR: u32 = 10;
+/// After a reduction, the birds have the time of this many measurements to go to sleep. The budget then rises at
+/// most once in this many measurements.
+const RISE_AFTER: u32 = 10;
 
-/// Ten minutes. The program may have caused the growth that has ended a rise, so another follows.
-const SETTLED_FOR: u32 = 12_000;
+/// How many measurements the budget stays `Saturated`: ten minutes. It then tries to rise again, because the last
+/// growth may have come from the rest of the program.
+const SATURATED_FOR: u32 = 12_000;
 
-/// A process whose memory has lowered its budget.
+/// The figures of a process that is so short of memory that its budget was lowered.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shortage {
     pub(crate) resident: usize,
@@ -47,7 +49,7 @@ pub(crate) struct Shortage {
 }
 
 #[derive(Clone, Copy)]
-struct Reading {
+struct Measurement {
     resident: u64,
     allowed: u64,
     /// The sum of the estimates, and the budget for them as it was set.
@@ -58,16 +60,17 @@ struct Reading {
 #[derive(Default)]
 struct Correction {
     /// Set while the process is above its target.
-    cut: Option<Cut>,
+    reduction: Option<Reduction>,
     /// The largest sum of the estimates that the process has held below its target.
     most_used: u64,
 }
 
-struct Cut {
+struct Reduction {
     limit: u64,
     /// The process has grown if it holds a larger share than this, in thousandths.
     peak: u64,
-    calm: u32,
+    /// The number of measurements since `limit` last changed.
+    unchanged_for: u32,
     phase: Phase,
 }
 
@@ -75,8 +78,8 @@ struct Cut {
 enum Phase {
     Lowered,
     Rising,
-    /// A rise has made the process grow, so the birds have all that the allocator keeps.
-    Settled,
+    /// A rise has made the process grow, so the birds already use all the freed memory that the allocator had kept.
+    Saturated,
 }
 
 impl Budget {
@@ -91,7 +94,7 @@ impl Budget {
             let used = self.used().max(self.most_in_excess.swap(0, Relaxed));
             if std::mem::replace(&mut last_used, used) != used
                 || pause == 0
-                || correction.cut.is_some()
+                || correction.reduction.is_some()
             {
                 let Some(resident) = process::unreclaimable_memory().map(|bytes| bytes as u64)
                 else {
@@ -103,11 +106,11 @@ impl Budget {
                 }
                 let nominal = self.nominal() as u64;
                 let limit =
-                    correction.limit(Reading { resident, allowed, used: used as u64, nominal });
+                    correction.limit(Measurement { resident, allowed, used: used as u64, nominal });
                 self.set_limit(limit as usize);
                 // A budget that the birds don't fill costs nothing.
                 let is_short =
-                    limit < nominal && used as u64 > limit / 2 && correction.cut.is_some();
+                    limit < nominal && used as u64 > limit / 2 && correction.reduction.is_some();
                 let shortage = is_short.then_some(Shortage {
                     resident: resident as usize,
                     allowed: allowed as usize,
@@ -125,16 +128,18 @@ impl Budget {
 }
 
 impl Correction {
-    fn limit(&mut self, Reading { resident, allowed, used, nominal }: Reading) -> u64 {
+    fn limit(&mut self, Measurement { resident, allowed, used, nominal }: Measurement) -> u64 {
         let share = resident.saturating_mul(1000) / allowed;
         if share >= 10 * TARGET {
-            let first = || Cut { limit: used, peak: share, calm: 0, phase: Phase::Lowered };
-            let cut = self.cut.get_or_insert_with(first);
-            cut.adjust(share, used);
-            cut.limit = cut.limit.max(LEAST_LIMIT).min(nominal);
-            return cut.limit;
+            let first =
+                || Reduction { limit: used, peak: share, unchanged_for: 0, phase: Phase::Lowered };
+            let reduction = self.reduction.get_or_insert_with(first);
+            reduction.adjust(share, used);
+            reduction.limit = reduction.limit.max(LEAST_LIMIT).min(nominal);
+            return reduction.limit;
         }
-        self.most_used = self.cut.take().map_or(self.most_used, |cut| cut.limit).max(used);
+        self.most_used =
+            self.reduction.take().map_or(self.most_used, |reduction| reduction.limit).max(used);
         if share < 10 * WATCHED_FROM {
             return nominal;
         }
@@ -145,20 +150,21 @@ impl Correction {
     }
 }
 
-impl Cut {
+impl Reduction {
     /// `share` is what the process holds, in thousandths of what it may use.
     fn adjust(&mut self, share: u64, used: u64) {
-        self.calm = self.calm.saturating_add(1);
-        let is_calm =
-            self.calm >= if self.phase == Phase::Settled { SETTLED_FOR } else { CALM_FOR };
+        self.unchanged_for = self.unchanged_for.saturating_add(1);
+        let may_rise = self.unchanged_for
+            >= if self.phase == Phase::Saturated { SATURATED_FOR } else { RISE_AFTER };
         // The kernel slows a process down that is beyond `memory.high`, as after that was lowered.
-        let stays_beyond_limit = share >= 1000 && self.calm >= CALM_FOR;
+        let stays_beyond_limit = share >= 1000 && self.unchanged_for >= RISE_AFTER;
         if share > self.peak + 5 || stays_beyond_limit {
-            let phase = if self.phase == Phase::Rising { Phase::Settled } else { Phase::Lowered };
-            *self = Self { limit: self.limit.min(used) / 8 * 7, peak: share, calm: 0, phase };
-        } else if is_calm && share < 10 * FULL && used > self.limit / 4 * 3 {
+            let phase = if self.phase == Phase::Rising { Phase::Saturated } else { Phase::Lowered };
+            *self =
+                Self { limit: self.limit.min(used) / 8 * 7, peak: share, unchanged_for: 0, phase };
+        } else if may_rise && share < 10 * FULL && used > self.limit / 4 * 3 {
             self.limit += self.limit / 32;
-            self.calm = 0;
+            self.unchanged_for = 0;
             self.phase = Phase::Rising;
         }
     }
@@ -201,8 +207,9 @@ mod tests {
             for _ in 0..measurements {
                 self.resident = self.resident.max(program + self.used * factor);
                 let Self { resident, used, .. } = *self;
-                let reading = Reading { resident, allowed: ALLOWED, used, nominal: ALLOWED / 2 };
-                self.used = self.correction.limit(reading).min(used + 40 * MIB / factor);
+                let measurement =
+                    Measurement { resident, allowed: ALLOWED, used, nominal: ALLOWED / 2 };
+                self.used = self.correction.limit(measurement).min(used + 40 * MIB / factor);
             }
         }
     }

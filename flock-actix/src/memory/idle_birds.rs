@@ -2,9 +2,9 @@
 //! those that weren't used since it last came by. Unlike a list in the order of use, that costs a message
 //! no lock.
 //!
-//! A scan makes the hand go round faster than busy birds are called. So on a nest whose birds stay awake, the
-//! hand spares the [regular](Uses::is_regular) birds. They may take three quarters of the room. The rest gives
-//! other birds the time to become regular.
+//! A scan makes the hand go round faster than busy birds are called. So on a nest whose birds stay awake, the hand
+//! spares the [hot](UseHistory::is_hot) birds. They may take three quarters of the room. The rest gives other birds
+//! the time to become hot.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +17,7 @@ use flock_proto::Time;
 use slab::Slab;
 use tokio::time::Instant;
 
-use crate::memory::uses::Uses;
+use crate::memory::use_history::UseHistory;
 use crate::runtime::lock;
 
 /// A bird that hasn't ended this long after it was asked no longer keeps others from being asked.
@@ -35,7 +35,7 @@ pub(super) struct Candidate {
     state: AtomicU8,
     bytes: AtomicUsize,
     task: Waker,
-    uses: Option<Arc<Uses>>,
+    uses: Option<Arc<UseHistory>>,
 }
 
 impl Candidate {
@@ -58,23 +58,27 @@ struct Clock {
 #[derive(Debug, Default)]
 struct Shares {
     all: usize,
-    regular: usize,
-    /// What the regular birds had beyond their share in the last round, and haven't given up yet.
+    hot: usize,
+    /// What the hot birds had beyond their share in the last round, and haven't given up yet.
     surplus: usize,
 }
 
 impl Shares {
     fn begin_round(&mut self) {
-        *self = Self { surplus: self.regular.saturating_sub(self.all / 4 * 3), ..Self::default() };
+        *self = Self { surplus: self.hot.saturating_sub(self.all / 4 * 3), ..Self::default() };
     }
 }
 
 impl Candidates {
-    pub(super) fn enlist(self: &Arc<Self>, task: &Waker, uses: Option<Arc<Uses>>) -> Candidacy {
+    pub(super) fn register(
+        self: &Arc<Self>,
+        task: &Waker,
+        uses: Option<Arc<UseHistory>>,
+    ) -> EvictionHandle {
         let (state, bytes) = (AtomicU8::new(USED), AtomicUsize::new(0));
         let own = Arc::new(Candidate { state, bytes, task: task.clone(), uses });
         let slot = lock(&self.0).slots.insert(own.clone());
-        Candidacy { all: self.clone(), slot, own }
+        EvictionHandle { all: self.clone(), slot, own }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -85,7 +89,7 @@ impl Candidates {
         0..lock(&self.0).slots.capacity()
     }
 
-    /// Moves the hand by one slot. Returns the candidate there if it is to be asked.
+    /// Moves the hand by one slot. Returns the candidate there if it must be asked to sleep.
     fn advance(&self, spares_at: Option<Time>) -> Option<Arc<Candidate>> {
         let Clock { slots, hand, shares } = &mut *lock(&self.0);
         *hand = (*hand + 1).checked_rem(slots.capacity())?;
@@ -93,39 +97,45 @@ impl Candidates {
             shares.begin_round();
         }
         let candidate = slots.get(*hand)?;
-        let is_regular =
-            candidate.uses.as_ref().zip(spares_at).is_some_and(|(uses, now)| uses.is_regular(now));
+        let is_hot =
+            candidate.uses.as_ref().zip(spares_at).is_some_and(|(uses, now)| uses.is_hot(now));
         let is_asked = !candidate.change(USED, UNUSED)
-            && (!is_regular || shares.surplus > 0)
+            && (!is_hot || shares.surplus > 0)
             && candidate.change(UNUSED, ASKED);
         let bytes = candidate.bytes.load(Relaxed);
         shares.all += bytes;
-        if is_regular && is_asked {
+        if is_hot && is_asked {
             shares.surplus = shares.surplus.saturating_sub(bytes);
-        } else if is_regular {
-            shares.regular += bytes;
+        } else if is_hot {
+            shares.hot += bytes;
         }
         is_asked.then(|| candidate.clone())
     }
 
-    /// Returns the candidate in this slot if it has lingered for this long, and so is to be asked.
-    pub(super) fn dismiss(&self, slot: usize, time: Duration, now: Time) -> Option<Arc<Candidate>> {
+    /// Returns the candidate in this slot if it stays awake and has been unused for this long. It must then be
+    /// asked to sleep.
+    pub(super) fn evict_unused(
+        &self,
+        slot: usize,
+        time: Duration,
+        now: Time,
+    ) -> Option<Arc<Candidate>> {
         let candidate = lock(&self.0).slots.get(slot)?.clone();
-        let is_asked = candidate.uses.as_ref()?.has_lingered(time, now)
+        let is_asked = candidate.uses.as_ref()?.stays_awake_unused_for(time, now)
             && (candidate.change(USED, ASKED) || candidate.change(UNUSED, ASKED));
         is_asked.then_some(candidate)
     }
 }
 
-/// A bird's place among the candidates, until its instance ends.
+/// Keeps a bird registered as a candidate for eviction, until its instance ends.
 #[derive(Debug)]
-pub(crate) struct Candidacy {
+pub(crate) struct EvictionHandle {
     all: Arc<Candidates>,
     slot: usize,
     own: Arc<Candidate>,
 }
 
-impl Candidacy {
+impl EvictionHandle {
     /// Notes how much the bird's end would free.
     pub(crate) fn set_bytes(&self, bytes: usize) {
         self.own.bytes.store(bytes, Relaxed);
@@ -148,7 +158,7 @@ impl Candidacy {
     }
 }
 
-impl Drop for Candidacy {
+impl Drop for EvictionHandle {
     fn drop(&mut self) {
         self.own.state.store(ENDED, Relaxed);
         lock(&self.all.0).slots.remove(self.slot);
@@ -157,9 +167,9 @@ impl Drop for Candidacy {
 
 /// The birds that were asked to sleep, and are expected to.
 #[derive(Default)]
-pub(super) struct Requests(Vec<(Arc<Candidate>, Instant)>);
+pub(super) struct SleepRequests(Vec<(Arc<Candidate>, Instant)>);
 
-impl Requests {
+impl SleepRequests {
     /// Forgets the birds that have ended, declined or taken too long. Returns whether any has ended.
     pub(super) fn review(&mut self) -> bool {
         let (now, mut has_ended) = (Instant::now(), false);
@@ -174,8 +184,8 @@ impl Requests {
         has_ended
     }
 
-    /// Asks birds until all that are expected to sleep free this much, or the hand has gone round once.
-    /// Spares the birds that are regular at the time `spares_at`.
+    /// Asks birds until all that are expected to sleep free this much, or the hand has gone round once. Spares the
+    /// birds that are hot at the time `spares_at`.
     pub(super) fn ask(&mut self, candidates: &Candidates, bytes: usize, spares_at: Option<Time>) {
         let mut expected: usize = self.0.iter().map(|(bird, _)| bird.bytes.load(Relaxed)).sum();
         let mut unused = candidates.slots().filter_map(|_| candidates.advance(spares_at));

@@ -128,10 +128,10 @@ pub(crate) struct Calls {
 }
 
 /// The wire names of a species and of a message.
-pub(crate) type Kind = [&'static str; 2];
+pub(crate) type SpeciesAndMessage = [&'static str; 2];
 
 impl Calls {
-    pub(crate) fn by_kind(plane: &DataPlane) -> SortedMap<Kind, Self> {
+    pub(crate) fn by_kind(plane: &DataPlane) -> SortedMap<SpeciesAndMessage, Self> {
         let kinds = plane.stats.calls.all().map(|stats| {
             let mut calls = Self::default();
             stats.shards.iter().for_each(|shard| calls.add_shard(shard));
@@ -189,17 +189,18 @@ impl Calls {
 }
 
 impl Flock {
+    /// Runs blocking work on a separate thread. Returns `None` if the nest has no such thread, or is shut down.
     pub(crate) async fn unblock<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Option<T> + Send + 'static,
     ) -> Option<T> {
-        let flock = self.without_keeper();
+        let flock = self.without_shutdown_guard();
         self.plane().side.thread.get()?.unblock(move || work(&flock)).await?
     }
 }
 
 /// The time of each handler that has run on this nest, by the wire names of its species and its message.
-pub(crate) fn handler_times(plane: &DataPlane) -> SortedMap<Kind, HandlerTime> {
+pub(crate) fn handler_times(plane: &DataPlane) -> SortedMap<SpeciesAndMessage, HandlerTime> {
     let mut sums = SortedMap::new();
     for worker in plane.stats.workers.get().into_iter().flatten() {
         worker.times.add_to(&mut sums);

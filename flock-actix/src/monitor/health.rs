@@ -9,18 +9,18 @@ use std::time::Duration;
 use flock_proto::{BirdName, NestName, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::builds::unread::{Finding, Gap, What};
+use crate::delivery::builds::unread::{Finding, FindingKind, Mismatch};
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
-use crate::durable::failing::{FailingWork, Found, WorkKind};
+use crate::durable::failing::{FailingWork, FailureSummary, WorkKind};
 use crate::durable::flags::operators::{self as flags, Flag, Group};
 use crate::durable::inbox::operators as inbox;
 use crate::durable::jobs::operators as jobs;
 use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
-use crate::durable::strays::{Cause, Strays};
 use crate::durable::transactions::operators as transactions;
+use crate::durable::unreachable_birds::{Cause, UnreachableBirds};
 use crate::durable::views::operators as views;
 use crate::flock::Flock;
 use crate::memory::Shortage;
@@ -269,9 +269,8 @@ pub enum Problem {
     /// This happens if a nest without a store has the seeds of two flocks with one name. Stop the nests
     /// with the wrong store.
     UnprovenStore(Vec<NestName>),
-    /// The store has a trouble that fails no call yet: expired rows can't be removed, this nest's
-    /// row can't be renewed, SQLite's log keeps growing, an old snapshot slows PostgreSQL, or a
-    /// migration is missing.
+    /// The store has a problem that fails no call yet: expired rows can't be removed, this nest's row can't be
+    /// renewed, SQLite's log keeps growing, an old snapshot slows PostgreSQL, or a migration is missing.
     #[non_exhaustive]
     StoreNeedsAttention {
         /// What is wrong, and what to do.
@@ -324,7 +323,7 @@ pub enum Problem {
         /// The lowered budget, in bytes.
         budget: usize,
     },
-    /// In the last 2 s, this nest has refused calls to [shed a rush](crate::Builder::shed_after).
+    /// In the last 2 s, this nest has refused calls to [shed load](crate::Builder::shed_after).
     #[non_exhaustive]
     Shedding {
         /// What the calls wait for on the nest that runs their birds.
@@ -414,7 +413,7 @@ impl Flock {
             status.lost.into_iter().filter(|nest| !nest.has_ended).map(|nest| nest.name).collect();
         let directory = storage.and_then(|storage| storage.directory.as_ref());
         let refusals =
-            directory.map(|directory| lock(&directory.standing).refusals()).unwrap_or_default();
+            directory.map(|directory| lock(&directory.acceptance).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
         let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
         let species: Vec<_> = withheld
@@ -480,17 +479,17 @@ impl Flock {
     }
 }
 
-fn unread(Finding { species, what }: Finding) -> Problem {
-    match what {
-        What::Message { method, gap } => {
-            let (field, error) = match gap {
-                Gap::Method => (None, None),
-                Gap::Field(field) => (Some(field), None),
-                Gap::Type(error) => (None, Some(error)),
+fn unread(Finding { species, kind }: Finding) -> Problem {
+    match kind {
+        FindingKind::Message { method, mismatch } => {
+            let (field, error) = match mismatch {
+                Mismatch::Method => (None, None),
+                Mismatch::Field(field) => (Some(field), None),
+                Mismatch::Type(error) => (None, Some(error)),
             };
             Problem::MessageNotRead { species, method, field, error }
         }
-        What::Bird { last, error } => Problem::LeftToOtherBuild { species, last, error },
+        FindingKind::Bird { last, error } => Problem::LeftToOtherBuild { species, last, error },
     }
 }
 
@@ -511,7 +510,7 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
         });
     }
     let is_recent = |at| plane.now().since(at) < ROLLBACK_SHOWN_FOR;
-    if storage.history.last_rollback().is_some_and(is_recent) {
+    if storage.rollback_detector.last_rollback().is_some_and(is_recent) {
         all.push(Problem::StoreWentBack);
     }
     all.extend(stalled(&outbox::stalls(storage)));
@@ -524,7 +523,7 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
         let why = advice.to_string();
         all.push(Problem::InboxFails { rows, why, advice: advice.text, error: advice.error });
     }
-    all.extend(strays(plane, storage));
+    all.extend(unreachable_birds(plane, storage));
     for Group { flag, species, subject, birds, examples } in flags::groups(plane, storage) {
         all.push(Problem::BirdsFlagged { flag, species, subject, birds, examples });
     }
@@ -551,7 +550,7 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
             error: advice.error,
         });
     }
-    for advice in storage.directory.iter().flat_map(|directory| lock(&directory.upkeep).troubles())
+    for advice in storage.directory.iter().flat_map(|directory| lock(&directory.upkeep).problems())
     {
         let why = advice.to_string();
         all.push(Problem::StoreNeedsAttention { why, advice: advice.text, error: advice.error });
@@ -559,9 +558,9 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
     all
 }
 
-fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
-    let found = storage.strays.all().into_iter();
-    found.filter_map(|Strays { species, example, cause }| match cause {
+fn unreachable_birds(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
+    let found = storage.unreachable_birds.all().into_iter();
+    found.filter_map(|UnreachableBirds { species, example, cause }| match cause {
         // A nest with the species has joined since.
         Cause::UnknownSpecies if plane.view().is_durable(SpeciesId::of(&species)) => None,
         Cause::UnknownSpecies => Some(Problem::UnknownStoredSpecies { species, example }),
@@ -576,7 +575,7 @@ fn stalled(stalls: &[outbox::Stall]) -> Option<Problem> {
     Some(Problem::OutboxStalled { messages, parked, from, to, number, why: why.to_string() })
 }
 
-fn fails(species: &'static str, found: &Found) -> Option<Problem> {
+fn fails(species: &'static str, found: &FailureSummary) -> Option<Problem> {
     let FailingWork { bird, kind, name, error, .. } =
         found.work.first().filter(|_| found.lasting > 0)?;
     let work = match kind {
@@ -597,7 +596,7 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
     })
 }
 
-fn waits(species: &'static str, found: &Found) -> Option<Problem> {
+fn waits(species: &'static str, found: &FailureSummary) -> Option<Problem> {
     let waits = found.long_waits.as_ref()?;
     let types = found.backlogs.iter().filter(|(_, backlog)| backlog.waiting.oldest.is_some());
     let job_type = sole(types.map(|(name, _)| name)).cloned();

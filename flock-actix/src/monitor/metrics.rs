@@ -45,7 +45,7 @@ impl Flock {
     /// The collector blocks its thread while it counts birds. In async code, encode the metrics
     /// within `spawn_blocking`.
     pub fn collector(&self) -> Box<dyn Collector> {
-        Box::new(NestCollector(self.without_keeper()))
+        Box::new(NestCollector(self.without_shutdown_guard()))
     }
 
     fn encode_metrics(&self) -> String {
@@ -239,7 +239,7 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     )?;
     let held_up = storage.committer.held_up().map_or(0, |held_up| held_up.birds);
     out.gauge("store_held_up_birds", "Birds whose commits fail or wait alone.", held_up)?;
-    let rollbacks = storage.history.rollbacks();
+    let rollbacks = storage.rollback_detector.rollbacks();
     out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
     let superseded = counters.superseded.load(Relaxed);
     out.counter("superseded", "Instances that another instance has outdated.", superseded)?;

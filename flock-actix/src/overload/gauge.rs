@@ -9,7 +9,7 @@ use crate::overload::load::Wait;
 use crate::runtime::lock;
 
 /// A finished wait still shows in readings for this long.
-pub(super) const LATELY: Duration = Duration::from_millis(100);
+pub(super) const RECENT: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gauge(Arc<Mutex<State>>);
@@ -23,25 +23,25 @@ struct State {
 }
 
 /// A wait that is under way. Dropping it records nothing.
-pub(crate) struct Timing {
+pub(crate) struct OpenWait {
     gauge: Gauge,
     since: Time,
 }
 
 impl Gauge {
-    pub(crate) fn begin(&self, since: Time) -> Timing {
+    pub(crate) fn begin(&self, since: Time) -> OpenWait {
         lock(&self.0).open.push(since);
-        Timing { gauge: self.clone(), since }
+        OpenWait { gauge: self.clone(), since }
     }
 
-    pub(super) fn is_timing(&self) -> bool {
+    pub(super) fn has_open_wait(&self) -> bool {
         !lock(&self.0).open.is_empty()
     }
 
     /// The longest of the waits that are under way, and of one that has just ended.
     pub(crate) fn read(&self, now: Time) -> Wait {
         let state = lock(&self.0);
-        let last = state.last.filter(|(_, end)| now.since(*end) <= LATELY);
+        let last = state.last.filter(|(_, end)| now.since(*end) <= RECENT);
         let waits = state.open.iter().map(|since| (*since, now)).chain(last);
         let time = waits.map(|(since, end)| end.since(since)).max().unwrap_or_default();
         Wait { time, advances: last.is_some() }
@@ -53,13 +53,13 @@ impl Gauge {
     }
 }
 
-impl Timing {
+impl OpenWait {
     pub(crate) fn succeed(self, now: Time) {
         lock(&self.gauge.0).last = Some((self.since, now));
     }
 }
 
-impl Drop for Timing {
+impl Drop for OpenWait {
     fn drop(&mut self) {
         let open = &mut lock(&self.gauge.0).open;
         if let Some(at) = open.iter().position(|since| *since == self.since) {

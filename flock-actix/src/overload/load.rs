@@ -19,7 +19,7 @@ pub enum Bottleneck {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Wait {
     pub(crate) time: Duration,
-    /// Whether any such work has just got further. If not, fewer calls wouldn't shorten the wait.
+    /// Whether any such work has made progress recently. If not, fewer calls wouldn't shorten the wait.
     pub(crate) advances: bool,
 }
 

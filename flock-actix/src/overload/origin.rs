@@ -3,24 +3,24 @@
 use crate::runtime::{activity, threads};
 
 tokio::task_local! {
-    static ORIGIN: Origin;
+    static ORIGIN: CallOrigin;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    Outside,
-    Inside,
+pub(crate) enum CallOrigin {
+    External,
+    Internal,
 }
 
-impl Origin {
-    /// Where the code runs that makes a call now.
+impl CallOrigin {
+    /// The origin of a call that the current code makes: `Internal` within a bird or a job.
     pub(crate) fn current() -> Self {
         // A simulated nest has no thread of its own.
         let is_bird = threads::is_worker() || activity::runs_bird();
         ORIGIN.try_with(|origin| *origin).unwrap_or(if is_bird {
-            Self::Inside
+            Self::Internal
         } else {
-            Self::Outside
+            Self::External
         })
     }
 

@@ -8,11 +8,12 @@ use flock_proto::{Needs, NestId, SpeciesId, Time, View};
 use crate::collections::SortedMap;
 use crate::error::CallError;
 use crate::overload::load::{Bottleneck, Load};
-use crate::overload::origin::Origin;
-use crate::overload::window::{Aim, Window};
+use crate::overload::origin::CallOrigin;
+use crate::overload::window::{Targets, Window};
 use crate::runtime::lock;
 
-/// However slow the flock is, its windows together admit this many calls, and each admits [`LEAST_IN_WINDOW`].
+/// The lowest limits. However slow the flock is, it admits this many calls in flight in total, and
+/// [`LEAST_IN_WINDOW`] from each nest to each nest.
 const LEAST_IN_FLOCK: usize = 64;
 const LEAST_IN_WINDOW: usize = 4;
 
@@ -30,8 +31,8 @@ struct State {
     refusal: Option<(Bottleneck, Time)>,
 }
 
-/// Counts a call as on its way, until it is dropped.
-pub(crate) struct Pass {
+/// Counts a call as in flight, until it is dropped.
+pub(crate) struct CallPermit {
     shedder: Arc<Shedder>,
     nest: NestId,
     bird: u64,
@@ -42,15 +43,16 @@ impl Shedder {
         Arc::new(Self { target, state: Mutex::default() })
     }
 
-    /// Decides about a call to the bird with this hash. It needs no pass if it can't be refused.
+    /// Decides about a call to the bird with this hash. Returns `Ok(None)` for a call from a bird or a job, which
+    /// is never refused and isn't counted.
     pub(crate) fn admit(
         self: &Arc<Self>,
         view: &View,
         species: SpeciesId,
         bird: u64,
         now: Time,
-    ) -> Result<Option<Pass>, CallError> {
-        if Origin::current() == Origin::Inside {
+    ) -> Result<Option<CallPermit>, CallError> {
+        if CallOrigin::current() == CallOrigin::Internal {
             return Ok(None);
         }
         let nest = view.owner_for(bird, Needs::new(species, &[])).unwrap_or(view.me());
@@ -59,7 +61,7 @@ impl Shedder {
             state.refusal = Some((bottleneck, now));
             return Err(CallError::Busy);
         }
-        Ok(Some(Pass { shedder: self.clone(), nest, bird }))
+        Ok(Some(CallPermit { shedder: self.clone(), nest, bird }))
     }
 
     /// Why this nest refuses calls, if it has done so lately.
@@ -70,9 +72,9 @@ impl Shedder {
 
     /// Returns the nests to ask for their load, and removes the empty windows of all others.
     pub(super) fn nests_to_ask(&self, view: &View) -> Vec<NestId> {
-        let aim = self.aim(view);
+        let targets = self.targets(view);
         let is_asked =
-            |nest, window: &Window| window.needs_reports(aim) && view.member(nest).is_some();
+            |nest, window: &Window| window.needs_reports(targets) && view.member(nest).is_some();
         let windows = &mut lock(&self.state).windows;
         windows.retain(|nest, window| !window.is_empty() || is_asked(*nest, window));
         windows
@@ -84,17 +86,17 @@ impl Shedder {
 
     pub(super) fn on_report(&self, view: &View, nest: NestId, load: &Load, now: Time) {
         if let Some(window) = lock(&self.state).windows.get_mut(&nest) {
-            window.on_report(load, self.aim(view), now);
+            window.on_report(load, self.targets(view), now);
         }
     }
 
-    fn aim(&self, view: &View) -> Aim {
+    fn targets(&self, view: &View) -> Targets {
         let windows = view.members().len().pow(2).max(1);
-        Aim { wait: self.target, least_calls: (LEAST_IN_FLOCK / windows).max(LEAST_IN_WINDOW) }
+        Targets { wait: self.target, least_calls: (LEAST_IN_FLOCK / windows).max(LEAST_IN_WINDOW) }
     }
 }
 
-impl Drop for Pass {
+impl Drop for CallPermit {
     fn drop(&mut self) {
         if let Some(window) = lock(&self.shedder.state).windows.get_mut(&self.nest) {
             window.leave(self.bird);

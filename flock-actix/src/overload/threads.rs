@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use actix_rt::ArbiterHandle;
 use flock_proto::Time;
 
-use crate::overload::gauge::{Gauge, LATELY};
+use crate::overload::gauge::{Gauge, RECENT};
 use crate::overload::load::Wait;
 use crate::runtime::activity::{Activity, Snapshot};
 use crate::runtime::clock::Clock;
@@ -28,14 +28,14 @@ impl ThreadGauge {
     pub(crate) fn read(&self, clock: Clock) -> Wait {
         let now = clock.now();
         let time = self.gauge.read(now).time;
-        if !self.gauge.is_timing() {
-            let timing = self.gauge.begin(now);
-            self.thread.spawn(async move { timing.succeed(clock.now()) });
+        if !self.gauge.has_open_wait() {
+            let wait = self.gauge.begin(now);
+            self.thread.spawn(async move { wait.succeed(clock.now()) });
         }
         let (activity, since) = &mut *lock(&self.seen);
         if std::mem::replace(activity, self.activity.snapshot()) != *activity {
             *since = now;
         }
-        Wait { time, advances: now.since(*since) <= LATELY }
+        Wait { time, advances: now.since(*since) <= RECENT }
     }
 }

@@ -1,6 +1,7 @@
-//! Asks the nests to which many calls are on their way for their load, and logs when shedding begins and ends.
+//! Polls the load of the nests to which many calls are in flight, and logs when shedding begins and ends.
 //!
-//! It asks every 50 ms. The calls' own times wouldn't do, because they include slow handlers.
+//! It asks every 50 ms. The latency of the calls themselves can't replace these reports, because it includes the
+//! time spent in slow handlers.
 
 use std::sync::Arc;
 use std::time::Duration;

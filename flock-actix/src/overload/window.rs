@@ -1,4 +1,4 @@
-//! Decides how many calls may be on their way to one nest. It has no clock and no lock.
+//! An adaptive concurrency limit: decides how many calls may be in flight to one nest. It has no clock and no lock.
 //!
 //! There is no limit until that nest reports a wait above the target. The limit then follows the reports, so that
 //! the wait stays near the target. Each answer makes room for the next call, so the nest stays busy.
@@ -18,18 +18,18 @@ use flock_proto::Time;
 
 use crate::overload::load::{Bottleneck, Load};
 
-/// The first limit is this many times the lowest. It holds while the nest gets nothing done, so that ordinary
+/// The first limit is this many times the lowest. It stays while the nest makes no progress, so that ordinary
 /// traffic can wait out a short outage.
-const ROOM: usize = 16;
+const FIRST_LIMIT_FACTOR: usize = 16;
 
 /// The limit begins to fall after this many reports of a nest that works, but too slowly.
 const SLOW_REPORTS: u32 = 3;
 
-/// The limit ends once it has refused nothing for this long, and the wait is below the target.
-const CALM_AFTER: Duration = Duration::from_secs(1);
+/// The limit is lifted once it has refused nothing for this long, and the wait is below the target.
+const LIFT_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
-pub(super) struct Aim {
+pub(super) struct Targets {
     pub(super) wait: Duration,
     /// The lowest limit.
     pub(super) least_calls: usize,
@@ -38,7 +38,7 @@ pub(super) struct Aim {
 #[derive(Default)]
 pub(super) struct Window {
     calls: usize,
-    /// The same by the hashes of their birds' names.
+    /// The number of calls in flight to each bird, by the hash of its name.
     birds: HashMap<u64, usize>,
     limit: Option<Limit>,
 }
@@ -82,17 +82,17 @@ impl Window {
         self.calls == 0
     }
 
-    pub(super) const fn needs_reports(&self, aim: Aim) -> bool {
-        self.limit.is_some() || self.calls > aim.least_calls
+    pub(super) const fn needs_reports(&self, targets: Targets) -> bool {
+        self.limit.is_some() || self.calls > targets.least_calls
     }
 
-    pub(super) fn on_report(&mut self, load: &Load, aim: Aim, now: Time) {
+    pub(super) fn on_report(&mut self, load: &Load, targets: Targets, now: Time) {
         let wait = load.wait();
-        let is_late = wait.time > aim.wait;
+        let is_late = wait.time > targets.wait;
         if is_late && self.limit.is_none() {
             let bottleneck = load.bottleneck();
             self.limit = Some(Limit {
-                calls: ROOM * aim.least_calls,
+                calls: FIRST_LIMIT_FACTOR * targets.least_calls,
                 bottleneck,
                 slow_reports: 0,
                 has_refused: false,
@@ -101,7 +101,7 @@ impl Window {
         }
         let Some(limit) = &mut self.limit else { return };
         let has_refused = std::mem::take(&mut limit.has_refused);
-        let share = wait.time.div_duration_f64(aim.wait);
+        let share = wait.time.div_duration_f64(targets.wait);
         limit.slow_reports =
             if is_late { limit.slow_reports.saturating_add(wait.advances.into()) } else { 0 };
         if is_late {
@@ -113,15 +113,16 @@ impl Window {
         } else if has_refused && load.jobs_lag {
             limit.calls -= limit.calls.div_ceil(10);
         } else if has_refused {
-            // Calls beyond the limit are slow for reasons of their own, since the nest keeps up.
+            // The nest keeps up. If more birds than the limit still have calls in flight, these are slow for
+            // another reason, so grow from their number.
             let calls = limit.calls.max(self.birds.len());
             limit.calls = calls + 1 + (calls as f64 * (1.0 - share) / 5.0) as usize;
         }
-        limit.calls = limit.calls.max(aim.least_calls);
+        limit.calls = limit.calls.max(targets.least_calls);
         if is_late || has_refused {
             limit.needed_at = now;
         }
-        self.limit.take_if(|limit| now.since(limit.needed_at) >= CALM_AFTER);
+        self.limit.take_if(|limit| now.since(limit.needed_at) >= LIFT_AFTER);
     }
 }
 
@@ -130,11 +131,11 @@ mod tests {
     use crate::overload::load::Wait;
     use crate::overload::window::*;
 
-    const AIM: Aim = Aim { wait: Duration::from_millis(200), least_calls: 4 };
+    const TARGETS: Targets = Targets { wait: Duration::from_millis(200), least_calls: 4 };
 
     fn report(window: &mut Window, millis: u64, jobs_lag: bool) {
         let commits = Wait { time: Duration::from_millis(millis), advances: true };
-        window.on_report(&Load { commits, jobs_lag, ..Load::default() }, AIM, Time::default());
+        window.on_report(&Load { commits, jobs_lag, ..Load::default() }, TARGETS, Time::default());
     }
 
     /// A window with 100 calls to the bird 0, which have waited twice as long as they should.

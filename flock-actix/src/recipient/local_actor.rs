@@ -19,24 +19,25 @@ use crate::delivery::recipients::wire::OVERHEAD;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 
-/// A mailbox of this weight takes no further message.
+/// A mailbox with this many bytes takes no further message. Each message counts with its encoded size plus
+/// `OVERHEAD`.
 const MAX_BACKLOG: usize = 16 << 20;
 
-/// The weight of casts after which one is sent as a call.
+/// After this many bytes of casts, one is sent as a call.
 const CONFIRM_EVERY: usize = 64 << 10;
 
 pub(crate) struct LocalActor<M: Wire> {
     recipient: Recipient<M>,
-    /// The weight of the messages that aren't known to be handled.
+    /// The size of the messages that aren't known to be handled.
     backlog: Arc<AtomicUsize>,
-    /// The weight of the latest casts, which `backlog` doesn't have yet.
+    /// The size of the latest casts, which `backlog` doesn't have yet.
     recent_casts: AtomicUsize,
 }
 
-/// A part of the backlog, until this is dropped.
+/// Counts messages in the backlog, until it is dropped.
 struct Unhandled {
     backlog: Arc<AtomicUsize>,
-    weight: usize,
+    size: usize,
 }
 
 impl<M: Wire> LocalActor<M> {
@@ -54,10 +55,10 @@ impl<M: Wire> LocalActor<M> {
     fn send(
         &self,
         message: M,
-        weight: usize,
+        size: usize,
     ) -> impl Future<Output = Result<M::Result, MailboxError>> + use<M> {
-        self.backlog.fetch_add(weight, Relaxed);
-        let unhandled = Unhandled { backlog: self.backlog.clone(), weight };
+        self.backlog.fetch_add(size, Relaxed);
+        let unhandled = Unhandled { backlog: self.backlog.clone(), size };
         // actix takes the first message of a new clone even if the mailbox is full, so the order is kept.
         let request = Box::pin(self.recipient.clone().send(message));
         // actix skips a message whose request is dropped. So if this nest shuts down first, the request is leaked.
@@ -77,8 +78,8 @@ impl<M: Wire> Destination for LocalActor<M> {
 
     fn cast(&self, plane: &Arc<DataPlane>, bytes: &[u8]) -> Result<(), CallError> {
         let message = self.admit(plane, bytes)?;
-        let weight = OVERHEAD + bytes.len();
-        if self.recent_casts.fetch_add(weight, Relaxed) + weight < CONFIRM_EVERY {
+        let size = OVERHEAD + bytes.len();
+        if self.recent_casts.fetch_add(size, Relaxed) + size < CONFIRM_EVERY {
             self.recipient.do_send(message);
             return Ok(());
         }
@@ -103,7 +104,7 @@ impl<M: Wire> Destination for LocalActor<M> {
 
 impl Drop for Unhandled {
     fn drop(&mut self) {
-        self.backlog.fetch_sub(self.weight, Relaxed);
+        self.backlog.fetch_sub(self.size, Relaxed);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Delivers reminders to birds, as calls from their own nest.
+//! Delivers the reminders of birds that aren't durable, as calls from their own nest.
 
 use std::sync::Arc;
 use std::time::Duration;

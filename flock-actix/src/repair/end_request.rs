@@ -1,8 +1,8 @@
 //! The steps of a request that stops or deletes a bird, on a nest that has a store.
 //!
-//! The nest that runs the bird writes the row when the bird is stopped, and holds the name until then.
-//! The requester writes the row only if that didn't happen. If an instance gets in between, it is
-//! stopped first, so a busy bird can't starve the request.
+//! Normally the nest that runs the bird writes the row when it stops the bird, and the name stays registered until
+//! then. The requesting nest writes the row only if that didn't happen. If a new instance starts in between, the
+//! request stops that one first, so a busy bird can't starve it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::durable::life::row_end::{self, Goal, RowEnd};
 use crate::durable::signals::deletions::Deletion;
 use crate::durable::signals::{deletions, wake};
 use crate::durable::storage::Storage;
-use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::client::RETRY_WINDOW;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::store::{Row, Status};
@@ -51,7 +51,7 @@ impl EndRequest {
         self.delete(key).await
     }
 
-    /// For a day, another request with the same key leaves the name's next bird alone.
+    /// `key` makes the request idempotent for a day: a repeat doesn't delete a later bird with the same name.
     pub(crate) async fn delete(&self, key: Option<&str>) -> Result<(), RequestError> {
         let Self { storage, name, .. } = self;
         let Some(key) = key else { return self.reach(Goal::Erase(storage.random())).await };
@@ -63,14 +63,14 @@ impl EndRequest {
     }
 
     async fn live_row(&self) -> Result<Option<Row>, RequestError> {
-        let row = self.storage.reads.load_patiently(&self.name).await;
+        let row = self.storage.reads.load_with_retries(&self.name).await;
         Ok(row.map_err(RequestError::Store)?.filter(|row| row.status == Status::Live))
     }
 
     async fn wake(&self, row: &Row) -> Result<(), RequestError> {
         let plane = self.flock.plane();
         let species = SpeciesId::of(&row.species);
-        let within = PATIENCE.min(self.time_left()? / 2);
+        let within = RETRY_WINDOW.min(self.time_left()? / 2);
         // If the bird doesn't wake, this request writes its row.
         let _ = wake::wake(plane, &self.name, species, plane.hlc(), within).await;
         Ok(())
@@ -88,13 +88,13 @@ impl EndRequest {
     /// Returns whether the registry had a bird to stop.
     async fn stop_and_write(&self, goal: Goal, end: &mut RowEnd<'_>) -> Result<bool, RequestError> {
         let mut was_running = false;
-        let mut patience = PATIENCE;
+        let mut announce_within = RETRY_WINDOW;
         loop {
             if let Goal::Erase(request) = goal
                 && let Some(species) = self.registered().await?
                 && self.flock.plane().view().is_durable(species)
             {
-                let within = patience.min(self.time_left()? / 2);
+                let within = announce_within.min(self.time_left()? / 2);
                 let deletion =
                     Deletion { name: &self.name, species, request, deadline: self.deadline };
                 // This fails for a bird that is stuck, can't hatch or runs on an older nest.
@@ -109,13 +109,13 @@ impl EndRequest {
             if end.attempt().await? {
                 return Ok(was_running);
             }
-            patience = patience.saturating_mul(2);
+            announce_within = announce_within.saturating_mul(2);
         }
     }
 
     /// A call may have hatched the bird from the old row just before that was replaced.
     async fn check_instance(&self, species: SpeciesId) -> Result<(), RequestError> {
-        let within = self.time_left().unwrap_or_default().max(PATIENCE);
+        let within = self.time_left().unwrap_or_default().max(RETRY_WINDOW);
         let is_checked = wake::check_row(self.flock.plane(), &self.name, species, within).await;
         is_checked.then_some(()).ok_or(RequestError::TimedOut)
     }
@@ -137,7 +137,7 @@ impl EndRequest {
     }
 }
 
-/// False also if no nest has the species, because only the store can tell then.
+/// Whether the species is known not to be durable. False if no nest has it, because only the store can tell then.
 pub(crate) fn runs_without_store(flock: &Flock, species: SpeciesId) -> bool {
     let view = flock.plane().view();
     let mut profiles = view.members().iter().flat_map(|member| &member.profile);

@@ -1,5 +1,10 @@
-//! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, checks that
-//! its copies are gone, lowers its flags, and waits for the end of its logs and its outbox. That outbox frees its claims.
+//! Erases a bird. The steps are:
+//!
+//! 1. Remove its rows from the inbox, and delete the bird.
+//! 2. Overwrite the stored answers of its keyed calls.
+//! 3. Make sure that its copies are gone, and clear its flags.
+//! 4. Wait until its logs are removed, and its outbox is delivered. That outbox frees its claims.
+//! 5. Look for the claims that its id owns, which the erasure can't free.
 
 use std::time::Duration;
 
@@ -15,19 +20,19 @@ use crate::durable::inbox::operators as inbox;
 use crate::durable::logs::operators as logs;
 use crate::durable::outbox::operators as outbox;
 use crate::durable::signals::rewrite::Rewrite;
-use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::gate::{BaseRow, Gate};
 use crate::durable::storage::version::Version;
 use crate::durable::unique_values::operators::{self as claims, ClaimsLeft};
 use crate::error::RequestError;
 use crate::repair::end_request::EndRequest;
 use crate::store::{Changes, MARKER_LIFE, Receipt, Row, Status, StoreError, StoreErrorKind};
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The waits for the logs and the outbox end this long before the deadline, so that the caller learns the cause.
 const MARGIN: Duration = Duration::from_millis(500);
 
-/// How many pieces of copies one commit overwrites.
+/// How many receipts of copies one commit overwrites.
 const PIECES_AT_ONCE: usize = 2048;
 
 const COPIES_LEFT: &str = "the bird is deleted, but the store keeps copies of its values. On PostgreSQL, apply what \
@@ -59,15 +64,16 @@ pub(crate) async fn erase(
         .ok_or(RequestError::NoSuchBird)
 }
 
-/// Returns whether the name has a row or a key. A call may have started its next bird by now, whose first
-/// answers are then erased, too.
+/// Overwrites the stored answers of keyed calls. Returns whether the name has a row or such an answer.
+///
+/// A call may have started a new bird with this name by now. Its first answers are then erased, too.
 async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
     let mut after = None;
     loop {
-        // In this order, so that the store refuses the write if a receipt has changed.
-        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        // The row is read first, so that the store refuses the write if a receipt changes after it was read.
+        let row = storage.reads.load_with_retries(name).await.map_err(RequestError::Store)?;
         let page = calls::erase_page(storage, name, after.as_deref()).await;
         let Some((changes, last)) = page.map_err(RequestError::Store)? else {
             return Ok(row.is_some() || after.is_some());
@@ -98,7 +104,7 @@ async fn erase_copies(request: &EndRequest) -> Result<bool, RequestError> {
         for (key, _) in pieces {
             changes.receipts.insert(key, Receipt { value: Bytes::new(), life: Duration::ZERO });
         }
-        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        let row = storage.reads.load_with_retries(name).await.map_err(RequestError::Store)?;
         if commit(request, &mut rewrite, row.as_ref(), changes).await? {
             overwritten = Some(first);
         }
@@ -111,8 +117,9 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
     let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
     let mut are_trashed = false;
     loop {
-        // In this order, so that the store refuses the write if the next bird has begun a log.
-        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        // The row is read first, so that the store refuses the write if a new bird with this name begins a log
+        // meanwhile.
+        let row = storage.reads.load_with_retries(name).await.map_err(RequestError::Store)?;
         let trashing = logs::trash_orphans(storage, name, row.as_ref()).await;
         let Some(changes) = trashing.map_err(RequestError::Store)? else { return Ok(are_trashed) };
         if storage.clocks.now() + MARGIN >= *deadline {
@@ -121,15 +128,17 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
             let left = deadline.since(storage.clocks.now() + MARGIN);
             // The nests report a store whose expiry fails.
             let _ = timeout(left, storage.store.expire(&storage.flock, MARKER_LIFE)).await;
-            flock.plane().side.pause(LOOK_EVERY).await;
+            flock.plane().side.pause(POLL_EVERY).await;
         } else {
-            // The deletion has done so, but an export by an older version forgets what is trash.
+            // The deletion has already marked the items for removal, but an export by an older version loses these
+            // marks.
             are_trashed = commit(request, &mut rewrite, row.as_ref(), changes).await?;
         }
     }
 }
 
-/// Writes changes beside a row that stays as it is. Returns false if somebody else has written it.
+/// Commits changes to a bird's entries or receipts, and leaves its record as it is. Returns false if somebody else has
+/// written the row since it was read.
 async fn commit(
     EndRequest { storage, name, .. }: &EndRequest,
     rewrite: &mut Rewrite<'_>,
@@ -139,21 +148,22 @@ async fn commit(
     let gate = match row {
         Some(row) if row.status == Status::Live => Gate::in_place(storage.clone(), row),
         Some(row) => Gate::replacing(storage.clone(), row),
-        None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), Base::of(None)),
+        None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), BaseRow::of(None)),
     };
     let species = SpeciesId::of(row.map_or(NO_SPECIES, |row| &row.species));
     rewrite.commit(gate, species, Version::unchanged(row).after(changes)).await
 }
 
-/// The species of a deletion marker for a name whose row has expired.
+/// The species of the tombstone that is written for a name whose row has expired.
 const NO_SPECIES: &str = "flock.erased";
 
-/// The messages of a deleted bird are still delivered, and its marker has them until then.
+/// Waits until the deleted bird's outbox is empty. Its messages are still delivered, and its tombstone stores them
+/// until then.
 async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     let mut has_begun = false;
     loop {
-        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        let row = storage.reads.load_with_retries(name).await.map_err(RequestError::Store)?;
         let marker = row.filter(|row| row.status == Status::Deleted);
         let record = marker.and_then(|marker| Record::decode(&marker.record).ok());
         match record.as_ref().map_or(0, outbox::count) {
@@ -165,7 +175,7 @@ async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
                 if !std::mem::replace(&mut has_begun, true) {
                     outbox::deliver_now(flock.plane(), storage, name);
                 }
-                flock.plane().side.pause(LOOK_EVERY).await;
+                flock.plane().side.pause(POLL_EVERY).await;
             }
         }
     }

@@ -7,8 +7,8 @@ use crate::durable::signals::restart::RESTART;
 use crate::error::{CallError, RequestError};
 use crate::inspector::Inspector;
 use crate::inspector::walk::require;
-use crate::repair::remedy::send_order;
 use crate::repair::restore::request::Refusal;
+use crate::repair::retry_or_drop::send_order;
 use crate::store::{Capabilities, Status};
 
 impl Inspector {
@@ -26,7 +26,7 @@ impl Inspector {
                 known.join(", ")
             )));
         }
-        self.beside(move |plane, storage| async move {
+        self.spawn_on_store(move |plane, storage| async move {
             require(&storage, Capabilities::COPIES)?;
             Ok(jobs::set_paused(&plane, &storage, &job_type, is_paused).await?)
         })
@@ -35,8 +35,8 @@ impl Inspector {
 
     /// Restarts the attempts at the bird's jobs with this name or key, or else the bird itself.
     pub(crate) async fn restart(&self, name: BirdName, job: Option<String>) -> Result<(), Refusal> {
-        self.beside(|plane, storage| async move {
-            let row = storage.reads.load_patiently(&name).await?.filter(|row| row.status == Status::Live);
+        self.spawn_on_store(|plane, storage| async move {
+            let row = storage.reads.load_with_retries(&name).await?.filter(|row| row.status == Status::Live);
             let row = row.ok_or(RequestError::NoSuchBird)?;
             let why = match send_order(&plane, &row, RESTART, &job).await {
                 Ok(0) if job.is_some() => {

@@ -4,9 +4,9 @@
 //! it overwrites. If the bird loses changes, it is flagged.
 //!
 //! - `request`: what the API takes and answers.
-//! - `target`: what the bird is, and what it shall become. `differences`: shows that.
-//! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
-//! - `old_build`: finds the birds for which that would be in vain.
+//! - `target`: the bird as it is, and as the restore would leave it. `differences`: lists how these differ.
+//! - `undo`: undoes the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
+//! - `old_build`: finds the birds that the old build couldn't hatch even then.
 
 mod differences;
 mod old_build;
@@ -29,18 +29,18 @@ use crate::durable::logs::operators as logs;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
-use crate::durable::storage::client::PATIENCE;
-use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::client::RETRY_WINDOW;
+use crate::durable::storage::gate::{BaseRow, Gate};
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::inspector::{Inspector, stored};
 use crate::repair::restore::old_build::OldBuild;
 use crate::repair::restore::request::{Refusal, Request};
-use crate::repair::restore::target::{Bird, Source, Target};
+use crate::repair::restore::target::{BirdInStore, Source, Target};
 use crate::runtime::tasks::{self, BoxFuture};
 use crate::store::{Capabilities, Changes, StoreError};
 
-/// No write of a restore begins later.
+/// A restore begins no further write after this time.
 const WITHIN: Duration = Duration::from_secs(15);
 
 const KEYS_STAY: &str =
@@ -61,14 +61,14 @@ struct Restore {
 
 /// What a restore would do to the bird as it was read.
 struct Plan {
-    now: Bird,
+    now: BirdInStore,
     target: Target,
 }
 
 impl Inspector {
     /// Shows what a restore changes, and makes it if the request says so.
     pub(crate) async fn restore(&self, request: Request) -> Result<Report, Refusal> {
-        self.beside(|plane, storage| async move {
+        self.spawn_on_store(|plane, storage| async move {
             let Request { name, copy, export, apply, force, expect } = request;
             let source = Source::new(&storage, &name, copy, export).await?;
             let expects = expect.map(|digest| u64::from_str_radix(&digest, 16)).transpose();
@@ -100,7 +100,7 @@ impl Restore {
 
     fn plan_by<'a>(&'a self, rewrite: &'a mut Rewrite<'_>) -> BoxFuture<'a, Result<Plan, Refusal>> {
         tasks::erased(async move {
-            let now = Bird::read(&self.storage, &self.name, rewrite).await?;
+            let now = BirdInStore::read(&self.storage, &self.name, rewrite).await?;
             if let Some(old_build) = &self.old_build {
                 old_build.check(&self.name, &now)?;
             }
@@ -127,7 +127,7 @@ impl Restore {
             let mut changes = self.discarded_keys(&plan).await?;
             let Plan { now, target } = &plan;
             let id = SpeciesId::of(&target.species);
-            let base = Base::of(now.row.as_ref());
+            let base = BaseRow::of(now.row.as_ref());
             let gate =
                 Gate::new(self.storage.clone(), self.name.clone(), target.species.clone(), base);
             if changes.receipts.len() >= calls::AT_ONCE {
@@ -145,7 +145,7 @@ impl Restore {
                     let rehatched = self.end_old_instance(id, deadline).await;
                     committed.and(rehatched)?;
                     if !now.exists() {
-                        // The flag of a name without a bird doesn't last.
+                        // A flag on a name without a bird is removed, so it is raised again now that the bird exists.
                         self.flag_loss(&plan).await?;
                     }
                     return Ok((plan, undo));
@@ -154,9 +154,9 @@ impl Restore {
         }
     }
 
-    /// The bird's next instance raises these flags again if they still hold. Those of its logs stay, as the
-    /// logs do.
-    fn lower_stranded(&self, bird: &Bird) {
+    /// Clears the flags for stranded values, which the restore may have replaced. The bird's next instance raises them
+    /// again if they still apply. Flags for the items of its logs stay, because a restore doesn't change logs.
+    fn lower_stranded(&self, bird: &BirdInStore) {
         flags::unstrand(&self.storage, &self.name, |version| {
             logs::may_have_version(bird.record.as_ref(), &bird.items, version)
         });
@@ -174,7 +174,7 @@ impl Restore {
             return Ok(Changes::default());
         }
         let life = self.plane.settings.keep_keys_for;
-        calls::discard(&self.storage, &self.name, &self.source.standing_calls(), life).await
+        calls::discard(&self.storage, &self.name, &self.source.calls_to_keep(), life).await
     }
 
     fn keeps_copies(&self) -> Result<(), String> {
@@ -210,11 +210,11 @@ impl Restore {
         species: SpeciesId,
         deadline: Time,
     ) -> Result<(), RequestError> {
-        while !wake::check_row(&self.plane, &self.name, species, PATIENCE).await {
+        while !wake::check_row(&self.plane, &self.name, species, RETRY_WINDOW).await {
             if self.plane.now() >= deadline {
                 return Err(RequestError::TimedOut);
             }
-            self.plane.side.pause(PATIENCE / 20).await;
+            self.plane.side.pause(RETRY_WINDOW / 20).await;
         }
         Ok(())
     }

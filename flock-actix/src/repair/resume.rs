@@ -13,6 +13,7 @@ use crate::flock::Flock;
 /// How long the store may take, after a receiver that hasn't answered by the deadline of calls.
 const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
+/// # Repairing outboxes
 impl Flock {
     /// Lets the outbox of the bird `from` go on with its messages to the bird `to`, beginning with the
     /// one that has this `number`. **The messages before it are dropped.** Returns how many those are.

@@ -1,4 +1,4 @@
-//! Lists the flags of birds for operators, and lowers those that they have dealt with.
+//! Lists the flags of birds for operators, and clears those that they have dealt with.
 
 use std::fmt;
 
@@ -24,7 +24,7 @@ impl Inspector {
         if self.flock.storage().is_none() {
             return Ok(json!(Flags { birds: Vec::new(), more: false }));
         }
-        self.beside(|plane, storage| async move {
+        self.spawn_on_store(|plane, storage| async move {
             let (flags, more) = flags::read(&plane, &storage).await?;
             let birds =
                 flags.iter().map(|(Flagged { flag, bird, subject }, species)| FlaggedBird {
@@ -38,10 +38,10 @@ impl Inspector {
         .await
     }
 
-    /// Returns how many flags it has lowered. A view needs its flags to take their birds in again, so
-    /// those stay.
+    /// Returns how many flags it has cleared. The flags of birds that were left out of a view stay, because the fill
+    /// finds these birds by them when it tries to include them again.
     pub(crate) async fn unflag(&self, request: Request) -> Result<usize, Refusal> {
-        self.beside(|plane, storage| async move {
+        self.spawn_on_store(|plane, storage| async move {
             let is_meant = |flagged: &Flagged, species: &str| match &request {
                 _ if flagged.flag == Flag::LeftOutOfView => false,
                 Request::Name(name) => flagged.bird == *name,

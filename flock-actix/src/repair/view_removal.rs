@@ -14,7 +14,7 @@ use crate::durable::views::operators::backfill_name;
 use crate::inspector::{Inspector, STORE_DEADLINE, State};
 use crate::store::views::{ListedView, QUERY_LIMIT, ViewId};
 
-/// How long a request waits for a removal, which then goes on without it.
+/// How long a request waits for the result. After that, the removal goes on in the background.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 
 /// The longest pause between two steps, and the pause after one that has failed.
@@ -86,7 +86,8 @@ impl Inspector {
 
 impl Removal {
     async fn run(&self, versions: &[ListedView]) -> Result<(), RemovalError> {
-        // All become inactive first. Minutes later, a nest may have come to use one.
+        // All versions are deactivated first. Removing one can take minutes, and a nest might begin to use another
+        // meanwhile.
         for version in versions {
             self.step(version.id, !version.is_active).await?;
         }
@@ -96,10 +97,11 @@ impl Removal {
         Ok(())
     }
 
-    /// Commits may wait for a step, so all removals of a nest together work for a third of the time.
+    /// Commits may have to wait for a step. So each is followed by a pause, which limits all removals of a nest
+    /// together to a third of the time.
     async fn step(&self, view: ViewId, has_begun: bool) -> Result<bool, RemovalError> {
         let views = self.storage.store.views().ok_or(RemovalError::NoStore)?;
-        let _turn = self.state.removal_turn.lock().await;
+        let _guard = self.state.removal_lock.lock().await;
         let mut attempt = 1;
         loop {
             let begun = Instant::now();

@@ -155,7 +155,7 @@ pub(crate) fn steps() -> u64 {
     ACTIVITY.with(|activity| activity.get().map_or(0, |activity| activity.steps.load(Relaxed)))
 }
 
-/// The message whose handler runs, or has panicked in this call of [`RunningBird::run`].
+/// The message whose handler is running, or has panicked in this call of [`RunningBird::run`].
 pub(crate) fn message() -> Option<MessageId> {
     let message = ACTIVITY.with(|activity| Some(activity.get()?.message.load(Relaxed)));
     message.filter(|id| *id != 0).map(MessageId)

@@ -14,7 +14,7 @@ pub enum Bug {
     StaleRows,
     /// A table skips a write if its own columns are unchanged, although another build has more.
     StaleColumns,
-    /// A commit doesn't keep up the versions that a view extends.
+    /// A commit doesn't update the versions that a view extends.
     ForsakenVersions,
     /// A backfill goes on beside that of another build.
     RivalBackfills,
@@ -26,9 +26,9 @@ pub enum Bug {
     SoundSleep,
     /// A batch with a locked row is repeated as it is.
     SharedLocks,
-    /// A granter grants slots before it knows which attempts run.
+    /// The nest that enforces the limits of a type of job grants slots before it knows which attempts run.
     HastyGranter,
-    /// A granter keeps counting the slots of a nest that is gone.
+    /// The nest that enforces the limits of a type of job keeps counting the slots of a nest that is gone.
     LeakedSlots,
     /// A bird takes the newest report of an attempt first.
     MixedReports,
@@ -50,7 +50,7 @@ pub enum Bug {
     ShedRepeats,
     /// The store judges each write of a transaction alone.
     SplitGroups,
-    /// A bird that hears no verdict hatches again without a fence.
+    /// A bird that doesn't learn its transaction's outcome hatches again without a fence.
     NoFence,
     /// A fence has the stamp of the write that it should keep out.
     EqualFence,
@@ -58,7 +58,7 @@ pub enum Bug {
     FenceReleases,
     /// A bird counts as committed although its attempt wasn't accepted.
     UnknownIsCommitted,
-    /// The successor of a dead bird doesn't fence.
+    /// A bird's new instance doesn't fence, although the previous one may have died during a transaction.
     TrustingSuccessor,
     /// A coordinator answers although a bird has neither confirmed nor checked its row.
     NoConfirmation,
@@ -66,13 +66,14 @@ pub enum Bug {
     NoMarkerFence,
     /// A transaction's writes are sent however old they are.
     LateGroups,
-    /// A bird hands over its write without a look for lost commits, and keeps no witness.
+    /// A bird hands its write to a transaction without checking whether the store has lost commits, and doesn't
+    /// record that write for later checks.
     NoWitness,
     /// A bird with plain fields goes on after its calls were undone.
     KeptPlainFields,
     /// A job repeats its transaction however old its key is.
     AgelessKeys,
-    /// A transaction takes its birds itself, and first the one on which it was begun.
+    /// A transaction locks its birds itself, and first the one on which it was begun.
     UnorderedTakes,
     /// A transaction that only reads checks no rows.
     UncheckedReads,
@@ -86,9 +87,9 @@ pub enum Bug {
     UnorderedMembers,
     /// A round admits several members with one key.
     TwinMembers,
-    /// A member calls a bird that it has found before the earlier members have ended.
+    /// A member calls a bird that it didn't name in advance before the earlier members have ended.
     HastyFinders,
-    /// A repeat doesn't learn which birds its transaction has found.
+    /// A repeat doesn't learn which birds its transaction has changed without naming them in advance.
     UnlistedFinds,
     /// A member queries the store although earlier members of its round have uncommitted changes.
     BlindQueries,

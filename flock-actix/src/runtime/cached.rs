@@ -1,17 +1,17 @@
-//! A figure that is costly to read. It is read in the background, and only while somebody asks.
+//! Caches a value that is costly to read. It is read in the background, and only while somebody asks for it.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A figure is kept for this many times as long as it took to read.
+/// A value is kept for this many times as long as it took to read.
 const KEPT_FOR: u32 = 9;
 
-/// An error may have taken long without costing anything.
+/// An error is kept only briefly, because a read that has failed after a long wait may have cost the store nothing.
 const ERROR_KEPT_FOR: Duration = Duration::from_secs(1);
 
-/// A figure that has been due for this long would mislead, even until the next is there.
+/// A value that expired this long ago would mislead, so it isn't returned even while the next one is being read.
 const USELESS_AFTER: Duration = Duration::from_secs(60);
 
 pub(crate) struct Cached<T>(watch::Sender<Slot<T>>);
@@ -29,7 +29,7 @@ impl<T> Default for Cached<T> {
 }
 
 impl<T: Clone + Send + Sync + 'static> Cached<T> {
-    /// Returns the task that reads the figure, if that is due. The caller must spawn it.
+    /// Returns the task that reads the value, if the cached one has expired. The caller must spawn it.
     pub(crate) fn renewal<F>(&self, read: F) -> Option<impl Future<Output = ()> + Send + use<T, F>>
     where
         F: Future<Output = Result<T, String>> + Send + 'static,
@@ -50,12 +50,12 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
         })
     }
 
-    /// The last figure, however old, unless the last read has failed.
+    /// The last value, however old, unless the last read has failed.
     pub(crate) fn last(&self) -> Option<T> {
         self.0.borrow().last.clone()?.0.ok()
     }
 
-    /// Waits this long for a read in progress, and then makes do with a recent result.
+    /// Waits this long for a read in progress, and then returns the last result, unless that is too old.
     pub(crate) async fn within(&self, wait: Duration) -> Result<Option<T>, String> {
         let mut slot = self.0.subscribe();
         drop(tokio::time::timeout(wait, slot.wait_for(|slot| !slot.is_reading)).await);

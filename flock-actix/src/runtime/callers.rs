@@ -74,17 +74,17 @@ fn look_up(runtime: &Handle) -> Option<u8> {
     // A runtime that is shutting down drops a new task at once, which takes the lock.
     drop(all);
     if known.is_none() {
-        runtime.spawn(tasks::erased(Listed(id).until_the_end()));
+        runtime.spawn(tasks::erased(Registration(id).until_the_end()));
     }
     LAST.set(Some((id, number)));
     number
 }
 
 /// Removes a runtime from [`RUNTIMES`] when dropped.
-struct Listed(Id);
+struct Registration(Id);
 
-impl Listed {
-    /// A task that the runtime drops when it ends.
+impl Registration {
+    /// Never ends. The runtime drops this task when it shuts down, which removes the registration.
     async fn until_the_end(self) {
         if has_io_driver()
             && let Some(runtime) = lock(&RUNTIMES).iter_mut().find(|entry| entry.id == self.0)
@@ -95,7 +95,7 @@ impl Listed {
     }
 }
 
-impl Drop for Listed {
+impl Drop for Registration {
     fn drop(&mut self) {
         lock(&RUNTIMES).retain(|entry| entry.id != self.0);
     }

@@ -9,7 +9,7 @@ use flock_proto::Time;
 
 use crate::runtime::host::Host;
 #[cfg(feature = "testing")]
-use crate::runtime::test_time::{NestTime, Work};
+use crate::runtime::test_time::{NestTime, WorkGuard};
 
 /// The nest's own clock. It starts at the system time, but ignores later changes to the system
 /// clock. It never runs backwards, and keeps running while the machine sleeps.
@@ -66,26 +66,27 @@ pub(crate) struct SystemClock {
 }
 
 impl SystemClock {
-    /// The time of reminders and of birds. Only `TestFlock::advance` makes it differ from [`Self::read`].
+    /// The wall-clock time that reminders and birds see. Only `TestFlock::advance` makes it differ from
+    /// [`Self::read`].
     pub(crate) fn calendar(&self) -> Time {
         #[cfg(feature = "testing")]
-        if let Some((ahead, stands_at)) = self.test_calendar() {
-            return stands_at.unwrap_or_else(|| self.read().shifted(ahead));
+        if let Some((ahead, frozen_at)) = self.test_calendar() {
+            return frozen_at.unwrap_or_else(|| self.read().shifted(ahead));
         }
         self.read()
     }
 
-    /// How many microseconds a test has set the calendar ahead, and where it stands still, if it does.
+    /// How many microseconds a test has set the calendar ahead, and the time at which it is frozen, if it is.
     #[cfg(feature = "testing")]
     pub(crate) fn test_calendar(&self) -> Option<(i64, Option<Time>)> {
         let (calendar, error) =
             (self.test.as_ref()?.shared.calendar(), self.error.load(Ordering::Relaxed));
-        Some((calendar.ahead, calendar.stands_at.map(|at| at.shifted(error))))
+        Some((calendar.ahead, calendar.frozen_at.map(|at| at.shifted(error))))
     }
 
     /// Keeps a test from moving the calendar while a bird handles a reminder.
     #[cfg(feature = "testing")]
-    pub(crate) fn begin_reminder(&self, bird: &flock_proto::BirdName) -> Option<Work> {
+    pub(crate) fn begin_reminder(&self, bird: &flock_proto::BirdName) -> Option<WorkGuard> {
         self.test.as_ref().map(|test| test.begin("the reminder handler", bird))
     }
 

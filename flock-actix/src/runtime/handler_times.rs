@@ -18,7 +18,7 @@ use crate::runtime::lock;
 const EXACT_RUNS: u32 = 256;
 const COARSE_FOR: u64 = 1_000_000_000;
 
-/// Two of the longest ticks. By the coarse clock, a shorter time says little about one run.
+/// Twice the longest tick of a kernel. By the coarse clock, a shorter time says little about one run.
 const LEAST_COARSE: Duration = Duration::from_millis(20);
 
 /// A run counts as the longest until the end of the period after its own.
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(longest, [300, 1, 0]);
         assert_eq!(runs.read(10).total, Duration::from_millis(305));
 
-        // Nobody looks in the period between.
+        // No read happens in the period between.
         runs.add(Duration::from_millis(300), LEAST_COARSE, 10);
         assert_eq!(runs.read(12).longest, Duration::ZERO);
     }

@@ -39,13 +39,13 @@ impl Host {
         }
     }
 
-    /// Whether this is one of the hosts of a turmoil simulation, which can crash it at any time. A nest on
-    /// such a host has no side thread, and so answers no queries of the inspector.
+    /// Whether this is one of the hosts of a turmoil simulation, which can crash it at any time. A nest on such a
+    /// host has no extra thread for operators' queries, and so answers no queries of the inspector.
     pub(crate) fn is_in_simulator(&self) -> bool {
         match self {
             Self::Machine(_) => false,
             #[cfg(feature = "turmoil")]
-            Self::Turmoil(host) => !host.is_alone(),
+            Self::Turmoil(host) => !host.is_standalone(),
         }
     }
 

@@ -6,15 +6,15 @@ use std::panic::{self, AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 thread_local! {
-    /// The text and the place of the last panic on this thread.
+    /// The text and the source location of the last panic on this thread.
     static LAST: Cell<Option<(String, String)>> = const { Cell::new(None) };
     /// Set while a panic on this thread is expected, and no hook should report it.
     static IS_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Makes [`explained`] know the places of panics, which only a panic hook is told. The hook that the
+/// Makes [`explained`] know the source locations of panics, which only a panic hook is told. The hook that the
 /// process had goes on working.
-pub(crate) fn note_places() {
+pub(crate) fn record_locations() {
     static HOOK: Once = Once::new();
     if std::thread::panicking() {
         return;
@@ -26,7 +26,7 @@ pub(crate) fn note_places() {
                 return;
             }
             let text = describe(info.payload());
-            let last = info.location().map(|place| (text, place.to_string()));
+            let last = info.location().map(|location| (text, location.to_string()));
             let _ = LAST.try_with(|cell| cell.set(last));
             previous(info);
         }));
@@ -36,12 +36,12 @@ pub(crate) fn note_places() {
 /// Adds to the error of [`caught`] which message was being handled, and where the panic was.
 #[cold]
 pub(crate) fn explained(panic: String, message: Option<&str>) -> String {
-    // `resume_unwind` skips the hook, so the last place may be that of another panic.
-    let place = LAST.take().filter(|(text, _)| *text == panic).map(|(_, place)| place);
-    match (message, place) {
-        (Some(message), Some(place)) => format!("{panic} (handling {message}, at {place})"),
+    // `resume_unwind` skips the hook, so the last location may be that of another panic.
+    let location = LAST.take().filter(|(text, _)| *text == panic).map(|(_, location)| location);
+    match (message, location) {
+        (Some(message), Some(location)) => format!("{panic} (handling {message}, at {location})"),
         (Some(message), None) => format!("{panic} (handling {message})"),
-        (None, Some(place)) => format!("{panic} (at {place})"),
+        (None, Some(location)) => format!("{panic} (at {location})"),
         (None, None) => panic,
     }
 }
@@ -52,7 +52,7 @@ pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(text_of)
 }
 
-/// Runs code whose panic is an answer and no fault. Returns `None` if it panics.
+/// Runs code whose panic is an expected result, and shouldn't be reported. Returns `None` if it panics.
 #[cfg(all(unix, panic = "unwind"))]
 pub(super) fn quietly<R>(run: impl FnOnce() -> R) -> Option<R> {
     IS_EXPECTED.set(true);

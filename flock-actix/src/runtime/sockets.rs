@@ -48,8 +48,8 @@ pub(crate) enum Listener {
 }
 
 impl Listener {
-    /// Listens on these addresses, and skips those that aren't available. Fails if none is
-    /// available. In tests, `seeds` tell with which nests it holds its port.
+    /// Listens on these addresses, and skips those that aren't available. Fails if none is available. In tests,
+    /// `seeds` identify the flock that keeps the port reserved (see `held_ports`).
     pub(crate) async fn open(
         host: &Host,
         addresses: &[SocketAddr],
@@ -90,10 +90,10 @@ fn simulated(turmoil::Stream(read, write): turmoil::Stream) -> Stream {
 pub(crate) async fn resolve(
     host: &Host,
     address: &str,
-    patience: Duration,
+    time_limit: Duration,
 ) -> io::Result<Vec<SocketAddr>> {
     match host {
-        Host::Machine(names) => names.resolve(address, patience).await,
+        Host::Machine(names) => names.resolve(address, time_limit).await,
         #[cfg(feature = "turmoil")]
         Host::Turmoil(host) => turmoil::resolve(host, address),
     }
@@ -105,9 +105,9 @@ pub(crate) async fn find(
     host: &Host,
     address: &str,
     loopback_only: bool,
-    patience: Duration,
+    time_limit: Duration,
 ) -> io::Result<Vec<SocketAddr>> {
-    let found = resolve(host, address, patience).await;
+    let found = resolve(host, address, time_limit).await;
     let failed = |e| unresolved(format!("the address can't be resolved: {e}"));
     allowed(found.map_err(failed)?, loopback_only)
 }
@@ -129,7 +129,7 @@ fn allowed(mut found: Vec<SocketAddr>, loopback_only: bool) -> io::Result<Vec<So
 }
 
 /// Connects to one address. `ConnectionRefused` means that no process listens on the port.
-pub(crate) async fn dial(host: &Host, at: SocketAddr, patience: Duration) -> io::Result<Stream> {
+pub(crate) async fn dial(host: &Host, at: SocketAddr, time_limit: Duration) -> io::Result<Stream> {
     let connecting = async {
         match host {
             Host::Machine(_) => tcp::connect(at).await,
@@ -137,7 +137,7 @@ pub(crate) async fn dial(host: &Host, at: SocketAddr, patience: Duration) -> io:
             Host::Turmoil(host) => turmoil::connect(host, at).await.map(simulated),
         }
     };
-    let connected = tokio::time::timeout(patience, connecting).await;
+    let connected = tokio::time::timeout(time_limit, connecting).await;
     connected.unwrap_or_else(|_| Err(io::Error::other("connecting timed out")))
 }
 
@@ -188,11 +188,11 @@ impl WriteHalf {
     }
 
     /// Makes the connection fail if sent data stays unacknowledged for this long.
-    pub(crate) fn expect_acks_within(&self, patience: Duration) {
+    pub(crate) fn expect_acks_within(&self, time_limit: Duration) {
         match self {
-            Self::Tcp(stream) => stream.expect_acks_within(patience),
+            Self::Tcp(stream) => stream.expect_acks_within(time_limit),
             #[cfg(feature = "turmoil")]
-            Self::Turmoil(stream) => stream.expect_acks_within(patience),
+            Self::Turmoil(stream) => stream.expect_acks_within(time_limit),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::runtime::clock::SystemClock;
 use crate::runtime::lock;
 use crate::runtime::watched::Watched;
 
-/// While the time stands still, the pause after an error that passes by itself.
+/// While the time is frozen, the pause after a transient error.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
@@ -28,15 +28,16 @@ pub(crate) struct TestTime {
     refusals: Mutex<BTreeMap<(u64, BirdName), Refusal>>,
 }
 
+/// The wall-clock time that reminders and birds see in a test.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Calendar {
     /// How many microseconds the time is ahead of the machine's while it runs.
     pub(crate) ahead: i64,
     /// Set during `advance`.
-    pub(crate) stands_at: Option<Time>,
-    /// Set during `advance`: where it ends.
+    pub(crate) frozen_at: Option<Time>,
+    /// Set during `advance`: the time at which it ends.
     pub(crate) advances_to: Option<Time>,
-    /// Set during `advance_while_hanging`: the type of job whose attempts don't hold the time up.
+    /// Set during `advance_while_hanging`: the type of job whose attempts don't keep the time from advancing.
     pub(crate) hanging: Option<TypeId>,
     /// Grows with each change.
     pub(crate) step: u64,
@@ -48,7 +49,7 @@ pub(crate) struct Refusal {
     pub(crate) why: String,
     /// The step in which the attempt began.
     pub(crate) step: u64,
-    /// The latest time of the next attempt, as a value of [`Calendar::stands_at`].
+    /// The latest time of the next attempt, as a value of [`Calendar::frozen_at`].
     pub(crate) retry_at: Time,
     /// Whether an attempt takes seconds of real time, so that none is made before `retry_at`.
     pub(crate) is_slow: bool,
@@ -60,25 +61,25 @@ impl TestTime {
     }
 
     pub(crate) fn now(&self) -> Time {
-        let Calendar { ahead, stands_at, .. } = self.calendar();
-        stands_at.unwrap_or_else(|| SystemClock::default().read().shifted(ahead))
+        let Calendar { ahead, frozen_at, .. } = self.calendar();
+        frozen_at.unwrap_or_else(|| SystemClock::default().read().shifted(ahead))
     }
 
-    /// Makes the time stand at this value, on its way to `end`.
-    pub(crate) fn stand_at(&self, time: Time, end: Time, hanging: Option<TypeId>) {
+    /// Freezes the time at this value, on its way to `end`.
+    pub(crate) fn freeze_at(&self, time: Time, end: Time, hanging: Option<TypeId>) {
         self.calendar.change(|calendar| {
-            calendar.stands_at = Some(time);
+            calendar.frozen_at = Some(time);
             calendar.advances_to = Some(end);
             calendar.hanging = hanging;
             calendar.step += 1;
         });
     }
 
-    /// Lets the time run on from where it stands. `now` is the machine's time.
+    /// Lets the time run on from where it was frozen. `now` is the machine's time.
     pub(crate) fn resume(&self, now: Time) {
         self.calendar.change(|calendar| {
             calendar.ahead =
-                calendar.stands_at.take().map_or(calendar.ahead, |at| at.ahead_of(now));
+                calendar.frozen_at.take().map_or(calendar.ahead, |at| at.ahead_of(now));
             calendar.advances_to = None;
             calendar.hanging = None;
             calendar.step += 1;
@@ -99,8 +100,8 @@ impl TestTime {
 
     /// Why the messages to this receiver wait for a later time, if they do.
     pub(crate) fn refusal(&self, outbox: u64, to: &BirdName) -> Option<Refusal> {
-        let Calendar { stands_at, step, .. } = self.calendar();
-        let (now, refusal) = (stands_at?, lock(&self.refusals).get(&(outbox, to.clone()))?.clone());
+        let Calendar { frozen_at, step, .. } = self.calendar();
+        let (now, refusal) = (frozen_at?, lock(&self.refusals).get(&(outbox, to.clone()))?.clone());
         (refusal.step == step || (refusal.is_slow && now < refusal.retry_at)).then_some(refusal)
     }
 
@@ -109,7 +110,7 @@ impl TestTime {
     pub(crate) async fn wait_for_attempt(&self, outbox: u64, to: &BirdName, pause: Duration) {
         let changed = self.calendar.changed();
         if self.refusal(outbox, to).is_none() {
-            let pause = self.calendar().stands_at.map_or(pause, |_| RETRY_AFTER);
+            let pause = self.calendar().frozen_at.map_or(pause, |_| RETRY_AFTER);
             let _ = timeout(pause, changed).await;
         }
         loop {
@@ -121,8 +122,8 @@ impl TestTime {
         }
     }
 
-    /// Waits until the attempt's time is over. While the time stands still, real time counts instead,
-    /// unless the attempt is expected to hang.
+    /// Waits until the attempt's time is over. While the time is frozen, real time counts instead, unless the attempt
+    /// is expected to hang.
     pub(crate) async fn time_out(&self, attempt: &PendingAttempt) {
         loop {
             let changed = self.calendar.changed();
@@ -138,14 +139,14 @@ impl TestTime {
         }
     }
 
-    /// Sleeps, but not while the time stands still.
+    /// Sleeps for `span`, but returns as soon as the time is frozen.
     pub(crate) async fn sleep(&self, span: Duration) {
         let _ =
-            timeout(span, self.calendar.wait_for(|calendar| calendar.stands_at.is_some())).await;
+            timeout(span, self.calendar.wait_for(|calendar| calendar.frozen_at.is_some())).await;
     }
 }
 
-/// One nest's part. The work of a killed nest vanishes with it.
+/// The work in progress on one nest. The work of a killed nest vanishes with it.
 #[derive(Debug, Default)]
 pub(crate) struct NestTime {
     pub(crate) shared: Arc<TestTime>,
@@ -171,21 +172,22 @@ pub(crate) struct PendingAttempt {
     pub(crate) times_out_at: Time,
 }
 
-/// The time doesn't move until this is dropped, unless it is an attempt that is expected to hang.
-pub(crate) struct Work(Arc<NestTime>, usize);
+/// Work in progress. The time doesn't advance until this is dropped, unless it is an attempt that is expected to
+/// hang.
+pub(crate) struct WorkGuard(Arc<NestTime>, usize);
 
 impl NestTime {
     pub(crate) fn new(shared: &Arc<TestTime>) -> Arc<Self> {
         Arc::new(Self { shared: shared.clone(), ..Self::default() })
     }
 
-    pub(crate) fn begin(self: &Arc<Self>, what: &'static str, bird: &BirdName) -> Work {
+    pub(crate) fn begin(self: &Arc<Self>, what: &'static str, bird: &BirdName) -> WorkGuard {
         let key = lock(&self.work).insert(Item { what, bird: bird.clone(), pending: None });
         self.shared.note_change();
-        Work(self.clone(), key)
+        WorkGuard(self.clone(), key)
     }
 
-    /// Describes some work that holds the time up.
+    /// Describes some work that keeps the time from advancing.
     pub(crate) fn work(&self) -> Option<String> {
         let calendar = self.shared.calendar();
         let work = lock(&self.work);
@@ -223,14 +225,14 @@ impl NestTime {
 
 impl Item {
     fn hanging(&self, calendar: Calendar) -> Option<&PendingAttempt> {
-        let now = calendar.stands_at?;
+        let now = calendar.frozen_at?;
         let attempt = self.pending.as_ref()?;
         (calendar.hanging == Some(attempt.job_type) && now < attempt.times_out_at)
             .then_some(attempt)
     }
 }
 
-impl Work {
+impl WorkGuard {
     pub(crate) fn time(&self) -> &TestTime {
         &self.0.shared
     }
@@ -243,7 +245,7 @@ impl Work {
     }
 }
 
-impl Drop for Work {
+impl Drop for WorkGuard {
     fn drop(&mut self) {
         let Self(nest, key) = self;
         // Under the lock, so that whoever finds the work gone also sees the change.

@@ -3,10 +3,10 @@
 //! A nest has a control thread, worker threads and a data thread. Only the nest's own code runs on
 //! the control thread. Birds run on the workers, each of which is an actix `Arbiter`.
 //!
-//! Data links are the connections that carry calls. Each worker has its own data links for its
-//! birds' incoming and outgoing calls. The data thread handles the data links that belong to no
-//! worker, and lends the busy ones to their callers (see `loan`). So a bird that blocks its worker
-//! delays neither membership traffic nor calls to birds on other workers.
+//! Data links are the connections that carry calls. Each worker has its own data links for its birds' incoming and
+//! outgoing calls. The data thread handles the data links that belong to no worker, and delegates the busy ones to
+//! the runtimes of their callers (see `io_delegation`). So a bird that blocks its worker delays neither membership
+//! traffic nor calls to birds on other workers.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
 //! - `turmoil` (feature): the single thread of a simulated nest. `lockstep`: its blocking work.
@@ -61,8 +61,8 @@ pub(crate) enum Lane {
     Runtime(u8),
 }
 
-/// Workers have their own data links only if the nest has at most this many workers, because a
-/// hello has one byte for their number. Otherwise the data thread handles their links.
+/// Workers have their own data links only if the nest has at most this many workers, because a link's first message
+/// has one byte for their number. Otherwise the data thread handles their links.
 const MAX_LINK_WORKERS: usize = u8::MAX as usize;
 
 /// The capacity of an actor's mailbox, equal to actix's default.
@@ -322,17 +322,17 @@ impl Drop for Threads {
     }
 }
 
-/// Blocks the thread until an answer arrives, for at most `patience`. For work in [`Executor::unblock`].
+/// Blocks the thread until an answer arrives, for at most `time_limit`. For work in [`Executor::unblock`].
 #[cfg(feature = "metrics")]
 pub(crate) fn receive<T>(
     answers: &std::sync::mpsc::Receiver<T>,
-    patience: std::time::Duration,
+    time_limit: std::time::Duration,
 ) -> Option<T> {
     #[cfg(feature = "turmoil")]
     if lockstep::is_here() {
-        return lockstep::receive(answers, patience);
+        return lockstep::receive(answers, time_limit);
     }
-    answers.recv_timeout(patience).ok()
+    answers.recv_timeout(time_limit).ok()
 }
 
 /// How many cores the process may use, or 1 if the system doesn't tell.

@@ -23,7 +23,7 @@ use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 
 use crate::error::advice;
 use crate::runtime::text_file;
-use crate::security::certificates::verifier::Trust;
+use crate::security::certificates::verifier::AuthorityVerifier;
 pub(crate) use crate::security::certificates::verifier::{names, why};
 
 /// The application protocol (ALPN) of the TLS connections. It includes the wire version, so nests
@@ -58,7 +58,7 @@ const MAX_KEY: u64 = 64 * 1024;
 #[derive(Clone)]
 pub struct Tls {
     files: Files,
-    ready: Arc<ArcSwap<Ready>>,
+    configs: Arc<ArcSwap<LoadedConfigs>>,
 }
 
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ struct Files {
 }
 
 /// The data that handshakes use. A reload replaces all of it at once.
-struct Ready {
+struct LoadedConfigs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
     names: Vec<String>,
@@ -142,35 +142,35 @@ impl Tls {
     ///
     /// After an error, the current certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let fresh = Ready::read(&self.files)?;
+        let fresh = LoadedConfigs::read(&self.files)?;
         let missing =
-            self.ready.load().names.iter().find(|name| !fresh.names.contains(name)).cloned();
+            self.configs.load().names.iter().find(|name| !fresh.names.contains(name)).cloned();
         if let Some(name) = missing {
             return Err(TlsError::NameGone(name));
         }
-        self.ready.store(Arc::new(fresh));
+        self.configs.store(Arc::new(fresh));
         Ok(())
     }
 
     fn from_files(files: Files) -> Result<Self, TlsError> {
-        let ready = ArcSwap::from_pointee(Ready::read(&files)?);
-        Ok(Self { files, ready: Arc::new(ready) })
+        let configs = ArcSwap::from_pointee(LoadedConfigs::read(&files)?);
+        Ok(Self { files, configs: Arc::new(configs) })
     }
 
     /// The names in this nest's certificate. The nest must use one of them.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.ready.load().names.clone()
+        self.configs.load().names.clone()
     }
 
     pub(crate) fn dialler(&self) -> Result<ClientConnection, rustls::Error> {
         // A placeholder for the peer's name. It is neither sent nor checked: the dialler learns the
         // peer's name from the peer's certificate.
-        let nobody = ServerName::IpAddress(Ipv4Addr::LOCALHOST.into());
-        ClientConnection::new(self.ready.load().client.clone(), nobody)
+        let placeholder = ServerName::IpAddress(Ipv4Addr::LOCALHOST.into());
+        ClientConnection::new(self.configs.load().client.clone(), placeholder)
     }
 
     pub(crate) fn dialled(&self) -> Result<ServerConnection, rustls::Error> {
-        ServerConnection::new(self.ready.load().server.clone())
+        ServerConnection::new(self.configs.load().server.clone())
     }
 }
 
@@ -180,7 +180,7 @@ impl fmt::Debug for Tls {
     }
 }
 
-impl Ready {
+impl LoadedConfigs {
     fn read(files: &Files) -> Result<Self, TlsError> {
         let authority = read(&files.authority, "certificate")?;
         let chain = read(&files.certificate, "certificate")?;
@@ -191,19 +191,19 @@ impl Ready {
         };
 
         let provider = Arc::new(provider());
-        let trust = Trust::new(authority, revoked, provider.clone());
-        let trust =
-            trust.map_err(|why| TlsError::Authority { path: files.authority.clone(), why })?;
+        let verifier = AuthorityVerifier::new(authority, revoked, provider.clone());
+        let verifier =
+            verifier.map_err(|why| TlsError::Authority { path: files.authority.clone(), why })?;
         let bad = |why: String| TlsError::Certificate { path: files.certificate.clone(), why };
         let certified = CertifiedKey::from_der(chain, key, &provider);
         let certified =
             certified.map_err(|e| TlsError::Key { path: files.key.clone(), why: e.to_string() })?;
-        let names = trust.check(&certified.cert).map_err(|e| bad(why(&e)))?;
-        Self::build(trust, Arc::new(certified), names, &provider).map_err(|e| bad(e.to_string()))
+        let names = verifier.check(&certified.cert).map_err(|e| bad(why(&e)))?;
+        Self::build(verifier, Arc::new(certified), names, &provider).map_err(|e| bad(e.to_string()))
     }
 
     fn build(
-        trust: Trust,
+        verifier: AuthorityVerifier,
         certified: Arc<CertifiedKey>,
         names: Vec<String>,
         provider: &Arc<CryptoProvider>,
@@ -211,7 +211,7 @@ impl Ready {
         let own = Arc::new(SingleCertAndKey::from(certified));
         let server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])?
-            .with_client_cert_verifier(trust.of_diallers.clone());
+            .with_client_cert_verifier(verifier.of_diallers.clone());
         let mut server = server.with_cert_resolver(own.clone());
         server.alpn_protocols = vec![ALPN.to_vec()];
         // Disable session resumption, so that each connection is checked against the current
@@ -221,7 +221,7 @@ impl Ready {
         let client = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(trust));
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let mut client = client.with_client_cert_resolver(own);
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.enable_sni = false;
@@ -236,13 +236,14 @@ pub(crate) fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-impl Trust {
+impl AuthorityVerifier {
     /// Verifies this nest's own certificate as peers would, both as a server and as a client
     /// certificate. Returns the names in it.
     fn check(&self, chain: &[CertificateDer<'static>]) -> Result<Vec<String>, rustls::Error> {
         let (own, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-        let (now, nobody) = (UnixTime::now(), ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()));
-        self.verify_server_cert(own, between, &nobody, &[], now)?;
+        let (now, placeholder) =
+            (UnixTime::now(), ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()));
+        self.verify_server_cert(own, between, &placeholder, &[], now)?;
         self.of_diallers.verify_client_cert(own, between, now)?;
         names(own)
     }

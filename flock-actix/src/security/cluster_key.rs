@@ -100,8 +100,8 @@ impl ClusterKey {
             return Err(KeyError::NotText);
         }
         let text = text_file::plain(text);
-        let text = bare(&text)?;
-        if let Some(why) = misread(text) {
+        let text = strip_surroundings(&text)?;
+        if let Some(why) = common_mistake(text) {
             return Err(KeyError::Misread(why));
         }
         let bytes = decode(text).ok_or(KeyError::NotText)?;
@@ -188,7 +188,7 @@ pub enum KeyError {
 
 /// Strips the text that commonly surrounds a key: comment lines, a variable name with `=`, and
 /// quotes.
-fn bare(text: &[u8]) -> Result<&[u8], KeyError> {
+fn strip_surroundings(text: &[u8]) -> Result<&[u8], KeyError> {
     let lines = text.split(|byte| *byte == b'\n');
     let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#"));
     let line = lines.next().unwrap_or_default();
@@ -213,7 +213,7 @@ fn bare(text: &[u8]) -> Result<&[u8], KeyError> {
 
 /// Recognizes common mistakes, such as a certificate instead of a key. The explanation reveals no
 /// part of the text.
-fn misread(text: &[u8]) -> Option<&'static str> {
+fn common_mistake(text: &[u8]) -> Option<&'static str> {
     let is_hex = text.iter().all(u8::is_ascii_hexdigit);
     if text.starts_with(b"-----BEGIN") {
         Some("it is in PEM format, like a certificate; certificates are set with `.tls(…)`")

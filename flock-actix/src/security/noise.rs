@@ -129,7 +129,7 @@ pub(crate) mod tests {
 
     /// The encryption states of both ends of a link.
     pub(crate) fn sessions() -> (Session, Session) {
-        let (one, other) = meet(&ring(&[1]), &ring(&[1]), "canaries").unwrap();
+        let (one, other) = handshake(&ring(&[1]), &ring(&[1]), "canaries").unwrap();
         (noise_record::session(one), noise_record::session(other))
     }
 
@@ -137,7 +137,7 @@ pub(crate) mod tests {
         matches!(result, Err(HandshakeError::Mismatch(Mismatch::OTHER_KEY)))
     }
 
-    pub(crate) fn meet(
+    pub(crate) fn handshake(
         caller: &Keyring,
         answers: &Keyring,
         of: &str,
@@ -150,7 +150,7 @@ pub(crate) mod tests {
 
     #[test]
     fn outgoing_handshakes_use_the_first_key_and_incoming_ones_any() {
-        for (caller, answers, meets) in [
+        for (caller, answers, succeeds) in [
             (&[1][..], &[1][..], true),
             (&[1], &[2, 1], true),
             (&[1, 2], &[2, 1], true),
@@ -158,14 +158,14 @@ pub(crate) mod tests {
             (&[1], &[2], false),
             (&[2, 1], &[1], false),
         ] {
-            let met = meet(&ring(caller), &ring(answers), "canaries");
-            assert_eq!(met.is_ok(), meets, "{caller:?} calls {answers:?}");
+            let result = handshake(&ring(caller), &ring(answers), "canaries");
+            assert_eq!(result.is_ok(), succeeds, "{caller:?} calls {answers:?}");
         }
     }
 
     #[test]
-    fn another_flock_and_another_version_are_as_another_key() {
-        assert!(is_other_key(meet(&ring(&[1]), &ring(&[1]), "sparrows")));
+    fn another_flock_or_version_fails_like_a_wrong_key() {
+        assert!(is_other_key(handshake(&ring(&[1]), &ring(&[1]), "sparrows")));
         let later = prologue("canaries", WIRE + 1);
         let mut state = builder(&key(1), &later).unwrap().build_initiator().unwrap();
         let first = write(&mut state).unwrap();

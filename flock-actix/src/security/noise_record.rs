@@ -81,7 +81,7 @@ impl Cipher for Records {
         Ok(Some(opened))
     }
 
-    fn trust(&mut self) {
+    fn allow_full_records(&mut self) {
         self.limit = MAX_RECORD;
     }
 }

@@ -30,7 +30,7 @@ pub(crate) trait Cipher: Send {
 
     /// Allows records of full length. A cipher may accept only short records during the handshake.
     /// Call this only after the peer's hello has been accepted.
-    fn trust(&mut self) {}
+    fn allow_full_records(&mut self) {}
 
     /// Checks that the peer's certificate allows this nest name. A peer authenticated by a shared
     /// key may use any name.
@@ -122,9 +122,9 @@ impl Opener {
         }
     }
 
-    /// See [`Cipher::trust`].
-    pub(crate) fn trust(&mut self) {
-        lock(&self.cipher).trust();
+    /// See [`Cipher::allow_full_records`].
+    pub(crate) fn allow_full_records(&mut self) {
+        lock(&self.cipher).allow_full_records();
     }
 }
 
@@ -193,9 +193,9 @@ impl Incoming {
 
     /// Allows encrypted records of full length. A cipher may accept only short records during the
     /// handshake. Call this only after the peer's hello has been accepted.
-    pub(crate) fn trust(&mut self) {
+    pub(crate) fn allow_full_records(&mut self) {
         if let Some(opener) = &mut self.opener {
-            opener.trust();
+            opener.allow_full_records();
         }
     }
 
@@ -212,8 +212,8 @@ impl Outgoing {
     }
 
     /// Makes the connection fail if sent data stays unacknowledged for this long.
-    pub(crate) fn expect_acks_within(&self, patience: Duration) {
-        self.stream.expect_acks_within(patience);
+    pub(crate) fn expect_acks_within(&self, time_limit: Duration) {
+        self.stream.expect_acks_within(time_limit);
     }
 
     /// Writes without waiting, and returns how many bytes were sent. The next call must start with

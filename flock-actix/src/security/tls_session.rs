@@ -63,7 +63,7 @@ pub(crate) async fn handshake(
     }
     let certificate = tls.peer_certificates().and_then(<[_]>::first);
     let names = names(certificate.ok_or(Error::NoCertificatesPresented)?)?;
-    Ok(Session::new(Certified { tls, names }, received))
+    Ok(Session::new(TlsCipher { tls, names }, received))
 }
 
 /// Returns `true` if the peer's first bytes belong to TLS, and `false` if there are too few bytes
@@ -108,13 +108,13 @@ fn feed(tls: &mut Connection, received: &mut BytesMut) -> Result<(), Error> {
 }
 
 /// The encryption of a link to a nest with a certificate.
-struct Certified {
+struct TlsCipher {
     tls: Connection,
     /// The nest names in the peer's certificate. The peer may only use one of these names.
     names: Vec<String>,
 }
 
-impl Cipher for Certified {
+impl Cipher for TlsCipher {
     fn encrypt(&mut self, plain: &[u8], sealed: &mut Vec<u8>) -> io::Result<usize> {
         sealed.clear();
         let plain = plain.get(..MAX_PLAIN).unwrap_or(plain);

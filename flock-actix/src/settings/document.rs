@@ -81,7 +81,7 @@ impl<'de> Deserialize<'de> for Input {
     }
 }
 
-/// Takes numbers and switches as their text, so that every source is read by the same rules.
+/// Takes numbers and booleans as their text, so that every source is read by the same rules.
 struct AnyValue;
 
 macro_rules! as_text {

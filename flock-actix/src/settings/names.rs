@@ -78,14 +78,14 @@ impl Reader {
             Input::List(_) | Input::File(..) => input,
             Input::Text(given) => {
                 text::check_length(given.len())?;
-                let given = text::bare(&given);
+                let given = text::unquoted(&given);
                 // An empty secret is a mistake, such as a failed command. Without it, the nest
                 // would be unprotected or use another store.
                 if given.is_empty() && (is_file || !field.is_secret) {
                     return Ok(());
                 }
                 let content = is_file.then(|| secrets::read_file(given.as_ref())).transpose()?;
-                let value = content.as_deref().map_or(given, text::bare);
+                let value = content.as_deref().map_or(given, text::unquoted);
                 match (field.is_secret, value) {
                     (true, "") => return Err("it is empty: give it a value, or remove it".into()),
                     (true, _) => {}

@@ -58,7 +58,8 @@ impl Kind<StoreSource> for StoreUrl {
 
     fn parse_file(text: &str, path: &Path) -> Result<StoreSource, String> {
         let mut source = Self::parse(text)?;
-        // A pipe can be read only once. Links stay unresolved, as Kubernetes renews a secret by them.
+        // A pipe can be read only once. Symbolic links stay unresolved, because Kubernetes rotates a secret by
+        // changing them.
         if let Some(path) = std::path::absolute(path).ok().filter(|path| path.is_file()) {
             source.renew_with(move || read_file(&path));
         }
@@ -124,7 +125,7 @@ pub(super) struct Certificates;
 impl Kind<Tls> for Certificates {
     fn parse(text: &str) -> Result<Tls, String> {
         Self::parse_list(
-            &text.split(',').map(|path| text::bare(path).to_owned()).collect::<Vec<_>>(),
+            &text.split(',').map(|path| text::unquoted(path).to_owned()).collect::<Vec<_>>(),
         )
     }
 

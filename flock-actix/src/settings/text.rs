@@ -15,7 +15,8 @@ pub(super) fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
-pub(super) fn bare(text: &str) -> &str {
+/// Trims a text, and removes a pair of quotes around it.
+pub(super) fn unquoted(text: &str) -> &str {
     let text = trimmed(text);
     let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
     // In `"a", "b"`, the outer quotes aren't a pair.
@@ -24,8 +25,8 @@ pub(super) fn bare(text: &str) -> &str {
     pair.map_or(text, trimmed)
 }
 
-/// Refuses a bare text that has traces of a file which nothing has interpreted. It isn't for
-/// secrets, which may contain any character.
+/// Refuses an unquoted text that still has the syntax of a shell or a `.env` file, such as a comment or `${NAME}`.
+/// Don't use it for secrets, which may contain any character.
 pub(super) fn check(text: &str) -> Result<(), &'static str> {
     if text.contains(['“', '”', '„', '‘', '’']) {
         Err("it has typographic quotes: remove them")
@@ -52,7 +53,7 @@ pub(super) fn items(text: &str) -> Result<Vec<String>, &'static str> {
     // An address such as `[::1]:7101` begins with a bracket, but doesn't end with one.
     let inside = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let text = inside.filter(|inner| inner.parse::<std::net::Ipv6Addr>().is_err()).unwrap_or(text);
-    let items = text.split(|c: char| c == ',' || c.is_whitespace()).map(bare);
+    let items = text.split(|c: char| c == ',' || c.is_whitespace()).map(unquoted);
     items
         .filter(|item| !item.is_empty())
         .map(|item| check(item).map(|()| item.to_owned()))

@@ -15,7 +15,7 @@ impl Settings {
         for setting in names::all() {
             let name = variable(&setting);
             let Ok(value) = std::env::var(&name) else { continue };
-            if !text::bare(&value).is_empty() && self.differs_from(&setting, &value) {
+            if !text::unquoted(&value).is_empty() && self.differs_from(&setting, &value) {
                 tracing::warn!(
                     "{name} is set, but this nest doesn't use its value. Call \
                      `.settings(Settings::from_env()?)` after the builder's other methods, or remove \
@@ -36,7 +36,7 @@ impl Settings {
         }
         match setting {
             // A pipe can be read only once.
-            "store_file" if !Path::new(text::bare(value)).is_file() => false,
+            "store_file" if !Path::new(text::unquoted(value)).is_file() => false,
             "store" | "store_file" => {
                 let stores = self.store.as_ref().zip(read(setting, value).store);
                 stores.is_none_or(|(used, asked)| used.differs_from(&asked))

@@ -12,13 +12,15 @@ use crate::store::views::ViewChanges;
 /// The keys of the items of logs begin with these bytes, and so come after those of all maps.
 pub const LOG_KEYS: &[u8] = &[0xff, 1];
 
-/// What a change weighs apart from its bytes. So a batch of 4 MiB has at most 16,384 changes.
+/// The fixed cost of each change in [`Changes::weight`], on top of its bytes. So a batch of 4 MiB has at most 16,384
+/// changes.
 const WEIGHT_OF_EACH: usize = 256;
 
-/// What it weighs to erase a map of unknown size.
+/// The estimated cost of erasing a map of unknown size.
 const WEIGHT_OF_ERASING: usize = 1 << 20;
 
-/// What a trashed range weighs, of which a store removes only a small part at once.
+/// The estimated cost of a trashed range. It is low, because the commit itself removes only a small part of the
+/// range.
 const WEIGHT_OF_TRASHING: usize = 8 << 10;
 
 /// The part of a [`Write`](super::Write) that goes beside the row. The store applies it together
@@ -79,7 +81,7 @@ impl Changes {
         Self { clears_entries: true, ..Self::default() }
     }
 
-    /// Adds changes that come after these.
+    /// Merges `later`, which was made after these changes, into them.
     pub(crate) fn absorb(&mut self, later: Self) {
         if later.clears_entries {
             self.clears_entries = true;
@@ -121,7 +123,8 @@ impl Changes {
             .iter()
             .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
         let receipts = self.receipts.iter().map(|(key, receipt)| key.len() + receipt.value.len());
-        // The first entries of a map come with a clearing, too, which usually finds nothing.
+        // A write that adds the first entries of a map also sets `clears_entries`. There is usually nothing to clear
+        // then, so that doesn't count as erasing.
         let erases =
             (self.clears_entries && self.entries.is_empty()) || !self.cleared_ranges.is_empty();
         let each = entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH);

@@ -18,7 +18,7 @@
 
 // For contributors:
 //
-// - `trial`: what a check has to work with.
+// - `fixture`: the handles and helpers that each check gets.
 // - `commits`: which writes are accepted, also among rivals.
 // - `changes`: the entries and receipts beside a row.
 // - `groups`: writes that are accepted together or not at all.
@@ -28,9 +28,9 @@
 
 mod changes;
 mod commits;
+mod fixture;
 mod groups;
 mod queries;
-mod trial;
 mod views;
 mod wrappers;
 
@@ -43,7 +43,7 @@ use tokio::time::timeout;
 
 #[cfg(doc)]
 use crate::store::Store;
-use crate::store::conformance::trial::{Trial, Verdict};
+use crate::store::conformance::fixture::{CheckResult, Fixture};
 pub use crate::store::conformance::wrappers::{WatchedStore, check_wrapper};
 use crate::store::{Capabilities, StoreSource};
 
@@ -53,15 +53,15 @@ const RIVALS: usize = 4;
 /// How long one check may take.
 const CHECK_LIMIT: Duration = Duration::from_secs(120);
 
-type Check = fn(Trial) -> Pin<Box<dyn Future<Output = Verdict> + Send>>;
+type Check = fn(Fixture) -> Pin<Box<dyn Future<Output = CheckResult> + Send>>;
 
 macro_rules! checks {
     ($($module:ident::$check:ident $(if $needs:ident)?,)*) => {
-        &[$((stringify!($check), |trial| {
-            $(if !trial.writer().capabilities().contains(Capabilities::$needs) {
+        &[$((stringify!($check), |fixture| {
+            $(if !fixture.writer().capabilities().contains(Capabilities::$needs) {
                 return Box::pin(std::future::ready(Ok(())));
             })?
-            Box::pin($module::$check(trial))
+            Box::pin($module::$check(fixture))
         }),)*]
     };
 }
@@ -133,10 +133,10 @@ pub async fn check<S: Into<StoreSource>>(mut connect: impl FnMut() -> S) -> Resu
         for &(name, check) in checks {
             // In a task, so that a panic fails only this check.
             let mut task = JoinSet::new();
-            task.spawn(timeout(CHECK_LIMIT, check(Trial::new(&stores))));
+            task.spawn(timeout(CHECK_LIMIT, check(Fixture::new(&stores))));
             let why = match task.join_next().await {
                 Some(Ok(Ok(Ok(())))) => continue,
-                Some(Ok(Ok(Err(complaint)))) => complaint.0,
+                Some(Ok(Ok(Err(failure)))) => failure.0,
                 Some(Err(panic)) => panic.to_string(),
                 _ => format!("it didn't end within {CHECK_LIMIT:?}"),
             };

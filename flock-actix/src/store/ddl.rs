@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::store::views::Declaration;
 
-/// Whose needs a script meets.
+/// Which DDL a script should cover.
 #[derive(Debug)]
 pub enum Wanted {
     /// The migrations for every feature, and nothing that belongs to one flock.
@@ -14,7 +14,7 @@ pub enum Wanted {
     Program {
         /// The flock's name.
         flock: String,
-        /// The views that its nests keep up.
+        /// The views that its nests maintain.
         views: Vec<Declaration>,
         /// Whether a species has an inbox method.
         has_inbox: bool,
@@ -24,7 +24,7 @@ pub enum Wanted {
 /// Transactions of DDL. Displaying it gives SQL.
 #[derive(Debug)]
 pub struct Script {
-    place: String,
+    location: String,
     titles: Vec<String>,
     sql: String,
 }
@@ -40,9 +40,10 @@ impl Wanted {
 }
 
 impl Script {
-    /// `place` has no line break, because it goes into a comment. Nor has a title, or a view's name.
-    pub(super) const fn new(place: String) -> Self {
-        Self { place, titles: Vec::new(), sql: String::new() }
+    /// `location` must have no line break, because it goes into an SQL comment. The same holds for titles and the
+    /// names of views.
+    pub(super) const fn new(location: String) -> Self {
+        Self { location, titles: Vec::new(), sql: String::new() }
     }
 
     pub(super) fn add(&mut self, title: &str, sql: &str) {
@@ -56,7 +57,7 @@ impl Script {
         self.titles.push(title.into());
     }
 
-    pub(super) fn put_off(&mut self, view: &str) {
+    pub(super) fn defer(&mut self, view: &str) {
         self.sql += &format!(
             "\n-- Later: the view {view:?} changes. Print this again when a nest of this build asks for it in its health.\n"
         );
@@ -70,8 +71,8 @@ impl Script {
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { place, titles, sql } = self;
-        writeln!(f, "-- Flock {} has looked at {place}.", env!("CARGO_PKG_VERSION"))?;
+        let Self { location, titles, sql } = self;
+        writeln!(f, "-- Flock {} has looked at {location}.", env!("CARGO_PKG_VERSION"))?;
         if titles.is_empty() {
             writeln!(f, "-- Nothing is pending.")?;
         } else {

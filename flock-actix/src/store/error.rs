@@ -38,11 +38,11 @@ impl StoreError {
         Self { kind, text: text.into(), culprits: None, forbids_views: false }
     }
 
-    /// Says that the store works, and that the cause lies in this batch: in the rows of these `birds`,
-    /// or without any, in its size or in a row that the store can't name.
+    /// Says that the store works, and that this batch has caused the error. `birds` names the birds whose rows are
+    /// the cause. Pass none if the cause is the batch's size, or a row that the store can't identify.
     ///
-    /// Flock then reports no outage of its commits. It tries these birds apart from the others, or
-    /// halves the batch.
+    /// Flock then reports no outage of its commits. It retries these birds separately from the others. If none is
+    /// named, it halves the batch.
     #[must_use]
     pub fn due_to(self, birds: impl IntoIterator<Item = BirdName>) -> Self {
         Self { culprits: Some(birds.into_iter().collect()), ..self }
@@ -53,7 +53,8 @@ impl StoreError {
         self.culprits.as_deref()
     }
 
-    /// Whether a smaller batch may succeed. A page may be damaged, or the time may have run out.
+    /// Whether a smaller batch may succeed. That includes corruption, which may affect only one page of the database,
+    /// and an unknown outcome, which may be a timeout.
     pub(crate) const fn may_be_due_to_batch(&self) -> bool {
         self.culprits.is_some()
             || matches!(self.kind, StoreErrorKind::Corrupt | StoreErrorKind::OutcomeUnknown)
@@ -75,8 +76,8 @@ impl StoreError {
         self.kind
     }
 
-    /// Whether a later attempt may succeed although nobody has stepped in.
-    pub(crate) const fn may_pass(&self) -> bool {
+    /// Whether a later attempt may succeed without an operator's help.
+    pub(crate) const fn is_transient(&self) -> bool {
         matches!(self.kind, StoreErrorKind::Unavailable | StoreErrorKind::OutcomeUnknown)
     }
 

@@ -15,8 +15,8 @@ pub trait InboxStore: Send + Sync {
     /// Creates the flock's inbox unless it exists. Several nests may call this at the same time.
     fn open<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, ()>;
 
-    /// Picks up to `limit` birds, and returns the head of each, whether or not that has a setback. The
-    /// cost must not grow with the number of rows.
+    /// Picks up to `limit` birds, and returns the head of each, whether or not that has a [`Setback`]. The cost must
+    /// not grow with the number of rows.
     fn heads<'a>(
         &'a self,
         flock: &'a str,
@@ -69,7 +69,8 @@ pub struct InboxRow {
     pub setback: Option<Setback>,
 }
 
-/// Why a row waits longer. Its times are in microseconds since 1970, by the clock of a nest.
+/// The retry state of a row: why its delivery was postponed, and when it is tried again. The times are in
+/// microseconds since 1970, by the clock of a nest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setback {
     /// The last error, without a NUL. The row *fails* unless this is empty.

@@ -18,7 +18,8 @@ pub(super) const RUNNING_FOR: Duration = Duration::from_secs(10);
 pub(super) const PAGE: i64 = 200;
 pub(super) const PAGE_BYTES: i64 = 4 << 20;
 
-/// The age of an imported view: no nest has it, and the first one that does is its filler at once.
+/// The age that an import gives a view. It is so old that the view counts as unused, and the first nest that declares
+/// it may fill it at once.
 pub(super) const AGE_OF_VIEWS: Duration = LEASE.saturating_mul(3);
 
 /// A table that outlives the nests.
@@ -175,7 +176,7 @@ impl Item {
         }
     }
 
-    /// The row's place in its table.
+    /// The name and the key by which the row is sorted in its table.
     pub(super) fn key(&self) -> (&str, &[u8]) {
         match self {
             Self::Bird(row) => (row.name.as_str(), &[]),

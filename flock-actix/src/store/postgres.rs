@@ -4,17 +4,17 @@
 //! Behind a pooler such as PgBouncer, a session has no state that could be lost.
 //!
 //! - `url`, `options`: split the URL into options. `settings`, `tls_settings`: what those mean.
-//! - `pool`: lends connections, and ends an operation that makes no progress. `activity`: tells that.
+//! - `pool`: lends connections, and ends an operation that makes no progress. `activity`: tracks that progress.
 //! - `supply`: keeps idle connections, makes new ones, and closes spare ones.
 //! - `connection`: finds a server that accepts writes. `login`: finds the current password.
 //! - `session`: prepares the frequent statements of a direct connection.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `migrations`: the list of the `.sql` files. `schema`: applies them, and checks the tables' format.
 //! - `script`: prints the DDL that is pending. `functions`: which optional functions a user can call.
-//! - `place`, `access`: check that a session has the right tables, and may use all their rows.
+//! - `location`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
-//! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds.
+//! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds down.
 //! - `changes`: the statement that commits, and its arguments. `expression`: puts its text together.
 //! - `views`: the tables and queries of views.
 //! - `inbox`: the table and queries of the inbox.
@@ -32,11 +32,11 @@ mod failure;
 mod functions;
 mod holders;
 mod inbox;
+mod location;
 mod locks;
 mod login;
 mod migrations;
 mod options;
-mod place;
 mod pool;
 mod queries;
 mod quoting;
@@ -64,13 +64,13 @@ use tokio::time::timeout;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::{Dialer, Purpose};
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::pool::{Lane, Pool};
-use crate::store::postgres::schema::{Content, Migrator};
-use crate::store::postgres::snapshots::Snapshots;
-use crate::store::postgres::supply::line::Hold;
+use crate::store::postgres::schema::{Migrator, SchemaContent};
+use crate::store::postgres::snapshots::SnapshotMonitor;
+use crate::store::postgres::supply::wait_queue::HoldTime;
 use crate::store::postgres::views::tables::ViewTables;
-use crate::store::postgres::views::witnesses::Witnesses;
+use crate::store::postgres::views::witnesses::WitnessMonitor;
 use crate::store::{
     Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
     Receipt, Row, Store, StoreError, StoreFuture, WakeUp, Write, sql,
@@ -86,8 +86,8 @@ pub(super) struct PostgresStore {
     migrator: Migrator,
     view_tables: ViewTables,
     inbox: inbox::Upkeep,
-    witnesses: Witnesses,
-    snapshots: Snapshots,
+    witnesses: WitnessMonitor,
+    snapshots: SnapshotMonitor,
 }
 
 impl PostgresStore {
@@ -100,8 +100,8 @@ impl PostgresStore {
             migrator: Migrator::default(),
             view_tables: ViewTables::default(),
             inbox: inbox::Upkeep::default(),
-            witnesses: Witnesses::default(),
-            snapshots: Snapshots::default(),
+            witnesses: WitnessMonitor::default(),
+            snapshots: SnapshotMonitor::default(),
         })
     }
 
@@ -109,7 +109,8 @@ impl PostgresStore {
         self.migrator.functions()
     }
 
-    /// Whether the store had this migration when the nest last looked. It keeps looking for those that it needs.
+    /// Whether the store had this migration at the nest's last check. The nest keeps checking for the migrations that
+    /// it needs and lacks.
     fn has(&self, migration: Migration) -> bool {
         self.migrator.has(migration)
     }
@@ -120,7 +121,7 @@ impl PostgresStore {
         self.warnings.call_once(|| {
             settings.warnings.iter().for_each(|warning| tracing::warn!("{settings}: {warning}"));
         });
-        let mut connecting = pin!(supply.take(Hold::Brief));
+        let mut connecting = pin!(supply.take(HoldTime::Brief));
         let result = match timeout(SLOW_START, &mut connecting).await {
             Ok(result) => result,
             Err(_) => {
@@ -167,14 +168,14 @@ impl Store for PostgresStore {
             let dialer = &self.pool.supply.dialer;
             let open = |db: session::Db| async move {
                 let opened = schema::open(&db, dialer.settings()).await?;
-                self.migrator.use_part(&db, Part::Core).await?;
+                self.migrator.use_part(&db, SchemaPart::Core).await?;
                 // A nest without views starts even if it can't use their tables.
                 let _ = self.view_tables.find(&db).await;
                 Ok(opened)
             };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
-            let place = self.pool.run(Lane::Read, open).await?;
-            dialer.opened.get_or_init(|| place);
+            let location = self.pool.run(Lane::Read, open).await?;
+            dialer.opened.get_or_init(|| location);
             Ok(())
         })
     }
@@ -183,7 +184,7 @@ impl Store for PostgresStore {
         Box::pin(async move {
             self.connect().await?;
             let find = |db: session::Db| async move {
-                if Content::find(&db).await? == Content::Nothing {
+                if SchemaContent::find(&db).await? == SchemaContent::Nothing {
                     return Err(sql::no_store().into());
                 }
                 Functions::for_reading(&db).await
@@ -227,7 +228,7 @@ impl Store for PostgresStore {
         self.pool.run(Lane::Read, move |db| async move {
             match self.functions() {
                 Functions::ForWakes | Functions::ForWrites | Functions::ForGroups => {
-                    bounded::wake(&db, flock, names, bounds, most_keys).await
+                    bounded::preview_with_keys(&db, flock, names, bounds, most_keys).await
                 }
                 fewer => {
                     let previews = bounded::preview((&db, fewer), flock, names, bounds).await?;
@@ -247,10 +248,10 @@ impl Store for PostgresStore {
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
-            let schema = changes::Schema {
+            let schema = changes::SchemaFeatures {
                 functions: self.functions(),
                 has_views: self.view_tables.for_commit(&db, writes).await?,
-                can_claim_rows: self.has(Migration::TakenRows),
+                can_check_required_rows: self.has(Migration::TakenRows),
             };
             let result = queries::commit(&db, schema, flock, writes).await;
             result.inspect_err(|failure| self.view_tables.on_failure(failure))
@@ -359,13 +360,13 @@ impl Store for PostgresStore {
         let expire = move |db: session::Db| async move {
             queries::expire((&db, self.functions()), flock, older_than).await
         };
-        let look = move |db: session::Db| async move {
-            self.migrator.look(&db).await?;
-            self.look_at_inbox(&db).await?;
-            self.snapshots.look(&db).await
+        let check = move |db: session::Db| async move {
+            self.migrator.check(&db).await?;
+            self.check_inbox(&db).await?;
+            self.snapshots.check(&db).await
         };
         Box::pin(async move {
-            self.pool.run(Lane::Read, look).await?;
+            self.pool.run(Lane::Read, check).await?;
             sql::remove_expired(move || self.pool.run(Lane::Write, expire)).await
         })
     }

@@ -8,8 +8,8 @@ use flock_proto::BirdName;
 
 use crate::store::changes::Changes;
 
-/// The number of slots. The nests divide the slots among themselves, and each looks for the due
-/// reminders in its own.
+/// The number of slots (shards of the birds' names). The nests divide the slots among themselves, and each looks for
+/// the due reminders in its own.
 pub const SLOTS: u16 = 256;
 
 /// The row of one bird.
@@ -51,7 +51,7 @@ impl Row {
 
     /// Whether the row is a deletion marker that may expire.
     #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
-    pub(super) fn is_spent_marker(&self) -> bool {
+    pub(super) fn is_expirable_marker(&self) -> bool {
         self.status == Status::Deleted && self.wake_at.is_none()
     }
 
@@ -99,7 +99,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// A write of a greater [weight](Self::weight) can take seconds, so no other must wait for it.
+    /// A write of a greater [weight](Self::weight) can take seconds, so no other write should wait for it.
     pub(crate) const HUGE: usize = 2 << 20;
 
     /// Makes a write of a row alone.

@@ -18,8 +18,8 @@ const PAUSED_FORMAT: i32 = 1001;
 /// How long an operation may go without progress, including every wait for a lock or a connection.
 pub(super) const OPERATION_LIMIT: Duration = Duration::from_secs(5);
 
-/// The least work that a commit gets done in a second, in [bytes](Write::weight), while it shows no
-/// progress: on the disk, or in the buffers of a link.
+/// The lowest rate, in [bytes](Write::weight) per second, at which a commit is assumed to proceed while it shows no
+/// progress: on the disk, or in the buffers of a network link.
 const UNSEEN_BYTES_PER_SECOND: f64 = (512 << 10) as f64;
 
 /// How many deletion markers, and how many receipts, one transaction removes. Commits wait for no
@@ -135,7 +135,7 @@ pub(super) fn partly_emptied() -> StoreError {
     StoreError::new(StoreErrorKind::Corrupt, text)
 }
 
-/// For a copy of the schema that lacks these objects.
+/// The error for a copy of the schema that has the tables, but not the objects that `lacked` names.
 pub(super) fn only_tables(lacked: &str) -> StoreError {
     StoreError::misconfigured(format!(
         "it has Flock's tables, but not their {lacked}, as if made from an ORM's list of tables such as \

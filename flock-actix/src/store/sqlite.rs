@@ -6,7 +6,7 @@
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
 //! - `basics`: the clock, and the reading of rows.
 //! - `views`: the tables and queries of views.
-//! - `trash`: removes the items of logs in pieces. `inbox`: the table and queries of the inbox.
+//! - `trash`: removes the items of logs in batches. `inbox`: the table and queries of the inbox.
 //! - `triggers`: turns them off for a nest's own writes.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
@@ -49,7 +49,7 @@ const LONG_LOG_BYTES: u64 = 128 << 20;
 #[derive(Debug)]
 pub(super) struct SqliteStore {
     // The readers are dropped first. The last connection to close moves the log into the file.
-    queriers: views::Queriers,
+    query_workers: views::QueryWorkers,
     reader: Worker,
     writer: Worker,
     location: Location,
@@ -69,7 +69,7 @@ impl SqliteStore {
 
     fn start(location: Location) -> Result<Self, StoreError> {
         Ok(Self {
-            queriers: views::Queriers::new(),
+            query_workers: views::QueryWorkers::new(),
             reader: Worker::spawn(location.clone(), Role::Reader)?,
             writer: Worker::spawn(location.clone(), Role::Writer)?,
             location,
@@ -150,7 +150,7 @@ impl Store for SqliteStore {
         let names = names.to_vec();
         run(&self.reader, flock, move |db, flock| {
             let keys_of =
-                |name: &BirdName| changes::few_keys(db, (flock, name.as_str()), most_keys);
+                |name: &BirdName| changes::keys_if_few(db, (flock, name.as_str()), most_keys);
             let keys = names.iter().map(keys_of).collect::<Result<_, _>>()?;
             // The transaction has one snapshot.
             Ok(PreviewsWithKeys::new(queries::preview(db, flock, names, bounds)?, keys))
@@ -258,7 +258,9 @@ impl Store for SqliteStore {
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         let species = species.to_owned();
         let after = after.map_or("", BirdName::as_str).to_owned();
-        self.on_querier(flock, move |db, flock| queries::list(db, flock, &species, &after, limit))
+        self.on_query_worker(flock, move |db, flock| {
+            queries::list(db, flock, &species, &after, limit)
+        })
     }
 
     fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {

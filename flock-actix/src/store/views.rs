@@ -1,13 +1,13 @@
 //! The part of a store that keeps [views](crate::views): the [`ViewStore`] trait and its values.
 //!
-//! A view's rows are grouped by bird, and within a bird by their *source*: the key of an entry, or
-//! no bytes for the state. A *gap* notes that a bird's rows may be wrong. A new view has no gaps,
-//! but a *scan* that has yet to pass all names. The rule that a store must keep is this:
+//! A view's rows are grouped by bird, and within a bird by their *source*: the key of an entry, or no bytes for the
+//! state. A *gap* is a stored mark that a bird's rows may be wrong. A new view has no gaps. Instead, it has a *scan*:
+//! a cursor that must pass the names of all birds once, in their order. The rule that a store must keep is this:
 //!
 //! > If the scan has passed a bird, and the bird has no gap, its rows are right.
 //!
-//! So every write of a bird either keeps a view up, or leaves a gap: see [`ViewChanges`]. That
-//! includes the writes of builds that know nothing of views.
+//! So every write of a bird either updates its rows in a view, or leaves a gap: see [`ViewChanges`]. That includes
+//! the writes of builds that know nothing of views.
 
 mod catalog;
 mod changes;
@@ -38,8 +38,8 @@ pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 
 pub(crate) const AFTER_ALL_SOURCES: &[u8] = &[0xff, 0xff];
 
-/// What [`Store::views`](super::Store::views) returns. Each operation is atomic, and those that write
-/// a bird's rows or its gap take turns with that bird's commits.
+/// What [`Store::views`](super::Store::views) returns. Each operation is atomic, and those that write a bird's rows
+/// or its gap are serialized with that bird's commits.
 ///
 /// A view is *active* from [`declare`](Self::declare) until [`remove`](Self::remove) begins. Commits
 /// and fills add nothing to a view that isn't.
@@ -47,8 +47,8 @@ pub trait ViewStore: Send + Sync {
     /// Adds the view unless the store has it. A commit that ends after this call knows the view. Its
     /// scan begins before the first name, but may be over at once if the species has no birds.
     ///
-    /// Then makes `nest` the view's filler and notes the time, unless another nest has done so within
-    /// the last [`LEASE`].
+    /// Then makes `nest` the view's filler (the one nest that fills it) and notes the time, unless another nest has
+    /// done so within the last [`LEASE`].
     fn declare<'a>(
         &'a self,
         flock: &'a str,
@@ -138,8 +138,9 @@ pub trait ViewStore: Send + Sync {
         false
     }
 
-    /// Puts `claim` on the bird's gap, and returns whether there is one. If the name has no row,
-    /// removes the gap instead, and returns false.
+    /// Puts `claim` on the bird's gap, and returns whether there is one. A claim is a token by which a later fill
+    /// proves that no write has left a new gap meanwhile. If the name has no row, removes the gap instead, and
+    /// returns false.
     fn claim<'a>(
         &'a self,
         flock: &'a str,

@@ -23,7 +23,7 @@ use crate::delivery::instances::{InstanceOrder, StartInstances};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Sleep, Species};
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::flock::Flock;
 use crate::reminders::reminder::Reminder;
 use crate::runtime::heap;
@@ -62,7 +62,7 @@ struct BirdSupervisor {
 /// Starts a `BirdSupervisor` on each worker thread. Must be called once, before the first hatch.
 pub(crate) fn start_supervisors(flock: &Flock, launchers: &Launchers) {
     let supervisors = flock.parts().threads.workers.iter().map(|worker| {
-        let flock = flock.without_keeper();
+        let flock = flock.without_shutdown_guard();
         let launchers = launchers.clone();
         worker.start(move || BirdSupervisor { flock: Arc::new(flock), launchers }).recipient()
     });

@@ -18,11 +18,11 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
 use crate::delivery::epoch::Loss;
+use crate::delivery::freeze_detector::FreezeCount;
 use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::InstanceEnd;
-use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::flock::Flock;
 use crate::runtime::activity::RunningBird;
@@ -38,7 +38,7 @@ use crate::supervision::other_builds;
 use crate::supervision::pump::Pump;
 use crate::supervision::restart_limit::CrashLog;
 
-/// How often a bird that is being created looks whether its first turn has ended.
+/// How often a bird that is being created checks whether its first turn has ended.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Starts a task on the current thread that runs all instances of a bird.
@@ -123,10 +123,11 @@ impl Running {
             }
             end => {
                 restarter.take_back_merges(&instance);
-                if matches!(end, InstanceEnd::Crashed(_)) && instance.is_excused() {
-                    restarter.crashes().excuse_next();
-                } else if matches!(end, InstanceEnd::Crashed(_)) && instance.has_overflowed() {
-                    restarter.crashes().excuse_overflow();
+                if matches!(end, InstanceEnd::Crashed(_)) && instance.is_crash_exempt() {
+                    restarter.crashes().exempt_next_crash();
+                } else if matches!(end, InstanceEnd::Crashed(_)) && instance.has_unstorable_state()
+                {
+                    restarter.crashes().exempt_unstorable_state();
                 }
                 drop(instance);
                 end
@@ -169,8 +170,8 @@ pub(super) struct Rare {
     pub(super) skips_move: bool,
     /// Whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
-    /// For a species that rehatches: when the last hatch began.
-    pub(super) thaw: Thaw,
+    /// For a species that rehatches: how often the process had been frozen when the last hatch began.
+    pub(super) thaw: FreezeCount,
 }
 
 impl Rare {
@@ -433,7 +434,7 @@ impl Restarter {
         let polled = instance.poll(cx);
         instance.raise_mailbox(self.entry());
         match polled {
-            Poll::Ready(Err(Fault::Panic(why))) if instance.has_overflowed() => {
+            Poll::Ready(Err(Fault::Panic(why))) if instance.has_unstorable_state() => {
                 Err(InstanceEnd::NotHatched(why))
             }
             Poll::Ready(Err(fault)) => Err(fault.into()),
@@ -469,7 +470,7 @@ impl Restarter {
     /// it to end.
     #[inline]
     fn poll(&mut self, instance: &mut Instance, cx: &mut Context<'_>) -> Poll<InstanceEnd> {
-        if self.commands.has_news() || self.rare.as_deref().is_some_and(Rare::has_news) {
+        if self.commands.needs_poll() || self.rare.as_deref().is_some_and(Rare::has_news) {
             let end = self.poll_commands(cx);
             self.merge_into(instance);
             if end.is_ready() {
@@ -522,7 +523,7 @@ impl Restarter {
             return false;
         };
         tracing::debug!(bird = %self.name(), "the bird's move waits for {count} of its jobs");
-        self.plane().nest.submit(Input::Lingers { name: self.name().clone() });
+        self.plane().nest.submit(Input::SlowToDepart { name: self.name().clone() });
         true
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::bird::field_rules::decode_args;
 use crate::bird::handlers::Handlers;
 use crate::bird::{Bird, Hatching, Standby, message_handler};
-use crate::codec::Kept;
+use crate::codec::StorableValue;
 use crate::delivery::DataPlane;
 use crate::feeds::Feeds;
 use crate::supervision::context::{self, ActorContext};
@@ -95,7 +95,7 @@ fn hatch_and_restore<B: Bird>(
         let first = (migration.take)(&plane, &mut bird);
         drop(bird);
         end_feed();
-        if let Ok(Kept { bytes, flaw: None }) = first
+        if let Ok(StorableValue { bytes, round_trip_error: None }) = first
             && let Ok(bird) = (migration.restore)(&plane, &args, bytes.clone(), &hatching)
         {
             return Ok((context::new(bird), Source::Hatch(Some(bytes))));

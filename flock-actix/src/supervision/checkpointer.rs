@@ -125,7 +125,7 @@ impl Checkpointer {
 fn take(actor: &mut dyn AnyActor, plane: &Arc<DataPlane>) -> Result<Bytes, CheckpointError> {
     let state = actor.snapshot(plane).ok_or(CheckpointError::Off)?;
     let state = state.map_err(CheckpointError::NotTaken)?;
-    if let Some(why) = state.flaw {
+    if let Some(why) = state.round_trip_error {
         return Err(CheckpointError::NotTaken(format!(
             "a copy of its state couldn't be restored: {why}"
         )));

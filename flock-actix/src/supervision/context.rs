@@ -16,7 +16,7 @@ use flock_proto::MessageId;
 use crate::bird::any_actor::{AnyActor, Fired, Merged, Script};
 use crate::bird::shared::Shared;
 use crate::bird::{Bird, message_handler};
-use crate::codec::Kept;
+use crate::codec::StorableValue;
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
 use crate::delivery::envelope::Envelope;
@@ -130,7 +130,7 @@ impl<B: Bird> ActorFuture<B> for Scripted {
     }
 }
 
-/// An actor while one of its futures is polled. Only then does actix lend it out.
+/// An actor while one of its futures is polled. Only then does actix give access to it.
 struct Actor<'a, B: Bird> {
     bird: &'a mut B,
     ctx: &'a mut Context<B>,
@@ -172,7 +172,7 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
         self.bird.before_end(why)
     }
 
-    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<Kept, String>> {
+    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<StorableValue, String>> {
         Some((B::MIGRATION?.take)(plane, self.bird))
     }
 

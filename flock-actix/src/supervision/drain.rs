@@ -1,13 +1,13 @@
 //! Lets an ending instance finish its calls in progress. Each call gets at least the drain timeout.
 //!
-//! Usually the instance takes no further message, and waits. But one long poll would then hold up all
-//! other callers of a bird that moves. So if the calls don't finish within a short pause, a moving
-//! bird goes on answering. The calls that it begins meanwhile need their time, too, which makes up to
-//! three rounds. Each round waits for the calls of the round before:
+//! Usually the instance takes no further message, and waits. But one long poll would then hold up all other callers
+//! of a bird that moves. So if the calls don't finish within a short pause, a moving bird goes on answering. The
+//! calls that it begins meanwhile need their time, too. So the bird waits in up to three rounds, and each round waits
+//! for the calls that began before it. The rounds differ in what the bird takes meanwhile:
 //!
 //! 1. The bird takes all messages.
-//! 2. It leaves those messages to the next instance that have proved slow. Otherwise new long polls
-//!    would keep it here for ever.
+//! 2. If a call from an earlier round is still open, it leaves further messages of that type to the next instance.
+//!    Otherwise new long polls would keep it here for ever.
 //! 3. It takes no message.
 //!
 //! The actor's own messages get what is left of the first drain timeout. A moving bird goes on answering
@@ -46,7 +46,7 @@ pub(super) struct Drain<'a> {
     in_flight: Rc<InFlight>,
     /// The rounds whose calls are still waited for. The end is the current round.
     awaited: Range<u8>,
-    /// Whether the bird goes to a nest that would fire its unreported reminders again.
+    /// Whether the bird continues on another nest. That nest would fire again any reminder whose end wasn't reported.
     moves: bool,
     may_answer: bool,
     /// When the current round ends at the latest.
@@ -61,7 +61,7 @@ enum Waited {
     Finished,
     OutOfTime,
     /// Another command has arrived, so the bird may answer no further call.
-    Hurried,
+    NewCommand,
 }
 
 impl<'a> Drain<'a> {
@@ -73,13 +73,13 @@ impl<'a> Drain<'a> {
     ) -> Self {
         let settings = &commands.entry.home.settings;
         let now = Instant::now();
-        let patience = settings.drain_timeout;
+        let time_limit = settings.drain_timeout;
         Self {
             in_flight: instance.shared.in_flight().clone(),
             instance,
             commands,
             awaited: 0..0,
-            // A nest may still join and take the birds of the last one.
+            // This includes the flock's last nest, because another may still join and take its birds.
             moves: matches!(
                 suspension,
                 Some(Suspension::Move | Suspension::Heal | Suspension::LastNest)
@@ -87,7 +87,7 @@ impl<'a> Drain<'a> {
             may_answer: suspension == Some(Suspension::Move),
             deadline: now,
             // A leaving nest needs the rest of its time to save and send the bird's state.
-            limit: now + (settings.leave_timeout / 3 * 2).clamp(patience, patience * 3),
+            limit: now + (settings.leave_timeout / 3 * 2).clamp(time_limit, time_limit * 3),
         }
     }
 
@@ -101,7 +101,7 @@ impl<'a> Drain<'a> {
             let calls = self.describe_calls();
             self.entry().home.nest.event(Event::CallsInterrupted { bird, calls });
         }
-        self.in_flight.cut();
+        self.in_flight.interrupt_calls();
         if self.moves {
             let entry = self.entry();
             let until = Instant::now() + REPORTS_WITHIN;
@@ -142,7 +142,7 @@ impl<'a> Drain<'a> {
         let mut waited = self.wait_for_own(Admits::Nothing, pause_ends).await?;
         if waited == Waited::OutOfTime && (pause_ends..until).contains(&Instant::now()) {
             let entry = self.entry();
-            entry.home.nest.submit(Input::Lingers { name: entry.name.clone() });
+            entry.home.nest.submit(Input::SlowToDepart { name: entry.name.clone() });
             self.wait_for_own(Admits::Everything, until).await?;
             if self.in_flight.calls() > 0 {
                 self.run_rounds().await?;
@@ -174,7 +174,7 @@ impl<'a> Drain<'a> {
         tokio::select! {
             biased;
             handled = handled => handled.map(|()| Waited::Finished),
-            () = has_rival => Ok(Waited::Hurried),
+            () = has_rival => Ok(Waited::NewCommand),
             () = commands.entry.home.shutdown.out_of_time(until) => Ok(Waited::OutOfTime),
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Drain<'a> {
     async fn run_rounds(&mut self) -> Result<(), Ended> {
         let mut waited = Waited::Finished;
         for admits in [Admits::Everything, Admits::QuickMessages] {
-            if !self.may_answer || waited == Waited::Hurried {
+            if !self.may_answer || waited == Waited::NewCommand {
                 break;
             }
             self.begin_round(waited);
@@ -194,7 +194,7 @@ impl<'a> Drain<'a> {
                 }
                 // No call has begun in this round, so none needs another.
                 Waited::Finished | Waited::OutOfTime => return Ok(()),
-                Waited::Hurried => {}
+                Waited::NewCommand => {}
             }
         }
         self.may_answer = false;
@@ -206,9 +206,9 @@ impl<'a> Drain<'a> {
     fn begin_round(&mut self, last: Waited) {
         let round = self.in_flight.open.next_round();
         let now = Instant::now();
-        let oldest = if last == Waited::Hurried { self.awaited.start } else { round - 1 };
-        let patience = self.entry().home.settings.drain_timeout;
-        self.deadline = (now + patience).min(self.limit.max(now + PAUSE));
+        let oldest = if last == Waited::NewCommand { self.awaited.start } else { round - 1 };
+        let time_limit = self.entry().home.settings.drain_timeout;
+        self.deadline = (now + time_limit).min(self.limit.max(now + PAUSE));
         self.awaited = oldest..round;
         let admits = if self.awaits_reminders() { Admits::Reminders } else { Admits::Nothing };
         self.in_flight.admits.set(admits);
@@ -224,7 +224,7 @@ impl<'a> Drain<'a> {
         if admits == Admits::Everything && self.in_flight.calls() > 0 {
             let calls = self.describe_calls();
             entry.home.nest.event(Event::MoveWaits { bird: entry.name.clone(), calls });
-            entry.home.nest.submit(Input::Lingers { name: entry.name.clone() });
+            entry.home.nest.submit(Input::SlowToDepart { name: entry.name.clone() });
         }
         self.in_flight.admits.set(admits);
         self.wait(self.deadline).await
@@ -254,7 +254,7 @@ impl<'a> Drain<'a> {
         });
         tokio::select! {
             biased;
-            _ = poll_fn(|cx| commands.poll_next_ending(cx)), if self.may_answer => Ok(Waited::Hurried),
+            _ = poll_fn(|cx| commands.poll_next_ending(cx)), if self.may_answer => Ok(Waited::NewCommand),
             ended = run => Err(ended),
             () = poll_fn(finished) => Ok(Waited::Finished),
             () = entry.home.shutdown.out_of_time(until) => Ok(Waited::OutOfTime),

@@ -10,9 +10,9 @@ use flock_proto::Event;
 
 use crate::bird::{FenceHandle, Gone, HatchWhy, Hatching};
 use crate::codec::Format;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::orders::InstanceEnd;
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::runtime::activity::RunningBird;
 use crate::runtime::panics::{caught, explained};
@@ -57,7 +57,7 @@ impl Hatch {
         };
         let bytes = bird.stored().and_then(|stored| stored.args()).unwrap_or(&bird.args);
         if bird.plane().builds.differ() && !bird.stored().is_some_and(StoredBird::is_on_demand) {
-            bird.entry().note_unread(&Part::Args, || bytes.clone(), None);
+            bird.entry().note_unread(&PayloadKind::Args, || bytes.clone(), None);
         }
         let args = Arguments { plane: bird.plane(), bytes, fallback: &args_of_name };
         let restored = snapshot.and_then(|snapshot| {
@@ -97,9 +97,9 @@ fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
     }
     let mut fence = bird.commands.fence.clone();
     if bird.blueprint.rehatches {
-        bird.rare().thaw = bird.plane().pulse.thaw(bird.plane().now());
-        // A raised token belongs to the next instance. With it, this one could overwrite the
-        // changes of its rival.
+        bird.rare().thaw = bird.plane().freeze_detector.freeze_count(bird.plane().now());
+        // This instance keeps the fencing token with which it hatches. A token that is raised later belongs to the
+        // next instance. With it, this one could overwrite the changes of its rival.
         fence = Arc::new(AtomicU64::new(bird.commands.fence().0));
     }
     Hatching {

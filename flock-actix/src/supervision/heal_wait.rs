@@ -1,10 +1,12 @@
 //! Holds the messages of a bird that migrates while another instance's state may be on its way.
 //!
-//! Calls reach the surviving instance sooner than that state does, and after a freeze some are there
-//! already. One change would keep a stale instance from taking the other's state.
+//! After a partition heals, calls reach the surviving instance sooner than the other instance's state does. After a
+//! freeze of the process, some calls are already in the mailbox. A stale instance takes the other's state only if it
+//! hasn't changed its own, so it must not handle these calls yet.
 //!
-//! The bird asks the core once after a freeze or a raise of its fencing token, and before each batch of
-//! messages during a reunion. It does so only when it has work, so an idle one costs nothing.
+//! The bird asks the core once after a freeze or a raise of its fencing token, and before each batch of messages
+//! while nests are finding each other again after a partition. It does so only when it has work, so an idle one costs
+//! nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,9 +18,9 @@ use futures_core::future::BoxFuture;
 use tokio::time::{sleep, timeout};
 
 use crate::control::core_handle::Core;
-use crate::control::reunion::Reunion;
+use crate::control::partition_heal::PartitionHeal;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::pulse::Thaw;
+use crate::delivery::freeze_detector::FreezeCount;
 
 /// Below the default deadline of a call. The other instance may itself be waiting for this bird.
 const MAX_WAIT: Duration = Duration::from_secs(3);
@@ -29,7 +31,7 @@ pub(super) struct HealWait {
     core: Arc<Core>,
     fence: Arc<AtomicU64>,
     known_fence: u64,
-    known_thaw: Thaw,
+    known_thaw: FreezeCount,
     wait: Option<BoxFuture<'static, ()>>,
     /// Whether a wait has just ended.
     is_cleared: bool,
@@ -38,7 +40,7 @@ pub(super) struct HealWait {
 impl HealWait {
     pub(super) fn new(core: Arc<Core>, entry: &BirdEntry, fence: Arc<AtomicU64>) -> Self {
         let known_fence = fence.load(Ordering::Acquire);
-        let known_thaw = entry.home.pulse.thaw(entry.home.now());
+        let known_thaw = entry.home.freeze_detector.freeze_count(entry.home.now());
         Self { core, fence, known_fence, known_thaw, wait: None, is_cleared: false }
     }
 
@@ -46,10 +48,10 @@ impl HealWait {
     pub(super) fn holds(&mut self, entry: &Arc<BirdEntry>, task: &mut Context<'_>) -> bool {
         let fence = self.fence.load(Ordering::Acquire);
         let now = entry.home.now();
-        let thaw = entry.home.pulse.thaw(now);
+        let thaw = entry.home.freeze_detector.freeze_count(now);
         let is_cleared = std::mem::take(&mut self.is_cleared);
         let is_in_doubt = (fence, thaw) != (self.known_fence, self.known_thaw)
-            || self.core.reunion.age(now) < MAX_WAIT;
+            || self.core.partition_heal.age(now) < MAX_WAIT;
         if is_in_doubt && !is_cleared && self.wait.is_none() {
             let only_instance = self.only_instance(entry.clone());
             self.wait = Some(Box::pin(async { _ = timeout(MAX_WAIT, only_instance).await }));
@@ -75,7 +77,7 @@ impl HealWait {
             let plane = &entry.home;
             // Just after a freeze, the core hasn't heard yet whether the others took it for dead.
             while fence.load(Ordering::Acquire) == known_fence
-                && plane.pulse.since_freeze(plane.now()) < MAX_WAIT
+                && plane.freeze_detector.since_freeze(plane.now()) < MAX_WAIT
                 && core
                     .inspect(|nest| nest.view().members().len() + nest.lost_nests().len() > 1)
                     .await
@@ -86,11 +88,14 @@ impl HealWait {
             loop {
                 let name = entry.name.clone();
                 let now = plane.now();
-                let is_early = core.reunion.age(now).min(plane.pulse.since_freeze(now)) < MAX_WAIT;
+                let is_early =
+                    core.partition_heal.age(now).min(plane.freeze_detector.since_freeze(now))
+                        < MAX_WAIT;
                 let must_wait = move |nest: &Nest| {
                     // An instance that will give way leaves its messages to the survivor.
-                    let stays =
-                        || Reunion::is_complete(nest) && nest.owner_of(&name) == Some(nest.id());
+                    let stays = || {
+                        PartitionHeal::is_complete(nest) && nest.owner_of(&name) == Some(nest.id())
+                    };
                     nest.locate(&name) == Location::Unclear || (is_early && !stays())
                 };
                 if core.inspect(must_wait).await != Some(true) {

@@ -1,4 +1,5 @@
-//! What travels with a snapshot, and what a new instance inherits from it.
+//! The metadata that is sent with a snapshot, and that a new instance inherits. It has the state's ancestry, which
+//! decides between rivals, and its epoch, which changes whenever state may have been lost.
 
 use bytes::Bytes;
 use flock_proto::{BirdState, Why};

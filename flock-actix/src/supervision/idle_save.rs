@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep_until};
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
-use crate::delivery::save_limit::SaveTurn;
-use crate::in_flight::{Flight, InFlight};
+use crate::delivery::save_limit::SavePermit;
+use crate::in_flight::{InFlight, InFlightGuard};
 use crate::runtime::tasks;
 use crate::supervision::saving::saved;
 
@@ -28,9 +28,9 @@ pub(super) struct IdleSave {
     begun: Instant,
     /// Resolves when the instance is dropped.
     instance: oneshot::Receiver<()>,
-    _turn: SaveTurn,
+    _permit: SavePermit,
     /// The save counts as a call in progress, so that neither a move nor another save overtakes it.
-    flight: Flight,
+    guard: InFlightGuard,
 }
 
 impl IdleSave {
@@ -39,12 +39,12 @@ impl IdleSave {
         actor: &mut dyn AnyActor,
         entry: Arc<BirdEntry>,
         in_flight: Rc<InFlight>,
-        turn: SaveTurn,
+        permit: SavePermit,
     ) -> oneshot::Sender<()> {
         let (alive, instance) = oneshot::channel();
         let begun = Instant::now();
-        let flight = in_flight.begin();
-        let this = Self { entry, in_flight, begun, instance, _turn: turn, flight };
+        let guard = in_flight.begin();
+        let this = Self { entry, in_flight, begun, instance, _permit: permit, guard };
         let first = this.run(actor.before_idle_end());
         actor.run_alone(Script::after(async {
             let Some(this) = first.await else { return Script::Done };
@@ -95,7 +95,7 @@ impl IdleSave {
     }
 
     fn end_instance(self) {
-        drop(self.flight);
+        drop(self.guard);
         // A snapshot from a duplicate instance may have arrived meanwhile. That still has to be merged
         // and saved.
         if self.in_flight.merges.borrow().is_empty() {

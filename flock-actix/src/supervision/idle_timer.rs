@@ -1,8 +1,8 @@
-//! Notices that an instance has had no messages and no work for a while, and queues it for its turn to
-//! save. The bird goes on running in that queue, and leaves it when it has something to do.
+//! Notices that an instance has had no messages and no work for a while, and queues it for a permit to save. The bird
+//! goes on running in that queue, and leaves it when it has something to do.
 //!
-//! A durable bird also joins the queue before its time if the nest's budget of memory asks it to.
-//! One that stays awake joins it only then, and has no timer.
+//! A durable bird also joins the queue before its idle time has passed if the nest's budget of memory asks it to. One
+//! that stays awake joins it only then, and has no timer.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::bird::any_actor::AnyActor;
 use crate::bird::shared::Shared;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
-use crate::delivery::save_limit::SaveTurn;
-use crate::memory::{Budget, Candidacy, Uses};
+use crate::delivery::save_limit::SavePermit;
+use crate::memory::{Budget, EvictionHandle, UseHistory};
 use crate::older;
 use crate::supervision::idle_save::IdleSave;
 
@@ -35,10 +35,11 @@ pub(super) struct IdleTimer {
     sleep: Option<Pin<Box<Sleep>>>,
     /// The ticks since the bird was last busy.
     quiet_ticks: u32,
-    /// Set if the bird is durable. Another bird may rely on its idle time to keep its state.
-    early: Option<Candidacy>,
-    /// Set while the bird waits for its turn to save.
-    turn: Option<Pin<Box<dyn Future<Output = SaveTurn>>>>,
+    /// Lets the budget of memory put the bird to sleep early. Set only if the bird is durable, because any other bird
+    /// may rely on its idle time to keep its state.
+    early: Option<EvictionHandle>,
+    /// Set while the bird waits for a permit to save.
+    save_permit: Option<Pin<Box<dyn Future<Output = SavePermit>>>>,
     /// Dropping this cancels the last save, which must not outlive the instance.
     _save: Option<oneshot::Sender<()>>,
 }
@@ -52,7 +53,7 @@ impl IdleTimer {
             sleep: None,
             quiet_ticks: 0,
             early: None,
-            turn: None,
+            save_permit: None,
             _save: None,
         })
     }
@@ -61,7 +62,7 @@ impl IdleTimer {
     #[inline]
     pub(super) fn touch(&mut self) {
         self.quiet_ticks = 0;
-        self.early.iter().for_each(Candidacy::touch);
+        self.early.iter().for_each(EvictionHandle::touch);
     }
 
     /// Lets the budget ask this bird to sleep, which would free these bytes.
@@ -69,10 +70,10 @@ impl IdleTimer {
         &mut self,
         budget: &Budget,
         bytes: usize,
-        uses: Option<&Arc<Uses>>,
+        uses: Option<&Arc<UseHistory>>,
         task: &Waker,
     ) {
-        self.early.get_or_insert_with(|| budget.enlist(task, uses.cloned())).set_bytes(bytes);
+        self.early.get_or_insert_with(|| budget.register(task, uses.cloned())).set_bytes(bytes);
     }
 
     /// Returns true if the bird has begun to save. Must always be called from the same task.
@@ -86,28 +87,28 @@ impl IdleTimer {
     ) -> bool {
         let is_tick =
             !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
-        if (!is_tick && !self.is_asked() && self.turn.is_none()) || actor.is_waiting() {
+        if (!is_tick && !self.is_asked() && self.save_permit.is_none()) || actor.is_waiting() {
             return false;
         }
         if is_tick {
             self.tick(entry, task);
             self.queue_if_idle(entry, shared);
-        } else if self.is_asked() && self.turn.is_none() {
+        } else if self.is_asked() && self.save_permit.is_none() {
             self.queue_if_idle(entry, shared);
         }
-        self.turn.is_some() && self.poll_turn(actor, entry, shared, task)
+        self.save_permit.is_some() && self.poll_save_permit(actor, entry, shared, task)
     }
 
-    /// Ends a supervised bird that is idle. One that always stops while it connects never gets to
-    /// [`Self::poll`]. It saves in its last turn instead.
+    /// Ends a supervised bird that is idle. An actor that stops itself after each start, as when its connection
+    /// fails, never gets to [`Self::poll`]. So it saves while its instance ends instead.
     pub(super) fn on_pause(
         &mut self,
         entry: &BirdEntry,
         shared: &Shared,
         task: &mut TaskContext<'_>,
     ) {
-        // Other birds would wait for a turn that this one can't take.
-        self.turn = None;
+        // A paused actor can't save, and other birds would wait for its permit.
+        self.save_permit = None;
         if !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
             self.tick(entry, task);
         }
@@ -146,34 +147,35 @@ impl IdleTimer {
             self.touch();
         }
         if self.is_idle(entry, shared)
-            && self.turn.is_none()
+            && self.save_permit.is_none()
             && let Some(species) = entry.species()
         {
-            self.turn = Some(Box::pin(species.save_limit.turn(Ending::Idle)));
+            self.save_permit = Some(Box::pin(species.save_limit.permit(Ending::Idle)));
         }
     }
 
     #[cold]
-    fn poll_turn(
+    fn poll_save_permit(
         &mut self,
         actor: &mut dyn AnyActor,
         entry: &Arc<BirdEntry>,
         shared: &Shared,
         task: &mut TaskContext<'_>,
     ) -> bool {
-        let Some(mut queued) = self.turn.take().filter(|_| self.is_idle(entry, shared)) else {
+        let Some(mut queued) = self.save_permit.take().filter(|_| self.is_idle(entry, shared))
+        else {
             return false;
         };
-        let Poll::Ready(turn) = queued.as_mut().poll(task) else {
-            self.turn = Some(queued);
+        let Poll::Ready(save_permit) = queued.as_mut().poll(task) else {
+            self.save_permit = Some(queued);
             return false;
         };
         self.quiet_ticks = 0;
-        if self.early.as_ref().is_some_and(Candidacy::begin_to_save) {
+        if self.early.as_ref().is_some_and(EvictionHandle::begin_to_save) {
             entry.home.memory.early_sleeps.fetch_add(1, Ordering::Relaxed);
         }
         let in_flight = shared.in_flight().clone();
-        self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, turn));
+        self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, save_permit));
         true
     }
 
@@ -191,6 +193,6 @@ impl IdleTimer {
 
     #[inline]
     fn is_asked(&self) -> bool {
-        self.early.as_ref().is_some_and(Candidacy::is_asked)
+        self.early.as_ref().is_some_and(EvictionHandle::is_asked)
     }
 }

@@ -9,7 +9,7 @@ use crate::bird::handlers::Handlers;
 use crate::bird::shared::Shared;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::orders::InstanceEnd;
-use crate::durable::door::{Engine, Halted};
+use crate::durable::engine::{Engine, Halted};
 use crate::runtime::activity::{self, RunningBird};
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::blueprint::NewActor;
@@ -71,14 +71,14 @@ impl Instance {
     }
 
     /// Whether the end of this instance has interrupted a message that Flock itself repeats.
-    pub(super) fn is_excused(&self) -> bool {
-        self.shared.lazy.get().is_some_and(|in_flight| in_flight.excuses.any())
+    pub(super) fn is_crash_exempt(&self) -> bool {
+        self.shared.lazy.get().is_some_and(|in_flight| in_flight.crash_exemptions.any())
             || self.engine().is_some_and(Engine::was_reminded)
     }
 
     /// Whether a turn has left a state that can't be stored.
-    pub(super) fn has_overflowed(&self) -> bool {
-        self.engine().is_some_and(Engine::has_overflowed)
+    pub(super) fn has_unstorable_state(&self) -> bool {
+        self.engine().is_some_and(Engine::has_unstorable_state)
     }
 
     /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
@@ -184,9 +184,10 @@ impl Actor {
     #[cold]
     fn halt(&mut self, why: Halted, shared: &Rc<Shared>, cx: &mut Context<'_>) -> Ended {
         if let (Halted::Deleted, Some(context)) = (&why, &mut self.context)
-            && let Some(review) = shared.engine.as_ref().and_then(|engine| engine.last_review())
+            && let Some(script) =
+                shared.engine.as_ref().and_then(|engine| engine.last_run_for_waiters())
         {
-            context.run_alone(review, shared.clone());
+            context.run_alone(script, shared.clone());
             self.poll(shared, cx);
         }
         shared.in_flight().ended();

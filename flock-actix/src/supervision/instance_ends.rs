@@ -16,7 +16,8 @@
 //!
 //! An idle bird saves while it still runs, because it may stay awake. It then takes steps 4 to 6.
 //!
-//! A bird that stays awake unused goes to sleep when it is told to move. It takes steps 2 to 6.
+//! A bird that is unused, and awake only because of `stay_awake`, goes to sleep when it is told to move. It takes
+//! steps 2 to 6.
 
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
@@ -32,7 +33,7 @@ use crate::delivery::ending::Ending;
 use crate::delivery::epoch::Loss;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::error::amounts::check_size;
 use crate::feeds::Feeds;
@@ -98,7 +99,7 @@ impl Restarter {
         hatch_reports::flush();
         if matches!(end, InstanceEnd::Departed(_, None)) && self.skips_move() {
             let instances = self.plane().instances();
-            if instances.give_name_back(
+            if instances.release_name(
                 self.entry(),
                 self.commands.fence(),
                 self.blueprint.handlers.id,
@@ -132,10 +133,13 @@ impl Restarter {
         let Some(engine) = instance.engine() else { return false };
         let view = self.plane().view();
         let species = self.blueprint.handlers.id;
-        // Only the bird's record keeps such a nest from starting it anew, without its state.
+        // A nest that runs this species without a store would start the bird anew, without its state. Only the bird's
+        // record in the registry prevents that.
         let lacks_store =
             |nest: &Profile| nest.species.contains(&species) && !nest.is_durable(species);
-        engine.uses().is_some_and(|uses| uses.has_lingered(NOT_WORTH_A_MOVE, self.plane().now()))
+        engine
+            .uses()
+            .is_some_and(|uses| uses.stays_awake_unused_for(NOT_WORTH_A_MOVE, self.plane().now()))
             && self.entry().may_sleep()
             && !instance.shared.has_work()
             && !engine.awaits_slot()
@@ -303,8 +307,8 @@ impl Restarter {
             }
             Err(ended) => Some(ended),
         };
-        let patience = self.plane().settings.drain_timeout;
-        let late = || Err(format!("its snapshot could not be taken within {patience:?}"));
+        let time_limit = self.plane().settings.drain_timeout;
+        let late = || Err(format!("its snapshot could not be taken within {time_limit:?}"));
         (
             ended,
             (continues && self.blueprint.standby.is_some())

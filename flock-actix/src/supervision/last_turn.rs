@@ -18,17 +18,17 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
-use crate::delivery::save_limit::SaveTurn;
+use crate::delivery::save_limit::SavePermit;
 use crate::in_flight::InFlight;
 use crate::supervision::instance::{Ended, Instance};
 use crate::supervision::rivals::merge_states;
 use crate::supervision::saving::saved;
 
-/// How long a bird waits for its turn to save. The queue of a hanging database would take hours.
-const TURN_WITHIN: Duration = Duration::from_secs(30);
+/// How long a bird waits for a permit to save. If the user's database hangs, the queue for permits would take hours.
+const PERMIT_WITHIN: Duration = Duration::from_secs(30);
 
-/// How long a bird may still wait for its turn, and then save, once its nest has run out of time to
-/// leave. The nest waits for another second.
+/// How long a bird may still wait for its permit, and then save, once its nest has run out of time to leave. The nest
+/// waits for another second.
 const AFTER_CUT_SHORT: Duration = Duration::from_millis(400);
 
 /// How long saving may outlast the drain timeout on a nest without a quorum. The other side of the
@@ -130,40 +130,45 @@ impl LastTurn {
 
     fn begin(self: Rc<Self>, actor: &mut dyn AnyActor, plan: Plan) -> Script {
         self.stage.set(Stage::Saving);
-        // If the actor was busy all the time, it hasn't seen to these yet.
+        // If the actor was busy all the time, it hasn't yet run `will_end` or merged the states of rivals.
         self.give_notice(actor);
         merge_states(actor, &self.entry, &self.in_flight);
         Script::after(async move {
-            let turn = self.wait_for_turn(plan).await;
-            Script::act(move |actor| match turn {
-                Ok(turn) if plan.why == Ending::Idle => self.save_idle(actor, turn, plan),
-                turn => self.save(actor, turn, plan),
+            let permit = self.wait_for_permit(plan).await;
+            Script::act(move |actor| match permit {
+                Ok(permit) if plan.why == Ending::Idle => self.save_idle(actor, permit, plan),
+                permit => self.save(actor, permit, plan),
             })
         })
     }
 
     /// For a bird that sleeps instead of moving. Unlike other idle birds, it can't stay if the hook fails.
-    fn save_idle(self: Rc<Self>, actor: &mut dyn AnyActor, turn: SaveTurn, plan: Plan) -> Script {
+    fn save_idle(
+        self: Rc<Self>,
+        actor: &mut dyn AnyActor,
+        permit: SavePermit,
+        plan: Plan,
+    ) -> Script {
         let save = actor.before_idle_end();
         Script::after(async move {
-            let patience = self.entry.home.settings.drain_timeout;
-            let outcome = saved(save, self.time_is_up(patience, plan.latest)).await;
+            let time_limit = self.entry.home.settings.drain_timeout;
+            let outcome = saved(save, self.time_is_up(time_limit, plan.latest)).await;
             outcome.unwrap_or_else(|why| self.report(why));
-            Script::act(move |actor| self.save(actor, Ok(turn), plan))
+            Script::act(move |actor| self.save(actor, Ok(permit), plan))
         })
     }
 
     fn save(
         self: Rc<Self>,
         actor: &mut dyn AnyActor,
-        turn: Result<SaveTurn, String>,
+        permit: Result<SavePermit, String>,
         plan: Plan,
     ) -> Script {
-        let save = turn.map(|turn| (turn, actor.before_end(plan.why)));
+        let save = permit.map(|permit| (permit, actor.before_end(plan.why)));
         Script::after(async move {
-            let patience = self.entry.home.settings.drain_timeout;
+            let time_limit = self.entry.home.settings.drain_timeout;
             let outcome = match save {
-                Ok((_turn, save)) => saved(save, self.time_is_up(patience, plan.latest)).await,
+                Ok((_permit, save)) => saved(save, self.time_is_up(time_limit, plan.latest)).await,
                 Err(why) => Err(why),
             };
             outcome.unwrap_or_else(|why| self.report(why));
@@ -177,22 +182,22 @@ impl LastTurn {
         })
     }
 
-    async fn wait_for_turn(&self, plan: Plan) -> Result<SaveTurn, String> {
+    async fn wait_for_permit(&self, plan: Plan) -> Result<SavePermit, String> {
         let species = self.entry.species();
         let species = species.ok_or("this nest doesn't know its species")?;
         tokio::select! {
             biased;
-            turn = species.save_limit.turn(plan.why) => Ok(turn),
-            _ = self.time_is_up(TURN_WITHIN, plan.latest) => {
+            permit = species.save_limit.permit(plan.why) => Ok(permit),
+            _ = self.time_is_up(PERMIT_WITHIN, plan.latest) => {
                 Err("the saves of other birds took too long".into())
             }
         }
     }
 
-    /// Resolves after `patience`, or sooner if this nest can't wait that long. Returns the time taken.
-    async fn time_is_up(&self, patience: Duration, latest: Option<Instant>) -> Duration {
+    /// Resolves after `time_limit`, or sooner if this nest can't wait that long. Returns the time taken.
+    async fn time_is_up(&self, time_limit: Duration, latest: Option<Instant>) -> Duration {
         let begun = Instant::now();
-        let deadline = latest.unwrap_or(begun + patience).min(begun + patience);
+        let deadline = latest.unwrap_or(begun + time_limit).min(begun + time_limit);
         let cut_short = async {
             self.entry.home.shutdown.cut_short().await;
             sleep(AFTER_CUT_SHORT).await;
@@ -211,7 +216,7 @@ impl LastTurn {
     fn take_snapshot(&self, actor: &mut dyn AnyActor) {
         let Some(state) = actor.snapshot(&self.entry.home) else { return };
         let state = state.map(|state| {
-            if let Some(why) = state.flaw {
+            if let Some(why) = state.round_trip_error {
                 let bird = &self.entry.name;
                 tracing::warn!(%bird, "the state of this bird may not be restored as it was: {why}");
             }

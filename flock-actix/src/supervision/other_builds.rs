@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::envelope::EncodedCall;
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::feeds::wire::{self, FOLLOW, LOCATE};
 
-/// Whether the bird may take this message now. A typed one comes from its own build, and needs no look.
+/// Whether the bird may take this message now. A typed one comes from its own build, and needs no check.
 #[cold]
 pub(super) fn may_take(entry: &Arc<BirdEntry>, call: &EncodedCall) -> bool {
     let is_own_species = entry
@@ -25,7 +25,9 @@ pub(super) fn may_take(entry: &Arc<BirdEntry>, call: &EncodedCall) -> bool {
         LOCATE => true,
         FOLLOW => {
             let inner = wire::message_of_follower(&call.body);
-            entry.suits_build(inner.as_ref().map(|(id, body)| (Part::Message(*id), &body[..])))
+            entry.suits_build(
+                inner.as_ref().map(|(id, body)| (PayloadKind::Message(*id), &body[..])),
+            )
         }
         _ => entry.suits_build(Engine::payload_in(call)),
     }
@@ -33,6 +35,6 @@ pub(super) fn may_take(entry: &Arc<BirdEntry>, call: &EncodedCall) -> bool {
 
 /// Resolves when the bird may run here with what its `hatch` has read.
 pub(super) async fn until_suited(entry: Arc<BirdEntry>) {
-    // The search wakes the bird's task, whose waker the entry has.
+    // The search for a better build wakes the bird's task, whose waker the entry has.
     poll_fn(|_| if entry.suits_build(None) { Poll::Ready(()) } else { Poll::Pending }).await;
 }

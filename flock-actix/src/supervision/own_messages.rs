@@ -28,7 +28,8 @@ pub(super) enum Progress {
 
 pub(super) fn progress<B: Bird>(ctx: &mut Context<B>) -> Progress {
     if ctx.waiting() {
-        // Between polls, this is true only of a wait that hasn't begun: that of `will_end`.
+        // Between polls, `waiting` is true only for a wait that is queued and hasn't begun. That is the one for
+        // `will_end`.
         Progress::Stuck
     } else if ctx.handle() == SpawnHandle::default() {
         // actix resets that handle only after a pass over all futures.
@@ -79,8 +80,8 @@ fn report(entry: &BirdEntry, calls: String) {
     entry.home.nest.event(Event::CallsInterrupted { bird: entry.name.clone(), calls });
 }
 
-/// Counts the messages in actix's mailbox. This adds chirps to it and changes its capacity, so the
-/// actor must be about to stop.
+/// Counts the messages in actix's mailbox. This adds `Chirp` messages to it and changes its capacity, so the actor
+/// must be about to stop.
 pub(super) fn count<B: Bird>(ctx: &mut Context<B>) -> usize {
     let mut chirps = 0;
     // A new `Addr` always takes one message. It refuses the next if the first has filled the mailbox.

@@ -31,7 +31,7 @@ impl Pauses {
         let entry = &pump.entry;
         let settings = &entry.home.settings;
         let now = entry.home.now();
-        // An actor that always stops while it connects never reads its mailbox.
+        // An actor that stops itself after each start never reads its mailbox, so expired messages are failed here.
         let overdue = entry
             .with(|state| state.withdraw(|inbox| inbox.take_if(|envelope| envelope.is_over(now))));
         entry.home.losses.fail_all(overdue, &CallError::TimedOut);

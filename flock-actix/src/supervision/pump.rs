@@ -15,7 +15,7 @@ use crate::bird::shared::Shared;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::error::CallError;
 use crate::in_flight::Admits;
 use crate::spans;
@@ -101,7 +101,7 @@ impl Pump {
         }
     }
 
-    /// Lets the engine of a durable bird decide when the messages get their turn.
+    /// Lets the engine of a durable bird decide when messages are handled.
     fn drive(
         &mut self,
         engine: &Engine,
@@ -183,7 +183,7 @@ impl Pump {
             if !more {
                 // The next message needs a deadline check if it is already queued, or if a pending
                 // `AtomicResponse` may delay it.
-                self.may_have_waited = actor.is_waiting() || !self.entry.is_asleep();
+                self.may_have_waited = actor.is_waiting() || !self.entry.awaits_message();
                 return;
             }
         }

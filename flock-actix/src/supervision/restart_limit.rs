@@ -18,7 +18,7 @@ pub(super) struct CrashLog {
     times: VecDeque<Time>,
     rng: Rng,
     /// Set if the next crash doesn't count. The bird then waits as after this many crashes.
-    excuse: Option<u32>,
+    exemption: Option<u32>,
 }
 
 impl CrashLog {
@@ -36,26 +36,26 @@ impl CrashLog {
         let mut times: Vec<_> = recent.map(at).map(Time::from_micros).collect();
         sort_by(&mut times, Ord::cmp);
         let rng = Rng::new(seed ^ now.as_micros());
-        Self { limit: limit as usize, window, times: times.into(), rng, excuse: None }
+        Self { limit: limit as usize, window, times: times.into(), rng, exemption: None }
     }
 
-    /// Makes the next crash not count, because it has interrupted a reminder. The pauses of that
-    /// reminder limit such crashes, and an outage that its handler meets must not ground the bird.
-    pub(super) const fn excuse_next(&mut self) {
-        self.excuse = Some(1);
+    /// Makes the next crash not count, because it has interrupted a reminder. The reminder's own backoff already
+    /// limits such crashes, and an outage that makes its handler panic must not ground the bird.
+    pub(super) const fn exempt_next_crash(&mut self) {
+        self.exemption = Some(1);
     }
 
-    /// Makes the next crash not count, because the bird's own future has left a state that can't be
-    /// stored. Only a running bird can take the call that trims it. The longer pause limits how often
-    /// that future fails again.
-    pub(super) const fn excuse_overflow(&mut self) {
-        self.excuse = Some(4);
+    /// Makes the next crash not count, because the bird's own future has left a state that can't be stored. The bird
+    /// must not be grounded, because only a running bird can take a call that makes the state smaller. The longer
+    /// pause limits how often that future fails again.
+    pub(super) const fn exempt_unstorable_state(&mut self) {
+        self.exemption = Some(4);
     }
 
     /// Records a crash. Returns how long the bird must wait before it hatches again, or `None` if it
     /// has exceeded its restart limit. `first` is the wait after a single crash.
     pub(super) fn record(&mut self, now: Time, first: Duration) -> Option<Duration> {
-        if let Some(crashes) = self.excuse.take() {
+        if let Some(crashes) = self.exemption.take() {
             return Some(self.backoff(crashes, first));
         }
         self.times.push_back(now);

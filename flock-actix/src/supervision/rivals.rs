@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::{BirdState, Event};
 
-use crate::ancestry::Candidate;
+use crate::ancestry::CandidateState;
 use crate::bird::any_actor::{AnyActor, Merged};
 use crate::codec::Difference;
 use crate::delivery::DataPlane;
@@ -30,13 +30,13 @@ use crate::supervision::history::History;
 use crate::supervision::instance::Instance;
 
 /// For this long after a freeze, Flock assumes that a rival was started because of it. Both instances can drain in that time.
-const THAW_LASTS: Duration = Duration::from_secs(30);
+const RECENT_FREEZE: Duration = Duration::from_secs(30);
 
 pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight) {
     for state in in_flight.merges.take() {
         match actor.merge(&entry.home, state.bytes.clone()) {
             Ok(Merged::BySpecies) => {}
-            Ok(Merged::No) => weigh(actor, entry, in_flight, state),
+            Ok(Merged::No) => compare_with_rival(actor, entry, in_flight, state),
             Err(why) => entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why }),
         }
         Feeds::of(&entry.home).publishers.restart(&entry.name);
@@ -45,14 +45,19 @@ pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_fligh
 }
 
 /// Drops a rival's state that can't win. Otherwise keeps it, and ends the instance.
-fn weigh(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight, state: BirdState) {
+fn compare_with_rival(
+    actor: &mut dyn AnyActor,
+    entry: &BirdEntry,
+    in_flight: &InFlight,
+    state: BirdState,
+) {
     // Without checkpoints, `snapshot` may take the state out of the actor.
     let may_look = entry.species().is_some_and(|species| species.has_checkpoints);
     let plane = &entry.home;
     let snapshot = may_look.then(|| actor.snapshot(plane)?.ok()).flatten();
     let ancestry = in_flight.ancestry.borrow_mut().next_snapshot();
-    let own = Candidate::new(ancestry, snapshot.as_ref().map(|kept| &*kept.bytes))
-        .frozen_if(has_thawed(plane));
+    let own = CandidateState::new(ancestry, snapshot.as_ref().map(|kept| &*kept.bytes))
+        .frozen_if(was_frozen_recently(plane));
     let rival = candidate(&state);
     let verdict = own.against(&rival);
     let is_open = !may_look && verdict.lost != Difference::None && own.is_comparable(&rival);
@@ -85,7 +90,8 @@ pub(super) fn choose(
     rivals: &[BirdState],
 ) -> (BirdState, Difference) {
     rivals.iter().fold((own, Difference::None), |(best, lost), rival| {
-        let verdict = candidate(&best).frozen_if(has_thawed(plane)).against(&candidate(rival));
+        let verdict =
+            candidate(&best).frozen_if(was_frozen_recently(plane)).against(&candidate(rival));
         (if verdict.rival_wins { rival.clone() } else { best }, lost.max(verdict.lost))
     })
 }
@@ -103,12 +109,12 @@ pub(super) fn last_state(
     Some(History::in_epoch(state, entry.epoch()))
 }
 
-fn has_thawed(plane: &DataPlane) -> bool {
-    plane.pulse.since_freeze(plane.now()) < THAW_LASTS
+fn was_frozen_recently(plane: &DataPlane) -> bool {
+    plane.freeze_detector.since_freeze(plane.now()) < RECENT_FREEZE
 }
 
-fn candidate(state: &BirdState) -> Candidate {
-    Candidate::new(History::of(state).ancestry, Some(&state.bytes))
+fn candidate(state: &BirdState) -> CandidateState {
+    CandidateState::new(History::of(state).ancestry, Some(&state.bytes))
 }
 
 fn report(entry: &BirdEntry, lost: Difference) {

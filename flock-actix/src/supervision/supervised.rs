@@ -27,9 +27,9 @@ pub(super) struct Supervised<B: Bird> {
     /// actix restarts only an actor that has an address.
     _address: Addr<B>,
     /// `None` until the instance is made.
-    pump: Option<Kept<Pumping>>,
+    pump: Option<SharedFuture<Pumping>>,
     /// Empty until Flock begins to end the instance.
-    scripts: Vec<Kept<Scripted>>,
+    scripts: Vec<SharedFuture<Scripted>>,
     pauses: Pauses,
     last_starts: u8,
     /// Whether the next stop ends the instance.
@@ -58,9 +58,10 @@ impl<B: Bird> Supervised<B> {
 
     /// Makes a stopped actor run the scripts of its end. Returns `false` if it can't.
     ///
-    /// actix lends out only an actor whose `started` has run. What that begins, such as a connection to a
-    /// peer that is down, would stop the actor again before the scripts have their turn. A reset drops it, and
-    /// with another context in place, the actor's own remains started.
+    /// actix gives access to an actor only after its `started` has run. But `started` may begin work that stops the
+    /// actor again before the scripts run, such as a connection to a peer that is down. So `started` runs, and a
+    /// reset then drops that work. During the reset, a blank context stands in for the actor's own, which thus
+    /// remains started.
     fn start_for_last_turn(&mut self, task: &mut TaskContext<'_>) -> bool {
         self.last_starts += 1;
         if self.last_starts > LAST_STARTS || self.actor.poll(task).is_ready() {
@@ -116,13 +117,13 @@ impl<B: Bird> ActorContext for Supervised<B> {
     }
 
     fn spawn(&mut self, pump: Pump, shared: Rc<Shared>) {
-        // A pause may be longer than their deadline.
+        // Casts must not expire, because a pause may be longer than their deadline.
         pump.entry.keep_casts();
-        self.pump = Some(Kept::new(Pumping { pump, shared }));
+        self.pump = Some(SharedFuture::new(Pumping { pump, shared }));
     }
 
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
-        let script = Kept::new(Scripted { script, shared });
+        let script = SharedFuture::new(Scripted { script, shared });
         if !self.is_paused() {
             self.actor.0.ctx().wait(script.share());
         }
@@ -153,9 +154,9 @@ fn end_unsaved(Pumping { pump, shared }: &Pumping) {
 }
 
 /// One of Flock's actor futures, which must survive a restart.
-struct Kept<F>(Rc<RefCell<F>>);
+struct SharedFuture<F>(Rc<RefCell<F>>);
 
-impl<F> Kept<F> {
+impl<F> SharedFuture<F> {
     fn new(future: F) -> Self {
         Self(Rc::new(RefCell::new(future)))
     }
@@ -169,7 +170,7 @@ impl<F> Kept<F> {
     }
 }
 
-impl<B: Bird, F: ActorFuture<B> + Unpin> ActorFuture<B> for Kept<F> {
+impl<B: Bird, F: ActorFuture<B> + Unpin> ActorFuture<B> for SharedFuture<F> {
     type Output = F::Output;
 
     fn poll(

@@ -1,19 +1,19 @@
 //! [`TestFlock::advance`], which moves the time from one due reminder or message to the next.
 //!
-//! At each step it surveys the flock until it finds nothing to wait for, and nothing has changed during
-//! the survey.
+//! At each step it surveys the flock: it checks all nests and the store for work that is due or unfinished. It
+//! repeats that until it finds nothing to wait for, and nothing has changed during the survey.
 //!
 //! - `survey`: the outcome of one survey.
 //! - `nests`: the work in progress, and the reminders in memory.
 //! - `hanging`: the attempts that aren't waited for.
 //! - `presence`: the followers of birds that expect users.
-//! - `residents`: the birds that should run, but don't yet.
+//! - `always_awake`: wakes the durable birds that have no idle time, but don't run yet.
 //! - `rows`: the reminders and messages in the store.
 
+mod always_awake;
 mod hanging;
 mod nests;
 mod presence;
-mod residents;
 mod rows;
 mod survey;
 
@@ -26,9 +26,9 @@ use tokio::time::{Instant, timeout};
 use crate::durable::jobs::job::Job;
 use crate::runtime::clock::SystemClock;
 use crate::testing::TestFlock;
+use crate::testing::advance::always_awake::AlwaysAwakeBirds;
 use crate::testing::advance::nests::Nests;
 use crate::testing::advance::presence::Presence;
-use crate::testing::advance::residents::Residents;
 use crate::testing::advance::rows::Rows;
 use crate::testing::advance::survey::Survey;
 
@@ -81,8 +81,8 @@ impl TestFlock {
     /// 64-fold or reaches a limit.
     ///
     /// # Panics
-    /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is
-    ///   away or a handler hangs. The message says what is unfinished.
+    /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is unavailable
+    ///   or a handler hangs. The message says what is unfinished.
     /// - If the clock would be more than 100 years ahead, or another `advance` is in progress.
     pub async fn advance(&self, span: Duration) -> Advanced {
         self.advance_with(span, None).await
@@ -138,7 +138,7 @@ struct Advance<'a> {
     /// The type of job whose attempts are expected to hang.
     hanging: Option<TypeId>,
     presence: Presence,
-    residents: Residents,
+    always_awake: AlwaysAwakeBirds,
     rows: Rows,
     now: Time,
     end: Time,
@@ -148,17 +148,17 @@ struct Advance<'a> {
 impl<'a> Advance<'a> {
     fn begin(flock: &'a TestFlock, span: Duration, hanging: Option<TypeId>) -> Self {
         let (calendar, machine) = (flock.time.calendar(), SystemClock::default().read());
-        assert!(calendar.stands_at.is_none(), "another `advance` is in progress; await it first");
+        assert!(calendar.frozen_at.is_none(), "another `advance` is in progress; await it first");
         let now = machine.shifted(calendar.ahead);
         let ahead = now.since(machine).saturating_add(span);
         assert!(ahead <= MAX_AHEAD, "`advance` can move the clock by 100 years in all");
-        flock.time.stand_at(now, now + span, hanging);
+        flock.time.freeze_at(now, now + span, hanging);
         Nests::of(flock).tick();
         Self {
             flock,
             hanging,
             presence: Presence::default(),
-            residents: Residents::default(),
+            always_awake: AlwaysAwakeBirds::default(),
             rows: Rows::default(),
             now,
             end: now + span,
@@ -169,10 +169,11 @@ impl<'a> Advance<'a> {
     fn jump(&mut self, span: Duration) {
         let nests = Nests::of(self.flock);
         (self.now, self.steps) = (self.now + span, self.steps + 1);
-        // First, so that no nest takes an expired receipt for a lost one.
+        // This comes first, so that no nest mistakes a receipt that expires in the jump for one that the store has
+        // lost.
         nests.note_jump();
         self.flock.store.age(span);
-        self.flock.time.stand_at(self.now, self.end, self.hanging);
+        self.flock.time.freeze_at(self.now, self.end, self.hanging);
         nests.tick();
     }
 
@@ -214,7 +215,7 @@ impl<'a> Advance<'a> {
     async fn survey(&mut self, nests: &Nests<'_>, survey: &mut Survey) -> Result<(), String> {
         if self.steps == 0 {
             nests.check_agreement().await?;
-            self.residents.wake(nests).await?;
+            self.always_awake.wake(nests).await?;
         }
         self.presence.check(nests)?;
         nests.check_work()?;

@@ -102,7 +102,7 @@ impl SealedLink {
     ) -> (BytesMut, io::Result<()>) {
         let (mut opener, mut plain) = (session(self.answerer.clone()).opener, BytesMut::new());
         if trusted {
-            opener.trust();
+            opener.allow_full_records();
         }
         let pieces = RefCell::new(pieces);
         let read = |into: &mut BytesMut| {

@@ -15,8 +15,8 @@ use crate::calls::bird_ref::BirdRef;
 use crate::delivery::species::SpeciesTable;
 use crate::runtime::lock;
 use crate::supervision::bird_supervisor::{Launchers, species};
+use crate::tests::nested_calls::Runner;
 use crate::tests::rehatching::Cache;
-use crate::tests::within::Runner;
 use crate::{FenceHandle, Gone, HatchWhy, bird};
 
 pub(super) fn all_species() -> (SpeciesTable, Launchers) {
@@ -25,7 +25,7 @@ pub(super) fn all_species() -> (SpeciesTable, Launchers) {
         launchers.add::<B>();
     }
     let mut all = Default::default();
-    for add in [add::<Probe>, add::<Shy>, add::<Prompt>, add::<Runner>, add::<Cache>] {
+    for add in [add::<Probe>, add::<Shy>, add::<QuickHatch>, add::<Runner>, add::<Cache>] {
         add(&mut all);
     }
     all
@@ -73,24 +73,24 @@ pub(super) fn plan(fault: Fault, lives: usize) -> Plan {
 }
 
 /// What happened to each bird, by name, across instances and threads.
-static DIARY: Mutex<BTreeMap<String, Vec<String>>> = Mutex::new(BTreeMap::new());
+static HISTORY: Mutex<BTreeMap<String, Vec<String>>> = Mutex::new(BTreeMap::new());
 
-pub(super) fn diary(name: &str) -> Vec<String> {
-    lock(&DIARY).get(name).cloned().unwrap_or_default()
+pub(super) fn history(name: &str) -> Vec<String> {
+    lock(&HISTORY).get(name).cloned().unwrap_or_default()
 }
 
 fn note(name: &str, what: impl Into<String>) -> usize {
-    let mut diary = lock(&DIARY);
-    let entries = diary.entry(name.into()).or_default();
+    let mut history = lock(&HISTORY);
+    let entries = history.entry(name.into()).or_default();
     entries.push(what.into());
     entries.len()
 }
 
-/// Named signals ("gates"). A handler or a hatch waits at a gate until the test opens it.
-static GATES: Mutex<BTreeMap<String, Arc<Notify>>> = Mutex::new(BTreeMap::new());
+/// Named signals. A handler or a hatch waits for one until the test sends it.
+static SIGNALS: Mutex<BTreeMap<String, Arc<Notify>>> = Mutex::new(BTreeMap::new());
 
-pub(super) fn gate(name: &str) -> Arc<Notify> {
-    lock(&GATES).entry(name.into()).or_default().clone()
+pub(super) fn signal(name: &str) -> Arc<Notify> {
+    lock(&SIGNALS).entry(name.into()).or_default().clone()
 }
 
 pub(super) struct Probe {
@@ -150,17 +150,17 @@ impl Bird for Probe {
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Add(pub(super) u64);
-/// Makes the bird answer once the test opens the named gate. The handler waits in a plain future,
-/// not in an actor future.
+/// Makes the bird answer once the test sends the named signal. The handler waits in a plain future, not in an actor
+/// future.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Later(pub(super) String);
-/// Adds 1 once the test opens the named gate. The handler waits in an actor future, so the bird
-/// handles other messages meanwhile.
+/// Adds 1 once the test sends the named signal. The handler waits in an actor future, so the bird handles other
+/// messages meanwhile.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct ActLater(pub(super) String);
-/// Adds 1 once the test opens the named gate. The bird handles no other message meanwhile.
+/// Adds 1 once the test sends the named signal. The bird handles no other message meanwhile.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Atomic(pub(super) String);
@@ -183,7 +183,7 @@ pub(super) struct Stop;
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Option<u64>")]
 pub(super) struct ReadFence;
-/// Makes the bird append this number to its log in `DIARY`.
+/// Makes the bird append this number to its log in `HISTORY`.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(super) struct Note(pub(super) u64);
@@ -263,7 +263,7 @@ impl Handler<Later> for Probe {
         let total = self.total;
         note(&self.name, format!("begun {key}"));
         Box::pin(async move {
-            gate(&key).notified().await;
+            signal(&key).notified().await;
             total
         })
     }
@@ -273,7 +273,7 @@ impl Handler<ActLater> for Probe {
     type Result = ResponseActFuture<Self, u64>;
     fn handle(&mut self, ActLater(key): ActLater, _: &mut Context<Self>) -> Self::Result {
         note(&self.name, format!("begun {key}"));
-        let wait = async move { gate(&key).notified().await };
+        let wait = async move { signal(&key).notified().await };
         Box::pin(wait.into_actor(self).map(|(), me, _| {
             me.total += 1;
             me.total
@@ -351,54 +351,54 @@ impl Handler<Flawed> for Probe {
 
 /// A bird whose `hatch` completes on the first poll, as most do. The `hatch` of [`Probe`] needs a
 /// second poll.
-pub(super) struct Prompt(Whim);
+pub(super) struct QuickHatch(OnStarted);
 
-/// What a [`Prompt`] does in `started()`.
+/// What a [`QuickHatch`] does in `started()`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Whim {
+pub(super) enum OnStarted {
     #[default]
     None,
     Stops,
     Panics,
 }
 
-impl Actor for Prompt {
+impl Actor for QuickHatch {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        assert_ne!(self.0, Whim::Panics, "started");
-        if self.0 == Whim::Stops {
+        assert_ne!(self.0, OnStarted::Panics, "started");
+        if self.0 == OnStarted::Stops {
             ctx.stop();
         }
     }
 }
 
-impl Bird for Prompt {
-    type Args = Whim;
+impl Bird for QuickHatch {
+    type Args = OnStarted;
 
-    async fn hatch(whim: Whim, bird: &Hatching) -> anyhow::Result<Self> {
+    async fn hatch(on_started: OnStarted, bird: &Hatching) -> anyhow::Result<Self> {
         note(bird.name().as_str(), format!("{:?} {}", bird.why(), bird.attempt()));
-        Ok(Self(whim))
+        Ok(Self(on_started))
     }
 }
 
-bird!(Prompt as "prompt" { Add, Stop });
+bird!(QuickHatch as "prompt" { Add, Stop });
 
-impl Handler<Add> for Prompt {
+impl Handler<Add> for QuickHatch {
     type Result = u64;
     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 {
         n
     }
 }
 
-impl Handler<Stop> for Prompt {
+impl Handler<Stop> for QuickHatch {
     type Result = ();
     fn handle(&mut self, _: Stop, ctx: &mut Context<Self>) {
         ctx.stop();
     }
 }
 
-/// A bird whose `hatch` waits until the test opens the gate named in the bird's arguments.
+/// A bird whose `hatch` waits until the test sends the signal named in the bird's arguments.
 pub(super) struct Shy;
 
 impl Actor for Shy {
@@ -408,7 +408,7 @@ impl Actor for Shy {
 impl Bird for Shy {
     type Args = String;
     async fn hatch(key: String, _: &Hatching) -> anyhow::Result<Self> {
-        tokio::time::timeout(Duration::from_secs(20), gate(&key).notified()).await?;
+        tokio::time::timeout(Duration::from_secs(20), signal(&key).notified()).await?;
         Ok(Self)
     }
 }

@@ -63,7 +63,7 @@ async fn calls_that_come_before_the_hatch_wait_for_it() {
     let first = shy.send(Add(1)).at_once();
     nest.plane.instances().hatch(nest.order::<Shy>("early", &"early".into(), 1));
     let second = shy.send(Add(2)).at_once();
-    gate("early").notify_one();
+    signal("early").notify_one();
     assert_eq!(first.await, Ok(1));
     assert_eq!(second.await, Ok(2));
 }
@@ -82,10 +82,13 @@ async fn a_call_for_another_species_is_refused_even_if_made_before_the_hatch() {
 
 #[actix::test]
 async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
-    let nest = with_settings(crate::delivery::settings::Settings { inbox: room(16), ..settings() });
+    let nest = with_settings(crate::delivery::settings::Settings {
+        inbox: mailbox_limit(16),
+        ..settings()
+    });
     let wren = nest.start::<Probe>("full", Plan::default()).await;
     let holding = wren.send(Atomic("full".into())).at_once();
-    until("the bird is busy", || diary("full").len() == 2).await;
+    until("the bird is busy", || history("full").len() == 2).await;
     let fitting: Vec<_> = (0..16).map(|_| wren.send(Add(1)).at_once()).collect();
     assert_eq!(wren.send(Add(1)).await, Err(CallError::Overloaded));
     wren.do_send(Add(100));
@@ -93,7 +96,7 @@ async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
     let patient = tokio::spawn(wren.send(Add(1)).wait_when_full().at_once());
     let hasty = wren.send(Add(1)).wait_when_full().deadline(Duration::from_millis(30)).await;
     assert_eq!(hasty, Err(CallError::TimedOut));
-    gate("full").notify_one();
+    signal("full").notify_one();
     assert_eq!(holding.await, Ok(1));
     for call in fitting {
         assert!(call.await.is_ok());
@@ -111,7 +114,7 @@ async fn a_call_ends_at_its_deadline_and_is_not_handled_later() {
         wren.send(Later("late-never".into())).deadline(soon).await,
         Err(CallError::TimedOut)
     );
-    gate("late").notify_one();
+    signal("late").notify_one();
     assert_eq!(holding.await, Ok(1));
     assert_eq!(wren.send(Add(0)).await, Ok(1), "the overdue call was skipped");
     assert_eq!(nest.plane.pending_calls().len(), 0);
@@ -122,7 +125,7 @@ async fn a_dropped_call_is_not_handled() {
     let (nest, wren) = lone_probe("dropped-call").await;
     let holding = wren.send(Atomic("dropped-call".into())).at_once();
     drop(wren.send(Add(9)).at_once());
-    gate("dropped-call").notify_one();
+    signal("dropped-call").notify_one();
     assert_eq!(holding.await, Ok(1));
     assert_eq!(wren.send(Add(0)).await, Ok(1));
     assert_eq!(nest.plane.pending_calls().len(), 0);
@@ -155,7 +158,7 @@ async fn a_nest_that_is_shut_down_ends_all_its_calls() {
     nest.answer_wanted(|_| None);
     let wren = nest.start::<Probe>("closing", Plan::default()).await;
     let running = wren.send(Later("closing".into())).at_once();
-    until("the call is being handled", || diary("closing").len() == 2).await;
+    until("the call is being handled", || history("closing").len() == 2).await;
     let waiting = nest.bird::<Probe>("closing-ghost").send(Add(1)).at_once();
     nest.plane.close();
     assert_eq!(running.await, Err(CallError::Leaving));

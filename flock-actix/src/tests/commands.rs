@@ -37,7 +37,7 @@ async fn commands_arrive_in_order_until_the_instance_is_removed() {
     assert!(send(&entry, Command::End(EndWhy::Stopped)));
     assert!(matches!(commands.next().await, Some(Command::Depart(Suspension::Heal))));
     assert!(matches!(commands.next().await, Some(Command::End(EndWhy::Stopped))));
-    entry.with(|state| state.let_go());
+    entry.with(|state| state.remove_instance());
     assert!(commands.next().await.is_none());
 }
 
@@ -49,7 +49,7 @@ async fn a_command_and_the_removal_of_the_instance_wake_the_task() {
     tokio::task::yield_now().await;
     assert!(send(&entry, Command::Depart(Suspension::Heal)));
     tokio::task::yield_now().await;
-    entry.with(|state| state.let_go());
+    entry.with(|state| state.remove_instance());
     let commands = tokio::time::timeout(Duration::from_secs(5), waits).await;
     assert!(
         matches!(commands, Ok(Ok((Some(Command::Depart(Suspension::Heal)), None)))),
@@ -85,7 +85,7 @@ async fn an_instance_gets_no_command_for_another_one() {
     let (entry, commands) = instance();
     assert!(!entry.with(|state| state.send_command(Fence(8), Command::Depart(Suspension::Heal))));
     let other = Arc::new(AtomicU64::new(FENCE.0));
-    entry.with(|state| state.let_go());
+    entry.with(|state| state.remove_instance());
     entry.with(|state| state.begin(InstanceHandle { fence: other, checkpoints: None }));
     assert!(send(&entry, Command::End(EndWhy::Stopped)));
     assert_eq!(commands.pending_end(), None);

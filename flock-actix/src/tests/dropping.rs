@@ -50,7 +50,7 @@ async fn a_bird_that_ends_long_after_its_nest_has_closed_is_freed() {
     let nest = alone();
     let bird = nest.start::<Probe>("outlives", Plan::default()).await;
     let call = bird.send(ActLater("outlives".into())).at_once();
-    until("the call is being handled", || diary("outlives").len() == 2).await;
+    until("the call is being handled", || history("outlives").len() == 2).await;
     let name = name("outlives");
     let entry = nest.plane.table.find(name.as_str(), name.hash64()).expect("an entry");
     let entry = Arc::downgrade(&{ entry });

@@ -90,7 +90,7 @@ pub(crate) struct Plane {
 }
 
 /// Limits a mailbox to this many messages, whatever their size. A running bird's holds at least actix's 16.
-pub(super) const fn room(messages: usize) -> InboxLimits {
+pub(super) const fn mailbox_limit(messages: usize) -> InboxLimits {
     InboxLimits { messages, bytes: usize::MAX }
 }
 
@@ -122,7 +122,7 @@ pub(super) fn with_settings(settings: Settings) -> Plane {
 
 /// Creates `count` nests with ids starting at 1. Each nest has links to all others.
 pub(super) fn planes(count: u64, settings: Settings) -> Vec<Plane> {
-    crate::runtime::panics::note_places();
+    crate::runtime::panics::record_locations();
     let net = Arc::new(MemNet::default());
     let ids: Vec<_> = (1..=count).map(NestId).collect();
     ids.iter().map(|&me| plane(me, &ids, &net, settings.clone())).collect()
@@ -497,7 +497,7 @@ impl DataLink for MemLink {
         self.peer
     }
 
-    fn append_one_of(&self, _: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError> {
+    fn append_with_hint(&self, _: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError> {
         let frame = [head, body].concat();
         let mut state = lock(&self.state);
         match state.0 {

@@ -23,13 +23,13 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
     let _ = leaver.send(Boom::Handler).await;
     let slow = leaver.send(ActLater("leaver-slow".into())).at_once();
     let stuck = leaver.send(Later("leaver-stuck".into())).at_once();
-    until("both calls are being handled", || diary(bird.as_str()).len() == 4).await;
+    until("both calls are being handled", || history(bird.as_str()).len() == 4).await;
     nests[0].depart(bird.as_str());
     // The bird takes messages until its own thread has seen the command.
     let entry = nests[0].plane.table.find(bird.as_str(), bird.hash64()).expect("an entry");
     until("the bird departs", || entry.phase() != BirdPhase::Running).await;
     let queued: Vec<_> = (0..3).map(|n| leaver.send(Add(n)).at_once()).collect();
-    gate("leaver-slow").notify_one();
+    signal("leaver-slow").notify_one();
     assert_eq!(slow.await, Ok(1));
     assert_eq!(
         departed(&nests[0], bird.as_str()).await,
@@ -89,7 +89,7 @@ async fn calls_to_a_duplicate_that_ends_go_to_the_other_instance() {
     let twin = nests[0].start::<Probe>(bird.as_str(), Plan::default()).await;
     nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
     let holding = twin.send(Atomic("twin".into())).at_once();
-    until("the call is being handled", || diary(bird.as_str()).contains(&"begun twin".into()))
+    until("the call is being handled", || history(bird.as_str()).contains(&"begun twin".into()))
         .await;
     let waiting = twin.send(Add(7)).at_once();
     nests[0].plane.instances().end(&bird, Fence(1), EndWhy::Duplicate);
@@ -125,7 +125,7 @@ async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
     assert_eq!(departed(&nest, "backing-off").await, 1);
 
     nest.plane.instances().hatch(nest.order::<Probe>("hatching", &plan(Fault::HatchForEver, 9), 1));
-    until("the bird is hatching", || diary("hatching").len() == 1).await;
+    until("the bird is hatching", || history("hatching").len() == 1).await;
     nest.depart("hatching");
     assert_eq!(departed(&nest, "hatching").await, 0);
 }
@@ -134,12 +134,12 @@ async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
 async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     let (nest, bird) = lone_probe("crash-away").await;
     let slow = bird.send(Later("crash-away".into())).at_once();
-    until("the call is being handled", || diary("crash-away").len() == 2).await;
+    until("the call is being handled", || history("crash-away").len() == 2).await;
     nest.depart("crash-away");
     assert_eq!(
         slow.await,
         Err(CallError::Interrupted),
-        "its gate stayed closed until the drain timeout"
+        "its signal didn't come before the drain timeout"
     );
     assert_eq!(departed(&nest, "crash-away").await, 0);
     let faulty = nest.start::<Probe>("crash-stopping", plan(Fault::StoppingPanic, 9)).await;

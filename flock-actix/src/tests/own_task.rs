@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::tests::birds::*;
 use crate::tests::fake::*;
-use crate::tests::within::{Hook, Runner, hook};
+use crate::tests::nested_calls::{Hook, Runner, hook};
 
 tokio::task_local! {
     static CALLER: &'static str;

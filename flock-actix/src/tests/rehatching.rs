@@ -6,7 +6,7 @@ use actix::prelude::*;
 use flock_proto::{Fence, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::tests::birds::gate;
+use crate::tests::birds::signal;
 use crate::tests::fake::*;
 use crate::{Bird, Hatching, bird};
 
@@ -24,14 +24,14 @@ impl Actor for Cache {
 }
 
 impl Bird for Cache {
-    /// Whether the first attempt waits at the gate of the bird's name, which never opens.
+    /// Whether the first attempt waits for the signal with the bird's name, which is never sent.
     type Args = bool;
 
     async fn hatch(waits: bool, bird: &Hatching) -> anyhow::Result<Self> {
         let origin = format!("{:?} {} {}", bird.why(), bird.attempt(), bird.fence().now().0);
         if waits && bird.attempt() == 1 {
-            gate("cache loads").notify_one();
-            gate(bird.name().as_str()).notified().await;
+            signal("cache loads").notify_one();
+            signal(bird.name().as_str()).notified().await;
         }
         Ok(Self(origin))
     }
@@ -51,9 +51,9 @@ async fn after_a_freeze_the_first_call_is_answered_by_a_new_instance_before_the_
     let cache = nest.start::<Cache>("frozen", false).await;
     assert_eq!(cache.send(Origin).await.as_deref(), Ok("Start 1 1"));
     let freeze = Duration::from_secs(11).as_micros() as u64;
-    nest.plane.pulse.beat(Time::from_micros(nest.plane.now().as_micros() - freeze));
+    nest.plane.freeze_detector.tick(Time::from_micros(nest.plane.now().as_micros() - freeze));
     assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
-    nest.plane.pulse.beat(nest.plane.now());
+    nest.plane.freeze_detector.tick(nest.plane.now());
     assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
     assert_eq!(nest.crashes("frozen"), 0);
 }
@@ -71,7 +71,7 @@ async fn the_end_of_a_rival_replaces_the_instance_even_without_a_new_token() {
 async fn a_hatch_that_may_have_loaded_too_early_begins_anew() {
     let nest = alone();
     nest.plane.instances().hatch(nest.order::<Cache>("loading", &true, 1));
-    gate("cache loads").notified().await;
+    signal("cache loads").notified().await;
     nest.plane.instances().set_fence(&name("loading"), Fence(1), Fence(5));
     assert_eq!(nest.bird::<Cache>("loading").send(Origin).await.as_deref(), Ok("Superseded 2 5"));
 }

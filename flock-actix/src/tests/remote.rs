@@ -34,8 +34,8 @@ async fn calls_and_casts_reach_a_bird_on_another_nest_in_order() {
     for (call, total) in calls.into_iter().zip(1..) {
         assert_eq!(call.await, Ok(total));
     }
-    let diary = diary(far.name().as_str());
-    let numbers: Vec<u64> = diary.iter().filter_map(|entry| entry.parse().ok()).collect();
+    let history = history(far.name().as_str());
+    let numbers: Vec<u64> = history.iter().filter_map(|entry| entry.parse().ok()).collect();
     assert_eq!(numbers, (0..200).collect::<Vec<_>>());
     assert_eq!(nests[0].plane.pending_calls().len(), 0);
 }
@@ -58,7 +58,7 @@ async fn a_call_wakes_the_task_that_polled_it_last() {
     let awaits = actix::spawn(call);
     // This round trip gives the spawned task time to poll `call` and register its own waker.
     assert!(far.send(Add(1)).await.is_ok());
-    gate("far-handed").notify_one();
+    signal("far-handed").notify_one();
     assert!(awaits.await.is_ok_and(|outcome| outcome.is_ok()));
 }
 
@@ -93,13 +93,14 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
-    let nests = planes(2, crate::delivery::settings::Settings { inbox: room(16), ..settings() });
+    let nests =
+        planes(2, crate::delivery::settings::Settings { inbox: mailbox_limit(16), ..settings() });
     let (_nests, far) = on_last_of(nests, "far-full").await;
     let holding = far.send(Atomic("far-full".into())).at_once();
-    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
+    until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
     let fitting: Vec<_> = (0..16).map(|_| far.send(Add(1)).at_once()).collect();
     assert_eq!(far.send(Add(1)).await, Err(CallError::Overloaded));
-    gate("far-full").notify_one();
+    signal("far-full").notify_one();
     assert_eq!(holding.await, Ok(1));
     for call in fitting {
         assert!(call.await.is_ok());
@@ -113,17 +114,17 @@ async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallErro
     let nests = planes(2, crate::delivery::settings::Settings { inbox, ..settings() });
     let (nests, far) = on_last_of(nests, stem).await;
     let holding = far.send(Atomic(stem.into())).at_once();
-    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
+    until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
     let [one, other] = lengths.map(|length| {
         let text = stem.repeat(length / stem.len());
-        gate(&text).notify_one();
+        signal(&text).notify_one();
         far.send(Later(text)).at_once()
     });
     let short = far.send(Add(1)).at_once();
     // Once this call is answered, all messages before it have arrived.
     let ghost: BirdRef<Probe> = nests[0].bird(name_of(&nests[0], 2, "far-ghost").as_str());
     assert_eq!(ghost.send(Add(1)).await, Err(CallError::NoSuchBird));
-    gate(stem).notify_one();
+    signal(stem).notify_one();
     assert_eq!(holding.await, Ok(1));
     [one.await, other.await, short.await]
 }
@@ -181,9 +182,9 @@ async fn a_deadline_ends_a_call_whose_answer_comes_too_late() {
     let slow = far.send(Later("far-late".into())).deadline(soon).await;
     assert_eq!(slow, Err(CallError::TimedOut));
     let next = far.send(Later("far-late-next".into())).at_once();
-    gate("far-late").notify_one();
+    signal("far-late").notify_one();
     assert_eq!(far.send(Add(7)).await, Ok(7));
-    gate("far-late-next").notify_one();
+    signal("far-late-next").notify_one();
     assert_eq!(next.await, Ok(0), "no other call got the late answer");
     assert_eq!(nests[0].plane.pending_calls().len(), 0);
 }
@@ -192,7 +193,7 @@ async fn a_deadline_ends_a_call_whose_answer_comes_too_late() {
 async fn a_lost_link_fails_sent_calls_and_unsent_ones_are_sent_again() {
     let (nests, far) = pair("far-lost").await;
     let sent = far.send(Later("far-lost".into())).at_once();
-    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
+    until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
     let link = nests[0].links.to(2);
     link.set(Mode::Held);
     let unsent = far.send(Add(5)).at_once();
@@ -332,8 +333,8 @@ async fn invalid_frames_are_counted_and_dropped() {
 async fn a_call_survives_a_new_id_of_the_nest_that_made_it() {
     let (nests, far) = pair("far-renamed").await;
     let slow = far.send(Later("far-renamed".into())).at_once();
-    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
+    until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
     nests[0].plane.members.renamed(NestId(77));
-    gate("far-renamed").notify_one();
+    signal("far-renamed").notify_one();
     assert_eq!(slow.await, Ok(0));
 }

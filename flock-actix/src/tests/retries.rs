@@ -34,7 +34,7 @@ async fn failed_hatches_are_retried_beyond_the_restart_limit() {
     let nest = backing_off(1);
     let wren = hatch(&nest, "store-away", &plan(Fault::HatchError, 9));
     assert_eq!(wren.send(Add(1)).await, Ok(1), "the call waits for a successful hatch");
-    assert_eq!(diary("store-away").len(), 10);
+    assert_eq!(history("store-away").len(), 10);
     assert_eq!(nest.crashes("store-away"), 0);
 }
 
@@ -82,7 +82,7 @@ async fn a_hatch_can_report_that_the_bird_is_gone() {
     let wren = hatch(&nest, "row-deleted", &plan(Fault::HatchGone, usize::MAX));
     nest.ended("row-deleted").await;
     assert_eq!(wren.send(Add(1)).await, Err(CallError::NoSuchBird));
-    assert_eq!(diary("row-deleted").len(), 1);
+    assert_eq!(history("row-deleted").len(), 1);
 }
 
 #[actix::test]

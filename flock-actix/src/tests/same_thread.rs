@@ -29,7 +29,7 @@ async fn calls_through_a_recipient_are_sent_in_order_and_awaited_like_others() {
         let third = wren.send(Add(1)).at_once();
         let sums = (first, wren.send(Add(1)).await, third.await);
         let late = later.send(Later("near-heard".into()));
-        gate("near-heard").notify_one();
+        signal("near-heard").notify_one();
         (sums, late.await, plane.pending_calls().len())
     });
     assert_eq!(made.await, ((Ok(1), Ok(4), Ok(3)), Ok(4), 0));
@@ -45,7 +45,7 @@ async fn a_call_never_overtakes_what_was_sent_before() {
         (third, poll_once(second).await)
     });
     assert_eq!(made.await, (Ok(()), Poll::Ready(Ok(()))));
-    assert_eq!(diary("near-order")[1..], ["1", "2", "3"]);
+    assert_eq!(history("near-order")[1..], ["1", "2", "3"]);
 }
 
 #[actix::test]
@@ -57,14 +57,14 @@ async fn a_call_that_is_answered_late_ends_at_its_deadline_and_leaves_the_table(
         (call, plane.pending_calls().len())
     });
     assert_eq!(made.await, (Err(CallError::TimedOut), 0));
-    gate("near-later").notify_waiters();
+    signal("near-later").notify_waiters();
     let wren = nest.bird::<Probe>("near-later");
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
         let mut call = wren.send(Later("near-later-2".into()));
         let first = poll_once(&mut call).await;
         let waiting = plane.pending_calls().len();
-        gate("near-later-2").notify_one();
+        signal("near-later-2").notify_one();
         (first, waiting, call.await, plane.pending_calls().len())
     });
     assert_eq!(made.await, (Poll::Pending, 1, Ok(0), 0));
@@ -141,7 +141,7 @@ async fn a_call_that_was_sent_on_the_birds_thread_may_be_awaited_on_another() {
         Some(call)
     });
     let call = made.await.expect("the call");
-    gate("near-handed-on").notify_one();
+    signal("near-handed-on").notify_one();
     assert_eq!(call.await, Ok(0));
     assert_eq!(nest.plane.pending_calls().len(), 0);
 }

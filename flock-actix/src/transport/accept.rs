@@ -46,7 +46,7 @@ impl Links {
                 };
                 let task = links.spawn(links.clone().answer(stream, from));
                 if half_open.add(from.ip(), task) {
-                    count(&links.counts.crowded);
+                    count(&links.counts.too_many_handshakes);
                 }
             }
         });

@@ -49,7 +49,7 @@ impl Links {
         self.check_excluded(hello)?;
         let open = lock(&self.open);
         if open.count() >= self.config.most_links {
-            return refuse(Reason::CROWDED, "this nest has too many links already".into());
+            return refuse(Reason::TOO_MANY_LINKS, "this nest has too many links already".into());
         }
         let is_control = hello.link == LinkKind::Control;
         if is_control

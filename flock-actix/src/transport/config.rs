@@ -19,7 +19,7 @@ pub(crate) struct LinkConfig {
     /// Peers must have a certificate from this authority. `None`: links don't use TLS.
     #[cfg(feature = "tls")]
     pub(crate) tls: Option<Tls>,
-    /// Peers that have a store must have a row here. `None`: this nest has no store.
+    /// The store's table of nests. A peer that has a store must have a row in it. `None`: this nest has no store.
     pub(crate) directory: Option<Arc<Directory>>,
     /// Only dial addresses of this machine.
     pub(crate) loopback_only: bool,

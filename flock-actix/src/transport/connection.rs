@@ -20,7 +20,7 @@ use crate::transport::send_buffer::SendBuffer;
 /// Upper limit for the moving average `frames_per_read`, which determines how many replies are
 /// batched into one write. A higher limit would have no effect, because batches are also limited in
 /// bytes.
-const MANY: usize = 256;
+const MAX_FRAMES_PER_READ: usize = 256;
 
 /// One connection to a peer. Frames can be appended before the connection is open, but not after it
 /// is closed.
@@ -69,7 +69,7 @@ impl Connection {
             opened,
             received_at: AtomicU64::new(opened.as_micros()),
             alone: AtomicBool::new(false),
-            frames_per_read: AtomicUsize::new(MANY),
+            frames_per_read: AtomicUsize::new(MAX_FRAMES_PER_READ),
             clock,
             buffer,
             partition,
@@ -93,7 +93,8 @@ impl Connection {
     pub(super) fn note_frames(&self, frames: usize) {
         if frames > 0 {
             let before = self.frames_per_read.load(Ordering::Relaxed);
-            self.frames_per_read.store(before.midpoint(frames.min(MANY)), Ordering::Relaxed);
+            self.frames_per_read
+                .store(before.midpoint(frames.min(MAX_FRAMES_PER_READ)), Ordering::Relaxed);
         }
     }
 

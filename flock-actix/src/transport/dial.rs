@@ -19,7 +19,7 @@ use crate::transport::connection::Connection;
 use crate::transport::dial_failure::DialFailed;
 use crate::transport::handshake::NewConnection;
 use crate::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
-use crate::transport::link_table::Ends;
+use crate::transport::link_table::LinkEnds;
 use crate::transport::links::Links;
 
 /// The pauses before the seeds are redialled to look for a separate flock. The first is short, because
@@ -134,16 +134,21 @@ impl Links {
 
     /// Opens a data link in the background. Until the link is open, `link` buffers the frames.
     ///
-    /// The handshake waits for one of the peer's `turns`. It runs on the data thread, so that a
-    /// blocked caller can't hold a turn.
-    pub(super) fn dial_data(&self, link: Arc<Connection>, ends: Ends, turns: Arc<Semaphore>) {
+    /// The handshake waits for one of the `dial_permits`, which limit the concurrent dials to the peer. It runs on
+    /// the data thread, so that a caller whose thread is blocked can't keep a permit.
+    pub(super) fn dial_data(
+        &self,
+        link: Arc<Connection>,
+        ends: LinkEnds,
+        dial_permits: Arc<Semaphore>,
+    ) {
         let Some(links) = self.this.upgrade() else { return };
         let dialled = link.clone();
         let task = self.executors.at(None).spawn(async move {
-            let Ok(_turn) = turns.acquire().await else { return links.on_end(&link) };
+            let Ok(_permit) = dial_permits.acquire().await else { return links.on_end(&link) };
             let Ok(connection) = links.handshake_with_peer(&link.peer, ends.there).await else {
-                // The dials that wait for a turn fail too, and the peer isn't redialled at once.
-                turns.close();
+                // The dials that wait for a permit fail too, and the peer isn't redialled at once.
+                dial_permits.close();
                 lock(&links.open).failed.insert(link.peer.id, links.now());
                 return links.on_end(&link);
             };
@@ -191,10 +196,10 @@ impl Links {
                 DialFailed::Handshake(HandshakeError::Distrusted(why)) => {
                     self.refused("credentials", peer, why.clone())
                 }
-                DialFailed::Unfit(Refusal { code, why, unproven: None, .. }) => {
+                DialFailed::PeerRejected(Refusal { code, why, unproven: None, .. }) => {
                     self.refused(code.label(), peer, why.clone());
                 }
-                DialFailed::Refused(Refusal { code: Reason::CROWDED, .. }) => {}
+                DialFailed::Refused(Refusal { code: Reason::TOO_MANY_LINKS, .. }) => {}
                 // Report a refusal for clock skew only once per address, because a clock may stay
                 // wrong for days.
                 DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })
@@ -226,12 +231,12 @@ impl Links {
     }
 
     pub(super) async fn find(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
-        let patience = self.config.handshake;
+        let time_limit = self.config.handshake;
         if self.partition.is_cut(address) {
-            tokio::time::sleep(patience).await;
+            tokio::time::sleep(time_limit).await;
             return Err(io::Error::other("connecting timed out"));
         }
-        sockets::find(&self.executors.host, address, self.config.loopback_only, patience).await
+        sockets::find(&self.executors.host, address, self.config.loopback_only, time_limit).await
     }
 
     /// Opens a data connection to this peer. If its host name has several addresses, each is tried
@@ -281,9 +286,9 @@ impl Links {
         hello: Hello,
         ahead: i64,
     ) -> Result<(Hello, NewConnection), DialFailed> {
-        let patience = self.config.handshake;
-        let stream = sockets::dial(&self.executors.host, at, patience).await?;
-        let done = tokio::time::timeout(patience, self.introduce(stream, hello, ahead)).await;
+        let time_limit = self.config.handshake;
+        let stream = sockets::dial(&self.executors.host, at, time_limit).await?;
+        let done = tokio::time::timeout(time_limit, self.introduce(stream, hello, ahead)).await;
         done.unwrap_or_else(|_| {
             Err(other(
                 "something accepts connections there, but doesn't answer as a nest: check the \
@@ -311,8 +316,8 @@ impl Links {
                 if by.nonce == hello.nonce && by.flock == hello.flock =>
             {
                 connection.incoming.check_name(&by.nest).map_err(HandshakeError::Distrusted)?;
-                self.check_excluded(&by).map_err(DialFailed::Unfit)?;
-                self.check_store(&by).await.map_err(DialFailed::Unfit)?;
+                self.check_excluded(&by).map_err(DialFailed::PeerRejected)?;
+                self.check_store(&by).await.map_err(DialFailed::PeerRejected)?;
                 self.partition.healed(by.nest.as_str()).await;
                 // The welcome's own `link` field doesn't matter: this nest decided the link's kind
                 // when it dialled.

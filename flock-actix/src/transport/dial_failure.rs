@@ -21,7 +21,7 @@ pub(super) enum DialFailed {
     Refused(Refusal),
     /// The other nest sent its welcome, but this nest refuses it.
     #[error("{}", .0.why)]
-    Unfit(Refusal),
+    PeerRejected(Refusal),
 }
 
 fn explain(Refusal { code, why, .. }: &Refusal) -> String {
@@ -31,7 +31,7 @@ fn explain(Refusal { code, why, .. }: &Refusal) -> String {
         Reason::VERSION | Reason::UNREADABLE => "run the same version of Flock on both nests",
         Reason::CLOCK => "synchronize the clocks of both machines, for instance with NTP",
         Reason::OTHER_NAME => "start this nest under a name that is in its certificate",
-        Reason::CROWDED => "stop nests that aren't needed, or use another nest as seed",
+        Reason::TOO_MANY_LINKS => "stop nests that aren't needed, or use another nest as seed",
         _ => return format!("it answered \"{why}\""),
     };
     format!("it answered \"{why}\": {remedy}")
@@ -44,10 +44,10 @@ impl DialFailed {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
             Self::Network(e) if e.kind() == io::ErrorKind::NotFound => DialFailure::Unresolved,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
-            Self::Unfit(refusal) | Self::Refused(refusal) if refusal.unproven.is_some() => {
+            Self::PeerRejected(refusal) | Self::Refused(refusal) if refusal.unproven.is_some() => {
                 DialFailure::Unproven
             }
-            Self::Unfit(_) => DialFailure::Barred,
+            Self::PeerRejected(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
                 Reason::MYSELF => DialFailure::Myself,

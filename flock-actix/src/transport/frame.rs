@@ -121,10 +121,10 @@ mod tests {
         let mut wire = BytesMut::new();
         frames.iter().for_each(|f| put(&mut wire, f));
         for piece in [1000, 4096, 70_000, 3_000_000] {
-            let (mut cut, mut got) = (FrameDecoder::new(MAX_FRAME), Vec::new());
+            let (mut decoder, mut got) = (FrameDecoder::new(MAX_FRAME), Vec::new());
             for bytes in wire.chunks(piece) {
-                cut.room().extend_from_slice(bytes);
-                cut.all(|frame| got.push(frame.to_vec())).unwrap();
+                decoder.room().extend_from_slice(bytes);
+                decoder.all(|frame| got.push(frame.to_vec())).unwrap();
             }
             assert!(got == frames, "in pieces of {piece}");
         }
@@ -132,22 +132,22 @@ mod tests {
 
     #[test]
     fn only_a_single_complete_frame_counts_as_alone() {
-        let (mut cut, mut wire) = (FrameDecoder::new(MAX_FRAME), BytesMut::new());
+        let (mut decoder, mut wire) = (FrameDecoder::new(MAX_FRAME), BytesMut::new());
         put(&mut wire, b"abc");
-        assert!(!cut.holds_one());
+        assert!(!decoder.holds_one());
         for (bytes, alone) in [(&wire[..5], false), (&wire[5..], true), (&wire[..], false)] {
-            cut.room().extend_from_slice(bytes);
-            assert_eq!(cut.holds_one(), alone);
+            decoder.room().extend_from_slice(bytes);
+            assert_eq!(decoder.holds_one(), alone);
         }
-        assert_eq!(cut.next(<[u8]>::to_vec), Ok(Some(b"abc".to_vec())));
-        assert!(cut.holds_one());
+        assert_eq!(decoder.next(<[u8]>::to_vec), Ok(Some(b"abc".to_vec())));
+        assert!(decoder.holds_one());
     }
 
     #[test]
     fn a_length_beyond_the_limit_is_an_error_before_its_bytes_come() {
-        let mut cut = FrameDecoder::new(MAX_HELLO);
-        cut.room().put_u32_le(1025);
-        assert_eq!(cut.next(|_| ()), Err(TooLong(1025)));
+        let mut decoder = FrameDecoder::new(MAX_HELLO);
+        decoder.room().put_u32_le(1025);
+        assert_eq!(decoder.next(|_| ()), Err(TooLong(1025)));
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl HalfOpen {
         self.waiting.push_back((origin, task));
         // Loopback is exempt from the limit per address, because all nests of this machine share
         // that address and may start at the same time.
-        let crowd = if self.count(origin) > self.most_each && !origin.is_loopback() {
+        let over_limit = if self.count(origin) > self.most_each && !origin.is_loopback() {
             Some(origin)
         } else if self.waiting.len() > self.most {
             let origins = self.waiting.iter().map(|(origin, _)| *origin);
@@ -38,7 +38,7 @@ impl HalfOpen {
         } else {
             None
         };
-        let oldest = self.waiting.iter().position(|(origin, _)| Some(*origin) == crowd);
+        let oldest = self.waiting.iter().position(|(origin, _)| Some(*origin) == over_limit);
         let Some((_, task)) = oldest.and_then(|at| self.waiting.remove(at)) else { return false };
         task.abort();
         true
@@ -64,17 +64,17 @@ fn origin(from: IpAddr) -> IpAddr {
 mod tests {
     use crate::transport::half_open::*;
 
-    struct Crowd {
+    struct Connections {
         half_open: HalfOpen,
         tasks: Vec<(IpAddr, tokio::task::JoinHandle<()>)>,
     }
 
-    impl Crowd {
+    impl Connections {
         fn new() -> Self {
             Self { half_open: HalfOpen::new(64, 8), tasks: Vec::new() }
         }
 
-        async fn come(&mut self, from: &str) {
+        async fn connect(&mut self, from: &str) {
             let from = from.parse().unwrap();
             let task = tokio::spawn(std::future::pending());
             self.half_open.add(from, task.abort_handle());
@@ -83,7 +83,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
 
-        fn still_in(&self, from: &str) -> usize {
+        fn open_from(&self, from: &str) -> usize {
             let from: IpAddr = from.parse().unwrap();
             self.tasks.iter().filter(|(of, task)| *of == from && !task.is_finished()).count()
         }
@@ -95,42 +95,42 @@ mod tests {
 
     #[tokio::test]
     async fn each_address_may_have_eight_connections() {
-        let mut crowd = Crowd::new();
+        let mut connections = Connections::new();
         for _ in 0..20 {
-            crowd.come("192.0.2.1").await;
-            crowd.come("::ffff:192.0.2.1").await;
+            connections.connect("192.0.2.1").await;
+            connections.connect("::ffff:192.0.2.1").await;
         }
-        crowd.come("192.0.2.2").await;
-        assert_eq!(crowd.all(), 9);
-        assert!(!crowd.tasks[39].1.is_finished() && crowd.tasks[0].1.is_finished());
+        connections.connect("192.0.2.2").await;
+        assert_eq!(connections.all(), 9);
+        assert!(!connections.tasks[39].1.is_finished() && connections.tasks[0].1.is_finished());
     }
 
     #[tokio::test]
     async fn an_ipv6_network_counts_as_one_address() {
-        let mut crowd = Crowd::new();
+        let mut connections = Connections::new();
         for n in 0..30 {
-            crowd.come(&format!("2001:db8::{n:x}")).await;
+            connections.connect(&format!("2001:db8::{n:x}")).await;
         }
-        crowd.come("2001:db8:0:1::1").await;
-        assert_eq!(crowd.all(), 9);
+        connections.connect("2001:db8:0:1::1").await;
+        assert_eq!(connections.all(), 9);
     }
 
     #[tokio::test]
     async fn beyond_64_the_address_with_the_most_connections_loses_one() {
-        let mut crowd = Crowd::new();
-        crowd.come("192.0.2.1").await;
+        let mut connections = Connections::new();
+        connections.connect("192.0.2.1").await;
         for n in 0..500 {
-            crowd.come(&format!("198.51.100.{}", n % 20)).await;
+            connections.connect(&format!("198.51.100.{}", n % 20)).await;
         }
-        assert_eq!((crowd.all(), crowd.still_in("192.0.2.1")), (64, 1));
+        assert_eq!((connections.all(), connections.open_from("192.0.2.1")), (64, 1));
     }
 
     #[tokio::test]
     async fn loopback_is_exempt_from_the_limit_per_address() {
-        let mut crowd = Crowd::new();
+        let mut connections = Connections::new();
         for _ in 0..100 {
-            crowd.come("127.0.0.1").await;
+            connections.connect("127.0.0.1").await;
         }
-        assert_eq!(crowd.all(), 64);
+        assert_eq!(connections.all(), 64);
     }
 }

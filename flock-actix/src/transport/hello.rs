@@ -68,8 +68,8 @@ pub(crate) struct Hello {
     /// The id of the sender's row in its store's table of nests. `None` if it has no store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) store: Option<u64>,
-    /// Whether the nests of the sender's store have accepted it. `None` if it has no store, or runs
-    /// version 0.1.2, which opens links without a check while its store is away.
+    /// Whether the nests of the sender's store have accepted it. `None` if it has no store, or runs version 0.1.2,
+    /// which opens links without a check while its store is unavailable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted: Option<bool>,
 }
@@ -99,7 +99,7 @@ impl Reason {
     /// The peer's certificate is for another name.
     pub(crate) const OTHER_NAME: Self = Self(9);
     /// The refusing nest has reached its maximum number of links.
-    pub(crate) const CROWDED: Self = Self(10);
+    pub(crate) const TOO_MANY_LINKS: Self = Self(10);
     /// The peer has a store, but its row isn't in the refusing nest's store.
     pub(crate) const OTHER_STORE: Self = Self(11);
     /// The peer would run durable birds without their store.
@@ -113,7 +113,7 @@ impl Reason {
             Self::NAME_TAKEN => "name_taken",
             Self::CLOCK => "clock",
             Self::OTHER_NAME => "credentials",
-            Self::CROWDED => "too_many_links",
+            Self::TOO_MANY_LINKS => "too_many_links",
             Self::OTHER_STORE => "other_store",
             Self::EXCLUDED => "not_durable",
             _ => "handshake",

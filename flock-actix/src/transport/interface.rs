@@ -37,15 +37,20 @@ pub(crate) trait DataLink: Debug + Send + Sync {
     /// Appends one frame: `head` followed by `body`. The link adds the length prefix. This never
     /// blocks and never calls user code. After an error, no part of the frame is in the buffer.
     ///
-    /// `among` is a hint for batching: the number of calls that the sender has in progress, or 0
-    /// for no hint. The link must not wait for more than `among` frames before it sends a batch,
-    /// because the sender may need a reply before it makes another call. If `among` is 1, the frame
+    /// `calls_in_flight` is a hint for batching: the number of calls that the sender has in progress, or 0
+    /// for no hint. The link must not wait for more than `calls_in_flight` frames before it sends a batch,
+    /// because the sender may need a reply before it makes another call. If `calls_in_flight` is 1, the frame
     /// is sent at once.
-    fn append_one_of(&self, among: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError>;
+    fn append_with_hint(
+        &self,
+        calls_in_flight: u32,
+        head: &[u8],
+        body: &[u8],
+    ) -> Result<(), LinkError>;
 
-    /// Appends one frame, like [`append_one_of`](Self::append_one_of), without a hint.
+    /// Appends one frame, like [`append_with_hint`](Self::append_with_hint), without a hint.
     fn append(&self, head: &[u8], body: &[u8]) -> Result<(), LinkError> {
-        self.append_one_of(0, head, body)
+        self.append_with_hint(0, head, body)
     }
 
     /// Appends the frame of a call. If the peer can read trace contexts, the call's context is sent
@@ -53,11 +58,11 @@ pub(crate) trait DataLink: Debug + Send + Sync {
     fn append_traced(
         &self,
         _context: Option<&TraceContext>,
-        among: u32,
+        calls_in_flight: u32,
         head: &[u8],
         body: &[u8],
     ) -> Result<(), LinkError> {
-        self.append_one_of(among, head, body)
+        self.append_with_hint(calls_in_flight, head, body)
     }
 
     /// Whether the last socket read returned only the current frame. Only valid while a received
@@ -68,7 +73,7 @@ pub(crate) trait DataLink: Debug + Send + Sync {
 
     /// When the current frame was received, if the link knows. Only valid while a received frame is
     /// being handled, on the thread that reads the link.
-    fn heard_at(&self) -> Option<Time> {
+    fn frame_received_at(&self) -> Option<Time> {
         None
     }
 
@@ -130,13 +135,13 @@ pub(crate) trait DataSink: Send + Sync {
     /// Called when the peer of this link has left the flock. The link accepts no more frames. The
     /// peer still answers or forwards every call that it has received. Replies to forwarded calls
     /// arrive over other links.
-    fn on_parted(&self, _link: &Arc<dyn DataLink>) {}
+    fn on_peer_left(&self, _link: &Arc<dyn DataLink>) {}
 }
 
 /// What the links ask the control plane.
 pub(crate) trait ControlSink: NestHandle + 'static {
     /// Asks the protocol core whether this peer may have its name, after all earlier inputs.
-    fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>>;
+    fn check_name(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>>;
 
     /// Whether the protocol core's queue is full. In that case, control links aren't read until
     /// there is room again, which slows down their peers (backpressure).

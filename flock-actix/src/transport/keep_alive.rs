@@ -30,24 +30,22 @@ impl Links {
     pub(crate) fn keep_alive(&self) {
         let Some(links) = self.this.upgrade() else { return };
         self.spawn(async move {
-            for turn in 0.. {
+            for tick in 0.. {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                links.probe_idle(turn);
+                links.probe_idle(tick);
             }
         });
     }
 
-    /// Sends keep-alive frames over idle data links. The links take turns, and `turn` selects which
-    /// ones are checked. A link is idle if it has received nothing for [`CHECK_INTERVAL`].
-    fn probe_idle(&self, turn: u64) {
-        let turns = self.config.keep_alive.as_secs().max(1);
+    /// Sends keep-alive frames over idle data links. The links are checked round-robin, and `tick` selects which
+    /// ones are due. A link is idle if it has received nothing for [`CHECK_INTERVAL`].
+    fn probe_idle(&self, tick: u64) {
+        let period = self.config.keep_alive.as_secs().max(1);
         let (outgoing, now) = (self.outgoing.load(), self.now());
         let open = lock(&self.open);
         let due = open.others.iter().chain(outgoing.all()).filter(|link| {
-            let has_turn = link.id().0 % turns == turn % turns;
-            has_turn
-                && link.kind == LinkKind::Data
-                && now.since(link.received_at()) >= CHECK_INTERVAL
+            let is_due = link.id().0 % period == tick % period;
+            is_due && link.kind == LinkKind::Data && now.since(link.received_at()) >= CHECK_INTERVAL
         });
         let due: Vec<_> = due.cloned().collect();
         drop(open);
@@ -62,5 +60,5 @@ fn probe(link: &Connection) {
     let head = ReplyHead { redirected: false, hop: 0, code: 0, hlc: Hlc(0), id, dest };
     // Errors can be ignored: a full link already has data to send, and a closed link is about to be
     // removed.
-    let _ = DataFrame::Reply(head, &[]).write(|head, body| link.append_one_of(1, head, body));
+    let _ = DataFrame::Reply(head, &[]).write(|head, body| link.append_with_hint(1, head, body));
 }

@@ -9,9 +9,9 @@
 //! the link between the data threads. No caller or bird can block these for the others. A choice
 //! holds as long as its link, so that messages keep their order.
 //!
-//! Lanes get their own links in the order of their first calls. Against a peer with 4 workers, 21
-//! lanes do, and against one with 16 workers, 4 do. The `Router`, threads without a runtime, and
-//! runtimes beyond the 64th always share the data thread's links.
+//! Lanes get their own links in the order of their first calls. The limit is enough for 21 lanes if the peer has 4
+//! workers, and for 4 lanes if it has 16. The `Router`, threads without a runtime, and runtimes beyond the 64th
+//! always share the data thread's links.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::runtime::threads::Lane;
 use crate::transport::connection::Connection;
 use crate::transport::hello::LinkKind;
 use crate::transport::interface::{self, DataLink};
-use crate::transport::link_table::{Ends, LinkTable};
+use crate::transport::link_table::{LinkEnds, LinkTable};
 use crate::transport::links::Links;
 
 /// How long to wait before redialling a peer after a data link fails to connect.
@@ -40,18 +40,19 @@ const MAX_INCOMING: usize = 1024;
 
 /// The ends of the link that the calls between `wanted` get. The peer has `workers` workers, and is
 /// one of `peers`.
-fn allowed(table: &LinkTable, to: NestId, wanted: Ends, workers: u8, peers: usize) -> Ends {
+fn allowed(table: &LinkTable, to: NestId, wanted: LinkEnds, workers: u8, peers: usize) -> LinkEnds {
     let share = (MAX_INCOMING / peers.max(1)).min(older::MAX_DIALLED_LINKS);
     let has_room = table.all().count() < MAX_LINKS;
     let leaves = |spare: usize| has_room && table.to(to).len() + spare < share;
-    let shared = Ends { here: Lane::Shared, ..wanted };
-    // Each kind of link leaves room for the kinds that follow.
+    let shared = LinkEnds { here: Lane::Shared, ..wanted };
+    // Prefer a link of the caller's own, then the data thread's link to the bird's worker, and last the link
+    // between the data threads. Each choice is only made if the limit leaves room for the later ones.
     if leaves(usize::from(workers) + 1) {
         wanted
     } else if leaves(1) || table.get(to, shared).is_some() {
         shared
     } else {
-        Ends::default()
+        LinkEnds::default()
     }
 }
 
@@ -99,7 +100,7 @@ impl Links {
         }
         let known = open.control.get(&to).or(outgoing.to(to).last());
         let announced = known.map_or((0, false), |link| (link.workers, link.reads_traces));
-        let wanted = Ends::of_call(announced.0, here, bird);
+        let wanted = LinkEnds::of_call(announced.0, here, bird);
         let ends = allowed(&outgoing, to, wanted, announced.0, view.members().len() - 1);
         let mut more = LinkTable::clone(&outgoing);
         let (link, dial) = match outgoing.get(to, ends) {
@@ -108,15 +109,15 @@ impl Links {
                 let (name, address) = (member.name.clone(), member.address.to_string());
                 let peer = Peer { id: to, name, address };
                 let link = self.connection_to(peer, LinkKind::Data, true, announced);
-                let turns = more.add(ends, &link);
-                (link, Some(turns))
+                let dial_permits = more.add(ends, &link);
+                (link, Some(dial_permits))
             }
         };
         more.share(wanted, &link);
         self.outgoing.store(Arc::new(more));
         drop(open);
-        if let Some(turns) = dial {
-            self.dial_data(link.clone(), ends, turns);
+        if let Some(dial_permits) = dial {
+            self.dial_data(link.clone(), ends, dial_permits);
         }
         Some(link)
     }
@@ -135,8 +136,8 @@ mod tests {
     const WORKERS: u8 = 16;
 
     /// Makes a call as `Links::choose` does. Returns the ends of its link.
-    fn call(table: &mut LinkTable, to: u64, here: Lane, bird: u8, peers: usize) -> Ends {
-        let (to, wanted) = (NestId(to), Ends::of_call(WORKERS, here, Some(bird.into())));
+    fn call(table: &mut LinkTable, to: u64, here: Lane, bird: u8, peers: usize) -> LinkEnds {
+        let (to, wanted) = (NestId(to), LinkEnds::of_call(WORKERS, here, Some(bird.into())));
         let ends = allowed(table, to, wanted, WORKERS, peers);
         if table.get(to, ends).is_none() {
             let name = NestName::new("robin").expect("a valid name");
@@ -153,7 +154,7 @@ mod tests {
     }
 
     /// Calls each worker of a peer from 16 workers and 32 runtimes.
-    fn call_from_everywhere(table: &mut LinkTable, to: u64, peers: usize) -> Vec<Ends> {
+    fn call_from_everywhere(table: &mut LinkTable, to: u64, peers: usize) -> Vec<LinkEnds> {
         let lanes = (0..WORKERS).map(Lane::Worker).chain((0..32).map(Lane::Runtime));
         let calls = lanes.flat_map(|here| (0..WORKERS).map(move |bird| (here, bird)));
         calls.map(|(here, bird)| call(table, to, here, bird, peers)).collect()
@@ -161,12 +162,12 @@ mod tests {
 
     #[test]
     fn a_call_connects_the_threads_of_bird_and_caller() {
-        let (here, at) = (Lane::Worker(1), |here, there| Ends { here, there });
-        assert_eq!(Ends::of_call(2, here, Some(6)), at(here, Some(0)));
-        assert_eq!(Ends::of_call(2, Lane::Shared, Some(7)), at(Lane::Shared, Some(1)));
-        assert_eq!(Ends::of_call(0, here, Some(7)), at(here, None));
+        let (here, at) = (Lane::Worker(1), |here, there| LinkEnds { here, there });
+        assert_eq!(LinkEnds::of_call(2, here, Some(6)), at(here, Some(0)));
+        assert_eq!(LinkEnds::of_call(2, Lane::Shared, Some(7)), at(Lane::Shared, Some(1)));
+        assert_eq!(LinkEnds::of_call(0, here, Some(7)), at(here, None));
         // A message that the peer relays uses the data threads of both nests.
-        assert_eq!(Ends::of_call(2, here, None), at(Lane::Shared, None));
+        assert_eq!(LinkEnds::of_call(2, here, None), at(Lane::Shared, None));
     }
 
     #[test]

@@ -15,12 +15,12 @@ const DIALS_AT_ONCE: usize = 6;
 
 /// The two ends of a data link. The default connects the data threads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Ends {
+pub(super) struct LinkEnds {
     pub(super) here: Lane,
     pub(super) there: WorkerIndex,
 }
 
-impl Ends {
+impl LinkEnds {
     /// The ends for a call. `workers` is the peer's number of workers. `bird` is the hash of the
     /// called bird's name, or `None` for a message that the peer is to relay.
     #[inline]
@@ -47,19 +47,19 @@ struct PeerLinks {
     dials: Arc<Semaphore>,
 }
 
-/// The links of one lane, by [`Ends::column`]. A link may be in several places.
+/// The links of one lane, by [`LinkEnds::column`]. A link may be in several places.
 type Row = Vec<Option<Arc<Connection>>>;
 
 impl PeerLinks {
     #[inline]
-    fn get(&self, ends: Ends) -> Option<&Arc<Connection>> {
+    fn get(&self, ends: LinkEnds) -> Option<&Arc<Connection>> {
         let (_, row) = self.rows.iter().find(|(lane, _)| *lane == ends.here)?;
         row.get(ends.column())?.as_ref()
     }
 }
 
 impl LinkTable {
-    /// Finds the link for a call. See [`Ends::of_call`].
+    /// Finds the link for a call. See [`LinkEnds::of_call`].
     #[inline]
     pub(super) fn pick(
         &self,
@@ -70,10 +70,10 @@ impl LinkTable {
         let peer = self.0.get(&to)?;
         // Take the peer's worker count from the newest link, because older links may lack it. A
         // link has `workers == 0` if it was dialled before the control link opened.
-        peer.get(Ends::of_call(peer.links.last()?.workers, here, bird))
+        peer.get(LinkEnds::of_call(peer.links.last()?.workers, here, bird))
     }
 
-    pub(super) fn get(&self, to: NestId, ends: Ends) -> Option<&Arc<Connection>> {
+    pub(super) fn get(&self, to: NestId, ends: LinkEnds) -> Option<&Arc<Connection>> {
         self.0.get(&to)?.get(ends)
     }
 
@@ -87,7 +87,7 @@ impl LinkTable {
     }
 
     /// Adds a new link. Returns the semaphore that limits the dials to its peer.
-    pub(super) fn add(&mut self, ends: Ends, link: &Arc<Connection>) -> Arc<Semaphore> {
+    pub(super) fn add(&mut self, ends: LinkEnds, link: &Arc<Connection>) -> Arc<Semaphore> {
         let dials = || Arc::new(Semaphore::new(DIALS_AT_ONCE));
         let new = || Arc::new(PeerLinks { links: Vec::new(), rows: Vec::new(), dials: dials() });
         let peer = Arc::make_mut(self.0.entry(link.peer.id).or_insert_with(new));
@@ -101,7 +101,7 @@ impl LinkTable {
     }
 
     /// Lets the calls between `ends` take a link that is in the table.
-    pub(super) fn share(&mut self, ends: Ends, link: &Arc<Connection>) {
+    pub(super) fn share(&mut self, ends: LinkEnds, link: &Arc<Connection>) {
         let Some(peer) = self.0.get_mut(&link.peer.id) else { return };
         let rows = &mut Arc::make_mut(peer).rows;
         let at = rows.iter().position(|(lane, _)| *lane == ends.here).unwrap_or_else(|| {

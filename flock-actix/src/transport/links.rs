@@ -23,7 +23,7 @@ use crate::transport::link_table::LinkTable;
 use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
-use crate::transport::store_check::Proofs;
+use crate::transport::store_check::StoreProofs;
 
 /// A leaving nest shuts down only after the conditions of `wait_to_leave` have held continuously
 /// for this many milliseconds. The delay gives peers time to finish opening a link.
@@ -42,10 +42,10 @@ pub(crate) struct Links {
     /// closing a link replaces the whole table.
     pub(super) outgoing: ArcSwap<LinkTable>,
     pub(super) open: Mutex<OpenLinks>,
-    /// Has a further reference for each link that was welcomed, and isn't in `open` yet.
+    /// Counts the incoming links that were sent a welcome but aren't in `open` yet. Each holds a clone.
     pub(super) arriving: Arc<()>,
     pub(super) clock: Mutex<ClockOffsets>,
-    pub(super) proofs: Mutex<Proofs>,
+    pub(super) proofs: Mutex<StoreProofs>,
     pub(crate) counts: LinkCounts,
     /// Counts the writes to data links, and their bytes.
     pub(crate) written: Arc<WriteCounts>,
@@ -153,7 +153,7 @@ impl Links {
             // Tell the data plane before calling `drain`. Once draining starts, another thread may
             // close the link at any moment.
             if link.kind == LinkKind::Data {
-                self.data.on_parted(&(link.clone() as Arc<dyn DataLink>));
+                self.data.on_peer_left(&(link.clone() as Arc<dyn DataLink>));
             }
             self.drain(link);
         }
@@ -243,7 +243,8 @@ impl Links {
         let mut hello = lock(&self.me).hello(link, clock, nonce);
         hello.traces = self.config.reads_traces;
         hello.store = self.directory().map(|directory| directory.id());
-        hello.accepted = self.directory().map(|directory| lock(&directory.standing).is_accepted());
+        hello.accepted =
+            self.directory().map(|directory| lock(&directory.acceptance).is_accepted());
         hello
     }
 

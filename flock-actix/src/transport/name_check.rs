@@ -15,12 +15,12 @@ impl Links {
     pub(super) async fn check_hello(&self, hello: &Hello) -> Result<(), Refusal> {
         match self.admit(hello) {
             Err(refusal) if refusal.code != Reason::BUSY => return Err(refusal),
-            _ => self.check_claim(hello).await?,
+            _ => self.check_peer_name(hello).await?,
         }
         self.admit_with_store(hello).await
     }
 
-    async fn check_claim(&self, hello: &Hello) -> Result<(), Refusal> {
+    async fn check_peer_name(&self, hello: &Hello) -> Result<(), Refusal> {
         // The check of the control link covers the data links, so calls don't wait for the core.
         if lock(&self.open).control.get(&hello.id).is_some_and(|link| link.peer.name == hello.nest)
         {
@@ -28,8 +28,8 @@ impl Links {
         }
         let peer = Peer { id: hello.id, name: hello.nest.clone(), address: hello.address.clone() };
         // A peer that gets no answer in time would form a flock of its own.
-        let patience = self.config.handshake / 2;
-        match tokio::time::timeout(patience, self.control.judge_claim(peer)).await {
+        let time_limit = self.config.handshake / 2;
+        match tokio::time::timeout(time_limit, self.control.check_name(peer)).await {
             Ok(Ok(Err(refusal))) => Err(explain(&hello.nest, refusal)),
             _ => Ok(()),
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flock_proto::wire::TraceContext;
 use flock_proto::{Event, Input};
 
-use crate::runtime::loan;
+use crate::runtime::io_delegation;
 use crate::runtime::threads::TaskQueue;
 use crate::security::secure_stream::Incoming;
 use crate::transport::connection::Connection;
@@ -37,7 +37,8 @@ impl Links {
         });
     }
 
-    /// Like [`run`](Self::run), for a link that may be lent to the runtime with this number.
+    /// Like [`run`](Self::run), for a link that the application's runtime with this number may drive itself. See
+    /// `runtime::io_delegation`.
     pub(super) fn run_for(
         self: Arc<Self>,
         runtime: u8,
@@ -49,7 +50,7 @@ impl Links {
         };
         let (writer, reader) = self.writer_and_reader(link, connection, TaskQueue::Others);
         let both = async move { _ = tokio::join!(writer, reader) };
-        link.own(TaskQueue::Others.spawn(loan::run(both, socket, runtime)));
+        link.own(TaskQueue::Others.spawn(io_delegation::run(both, socket, runtime)));
     }
 
     /// For a data link that this nest has dialled, the two futures use no timer.
@@ -101,7 +102,7 @@ impl Links {
         mut incoming: Incoming,
         mut decoder: FrameDecoder,
     ) -> Result<(), String> {
-        incoming.trust();
+        incoming.allow_full_records();
         decoder.allow(MAX_FRAME);
         // The number of reads and frames since this task last waited.
         let (mut reads, mut frames) = (0, 0);

@@ -45,13 +45,18 @@ impl DataLink for Connection {
         self.peer.id
     }
 
-    fn append_one_of(&self, among: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError> {
+    fn append_with_hint(
+        &self,
+        calls_in_flight: u32,
+        head: &[u8],
+        body: &[u8],
+    ) -> Result<(), LinkError> {
         let length = head.len().saturating_add(body.len());
         if length > MAX_FRAME {
             return Err(LinkError::Full);
         }
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
-        let flush_at = || match among {
+        let flush_at = || match calls_in_flight {
             _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
             // This link carries replies. Flush once two thirds of a typical batch of calls are
             // answered: if reads average 30 calls, flush after 20 replies. The peer can then send
@@ -62,18 +67,19 @@ impl DataLink for Connection {
             }
             0 => MAX_BATCH,
             1 => 0,
-            // The sender has `among` calls in progress. Flush once 40 % of them are buffered, so
+            // The sender has `calls_in_flight` calls in progress. Flush once 40 % of them are buffered, so
             // that the peer can start on these while the sender makes the rest.
-            _ => (size_of(among as usize) / 5 * 2).clamp(MIN_BATCH, MAX_BATCH),
+            _ => (size_of(calls_in_flight as usize) / 5 * 2).clamp(MIN_BATCH, MAX_BATCH),
         };
-        let is_due = |buffered| (among == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
+        let is_due =
+            |buffered| (calls_in_flight == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
         self.buffer.append(head, body, is_due)
     }
 
     fn append_traced(
         &self,
         context: Option<&TraceContext>,
-        among: u32,
+        calls_in_flight: u32,
         head: &[u8],
         body: &[u8],
     ) -> Result<(), LinkError> {
@@ -81,7 +87,7 @@ impl DataLink for Connection {
             Some(context) => {
                 self.buffer.append_after(Some(&context.encode()), head, body, |_| false)
             }
-            None => self.append_one_of(among, head, body),
+            None => self.append_with_hint(calls_in_flight, head, body),
         }
     }
 
@@ -89,7 +95,7 @@ impl DataLink for Connection {
         self.alone.load(Ordering::Relaxed)
     }
 
-    fn heard_at(&self) -> Option<Time> {
+    fn frame_received_at(&self) -> Option<Time> {
         Some(self.received_at())
     }
 
@@ -277,17 +283,17 @@ impl SendBuffer {
         Some(unwritten)
     }
 
-    /// Sends frames until the link is finished or fails. Awaits `pass` before each write, which
+    /// Sends frames until the link is finished or fails. Awaits `before_write` before each write, which
     /// lets tests hold up the link.
     pub(crate) async fn write_all<F: Future<Output = ()>>(
         &self,
         stream: Arc<Outgoing>,
         queue: TaskQueue,
-        pass: impl Fn() -> F,
+        before_write: impl Fn() -> F,
     ) -> io::Result<()> {
         lock(&self.state).stream = Some(stream.clone());
         loop {
-            pass().await;
+            before_write().await;
             let flushed = self.flush();
             if !self.is_high() {
                 self.drained.notify_waiters();
@@ -382,14 +388,14 @@ mod tests {
     /// until the link is closed.
     #[tokio::test]
     async fn a_finished_buffer_is_sent_and_keeps_no_stream() {
-        let door = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let stream = tokio::net::TcpStream::connect(door.local_addr().unwrap()).await.unwrap();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_, outgoing) = crate::security::secure_stream::plain(tcp::split(stream));
         let (out, outgoing) = (SendBuffer::new(100, Arc::default()), Arc::new(outgoing));
         out.append(b"head", b"body", |_| false).unwrap();
         out.finish();
-        let pass = || std::future::ready(());
-        out.write_all(outgoing.clone(), TaskQueue::Others, pass).await.unwrap();
+        let before_write = || std::future::ready(());
+        out.write_all(outgoing.clone(), TaskQueue::Others, before_write).await.unwrap();
         assert!(out.is_idle() && out.written.read() == [1, 12]);
         assert_eq!(Arc::strong_count(&outgoing), 1);
     }

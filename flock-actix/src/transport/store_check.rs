@@ -1,11 +1,11 @@
 //! Refuses peers that have another store. `directory` explains the proof.
 //!
-//! No link opens without a proof. While the store is away, a new peer is told to try again. A proof
-//! holds for as long as both processes run, so members reconnect whatever happens to the store.
+//! No link opens without a proof. While the store is unavailable, a new peer is told to try again. A proof holds
+//! for as long as both processes run, so members reconnect whatever happens to the store.
 //!
-//! Version 0.1.2 skips its own check while its store is away. So such a peer's row counts only if
-//! it was written after this nest's first one, which never happens in a copy. That delays a join by
-//! up to 3 s.
+//! Version 0.1.2 skips its own check while its store is unavailable. So such a peer's row counts only if it was
+//! written after this nest's first one, which never happens in a copy of the store. That can delay a join by three
+//! seconds.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use flock_proto::{DialFailure, Input, NestId};
 use tokio::time::Instant;
 
 use crate::collections::SortedMap;
-use crate::directory::standing::Answer;
-use crate::directory::{Directory, Listing, Proof};
+use crate::directory::acceptance::HandshakeOutcome;
+use crate::directory::{Directory, Listing, StoreProof};
 use crate::runtime::lock;
 use crate::transport::dial_failure::DialFailed;
 use crate::transport::hello::{Hello, Reason, Refusal};
@@ -33,14 +33,14 @@ const UNPROVEN: &str = "the nests can't tell yet whether they share a store; che
 
 /// What this nest has found out about the stores of its peers.
 #[derive(Debug, Default)]
-pub(super) struct Proofs {
+pub(super) struct StoreProofs {
     /// The rows that handshakes have found, the latest first.
     rows: VecDeque<u64>,
     /// Since when each member has been known. `None` once its row has been renewed.
     members: SortedMap<NestId, Option<Instant>>,
 }
 
-impl Proofs {
+impl StoreProofs {
     fn remember(&mut self, row: u64) {
         self.rows.retain(|known| *known != row);
         self.rows.push_front(row);
@@ -56,8 +56,8 @@ impl Links {
 
     pub(super) async fn admit_with_store(&self, hello: &Hello) -> Result<(), Refusal> {
         let admitted = self.admit(hello);
-        // A peer that loses a tie-break must learn of a wrong store, too. It would take the
-        // tie-break for a passing failure, and join through a relay.
+        // A peer that loses a tie-break must learn of a wrong store, too. It would take the tie-break for a
+        // temporary failure, and join through a relay.
         let is_decided = admitted.as_ref().is_err_and(|refusal| refusal.code != Reason::BUSY);
         if is_decided || hello.store.is_none() {
             return admitted;
@@ -73,16 +73,20 @@ impl Links {
         let is_proven = lock(&self.open).control.contains_key(&peer.id);
         let is_proven = is_proven || lock(&self.proofs).rows.contains(&row);
         let is_mutual = peer.accepted.is_some();
-        match if is_proven { Proof::Found } else { directory.prove(row, is_mutual).await } {
-            Proof::Found => {
+        match if is_proven { StoreProof::Found } else { directory.prove(row, is_mutual).await } {
+            StoreProof::Found => {
                 lock(&self.proofs).remember(row);
                 let is_starting = peer.accepted == Some(false);
-                let answer = if is_starting { Answer::NoObjection } else { Answer::Accepts };
-                lock(&directory.standing).on_answer(&peer.address, answer);
+                let answer = if is_starting {
+                    HandshakeOutcome::NoObjection
+                } else {
+                    HandshakeOutcome::Accepts
+                };
+                lock(&directory.acceptance).on_answer(&peer.address, answer);
                 Ok(())
             }
-            Proof::Missing => Err(Refusal::new(Reason::OTHER_STORE, OTHER_STORE)),
-            Proof::Postponed => Err(Refusal {
+            StoreProof::Missing => Err(Refusal::new(Reason::OTHER_STORE, OTHER_STORE)),
+            StoreProof::Postponed => Err(Refusal {
                 unproven: Some(directory.id()),
                 ..Refusal::new(Reason::BUSY, UNPROVEN)
             }),
@@ -93,9 +97,9 @@ impl Links {
     /// see that the two differ.
     pub(super) async fn check_refuser(&self, refusal: Refusal) -> DialFailed {
         if let (Some(directory), Some(row)) = (self.directory(), refusal.unproven)
-            && directory.prove(row, true).await == Proof::Missing
+            && directory.prove(row, true).await == StoreProof::Missing
         {
-            return DialFailed::Unfit(Refusal::new(Reason::OTHER_STORE, OTHER_STORE));
+            return DialFailed::PeerRejected(Refusal::new(Reason::OTHER_STORE, OTHER_STORE));
         }
         DialFailed::Refused(refusal)
     }
@@ -103,25 +107,26 @@ impl Links {
     /// Notes whether a nest of this nest's store has refused it at this address.
     pub(super) fn note_failed_dial(&self, address: &str, failed: &DialFailed) {
         let Some(directory) = self.directory() else { return };
-        let is_stranger = matches!(failed, DialFailed::Refused(refusal) | DialFailed::Unfit(refusal)
+        let is_stranger = matches!(failed, DialFailed::Refused(refusal) | DialFailed::PeerRejected(refusal)
             if matches!(refusal.code, Reason::OTHER_FLOCK | Reason::OTHER_STORE));
         let answer = match failed.how() {
-            _ if is_stranger => Answer::NoObjection,
-            DialFailure::Closed | DialFailure::Myself => Answer::NoObjection,
+            _ if is_stranger => HandshakeOutcome::NoObjection,
+            DialFailure::Closed | DialFailure::Myself => HandshakeOutcome::NoObjection,
             DialFailure::Barred | DialFailure::Excluded | DialFailure::Unproven => {
-                Answer::Refuses(failed.to_string())
+                HandshakeOutcome::Refuses(failed.to_string())
             }
-            _ => Answer::Silence,
+            _ => HandshakeOutcome::Silence,
         };
-        lock(&directory.standing).on_answer(address, answer);
+        lock(&directory.acceptance).on_answer(address, answer);
     }
 
-    /// Proves the store of members that no handshake reaches. Their row must have been written since
-    /// they became members, because an older one may be a copy, or that of an earlier run.
+    /// Checks that the members without a direct link, and so without a handshake, share this nest's store. Their
+    /// row must have been written since they became members, because an older one may be a copy, or that of an
+    /// earlier run.
     pub(crate) fn check_relayed(&self, listing: &Listing) {
         let view = self.view.load();
         let before = std::mem::take(&mut lock(&self.proofs).members);
-        // Linked members too, because a link may open again and again without carrying a frame.
+        // Members with a link are checked too, because a link may open again and again without carrying a frame.
         for member in view.members().iter().filter(|member| member.id != view.me()) {
             let mut since = before.get(&member.id).copied().unwrap_or(Some(Instant::now()));
             let is_its = |name: &str, address: Option<&str>| {

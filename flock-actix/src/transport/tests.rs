@@ -2,7 +2,6 @@
 //! they receive.
 
 mod data;
-mod doors;
 mod fixture;
 mod handshakes;
 mod keep_alive;
@@ -12,3 +11,4 @@ mod keys;
 mod stores;
 #[cfg(feature = "tls")]
 mod tls;
+mod unauthenticated;

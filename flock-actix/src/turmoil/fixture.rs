@@ -63,7 +63,7 @@ pub fn simulate<F: Future>(seed: u64, test: F) -> Run<F::Output> {
     let runtime = || Builder::new_current_thread().enable_time().start_paused(true).build();
     let system = System::with_tokio_rt(|| runtime().expect("it needs no resources"));
     system.block_on(async {
-        let host = Host::boot_alone(seed);
+        let host = Host::boot_standalone(seed);
         let _default = host.make_default();
         let begun = Instant::now();
         let Ok(output) = timeout(TIME_LIMIT, host.taking_time(test)).await else {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::Loss;
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::record::State;
 use crate::runtime::lock;
 
@@ -41,12 +41,12 @@ impl OldState {
     /// # Errors
     /// The state isn't a `T`, or `T` seems to have [renamed](crate::Bird::REFUSES_RENAMES) a field.
     pub fn decode<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
-        self.settle(self.decoder.read_unencodable(&self.value))
+        self.finish_decoding(self.decoder.read_unencodable(&self.value))
     }
 
     /// Like [`Self::decode`], but also sees what `flatten`, `tag` and `untagged` drop.
     pub(crate) fn decode_encodable<T: Serialize + DeserializeOwned>(&self) -> anyhow::Result<T> {
-        self.settle(self.decoder.read(&self.value))
+        self.finish_decoding(self.decoder.read(&self.value))
     }
 
     pub(crate) const fn bytes(&self) -> &Bytes {
@@ -61,14 +61,14 @@ impl OldState {
         self.loss.clone()
     }
 
-    /// The error can be downcast to [`Unfit`].
-    fn settle<T>(&self, read: Result<(T, Loss), Unfit>) -> anyhow::Result<T> {
+    /// The error can be downcast to [`RejectedValue`].
+    fn finish_decoding<T>(&self, read: Result<(T, Loss), RejectedValue>) -> anyhow::Result<T> {
         let state = format_args!("its stored state of version {}", self.version);
         let (value, loss) = read.map_err(|unfit| match unfit {
-            Unfit::Renamed(why) => {
-                Unfit::Renamed(format!("{state} is refused, and stays untouched: {why}"))
+            RejectedValue::Renamed(why) => {
+                RejectedValue::Renamed(format!("{state} is refused, and stays untouched: {why}"))
             }
-            Unfit::Unreadable(why) => Unfit::Unreadable(format!(
+            RejectedValue::Unreadable(why) => RejectedValue::Unreadable(format!(
                 "{state} can't be read, and stays untouched: {why}; give a new field \
                  `#[serde(default)]` and a renamed one `#[serde(rename = \"its old name\")]`, or \
                  upgrade the state with `Versioned`. After a rollback, deploy the newer build again"

@@ -7,10 +7,10 @@ use serde::de::DeserializeOwned;
 use crate::codec::{self, Format, Loss, Supplied, Unknown};
 use crate::durable::format::record::State;
 use crate::error::amounts::check_size;
-use crate::versions::way_back::{RoundTrip, WayBack};
+use crate::versions::downgrade::{Downgrader, RoundTrip};
 use crate::versions::{OldState, versioned};
 
-/// What this build makes of a stored value.
+/// The result of reading a stored value with this build.
 pub(crate) struct Reading {
     /// The version of this build.
     pub(crate) version: u32,
@@ -25,11 +25,12 @@ pub(crate) struct Reading {
 #[derive(Clone, Copy)]
 pub(crate) enum Rollback {
     Harmless,
-    /// The value is stored in this version, although its type has a way back.
+    /// The value is stored in the current version although its type has a `downgrade`, so the previous build can't read
+    /// it.
     Stranded,
-    /// The value will be upgraded, and its type has no way back.
+    /// The value will be upgraded, and its type has no `downgrade`.
     OneWay,
-    /// The way back gives another value, or none.
+    /// `downgrade` gives another value than the stored one, or none.
     Faulty(RoundTrip),
 }
 
@@ -59,13 +60,13 @@ impl Reading {
 
 impl Rollback {
     fn of<T: Serialize + 'static>(value: &T, stored: (u32, &[u8]), version: u32) -> Self {
-        let Some(way_back) = WayBack::of::<T>() else {
+        let Some(downgrader) = Downgrader::of::<T>() else {
             return if stored.0 < version { Self::OneWay } else { Self::Harmless };
         };
-        match way_back.round_trip(value, stored) {
-            None if way_back.strands(stored.0) => Self::Stranded,
-            None if way_back.encode(value, Format::Extended).is_none() => {
-                Self::Faulty(RoundTrip::NoWayBack)
+        match downgrader.round_trip(value, stored) {
+            None if downgrader.strands(stored.0) => Self::Stranded,
+            None if downgrader.encode(value, Format::Extended).is_none() => {
+                Self::Faulty(RoundTrip::NoDowngrade)
             }
             None | Some(RoundTrip::Same) => Self::Harmless,
             Some(fault) => Self::Faulty(fault),

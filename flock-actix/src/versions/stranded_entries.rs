@@ -1,4 +1,4 @@
-//! The entries of one map that don't fit the way back of their type.
+//! The stranded entries of one map: those that can't be downgraded to the previous version of their type.
 
 use std::collections::HashSet;
 
@@ -8,31 +8,31 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::codec;
 use crate::collections::SortedSet;
 use crate::store::Changes;
-use crate::versions::way_back::WayBack;
+use crate::versions::downgrade::Downgrader;
 
 pub(crate) struct StrandedEntries {
-    way_back: WayBack,
+    downgrader: Downgrader,
     /// The hashes of their encoded keys.
     sealed: HashSet<u64>,
 }
 
 impl StrandedEntries {
-    pub(crate) fn new(way_back: WayBack, loaded: &[(Bytes, Bytes)]) -> Box<Self> {
-        let mut all = Box::new(Self { way_back, sealed: HashSet::new() });
+    pub(crate) fn new(downgrader: Downgrader, loaded: &[(Bytes, Bytes)]) -> Box<Self> {
+        let mut all = Box::new(Self { downgrader, sealed: HashSet::new() });
         loaded.iter().for_each(|(key, value)| all.note(key, Some(value)));
         all
     }
 
-    /// The way back, if any sealed entry doesn't fit it.
-    pub(crate) fn any(&self) -> Option<WayBack> {
-        (!self.sealed.is_empty()).then_some(self.way_back)
+    /// Returns the downgrader if any sealed entry is stranded.
+    pub(crate) fn any(&self) -> Option<Downgrader> {
+        (!self.sealed.is_empty()).then_some(self.downgrader)
     }
 
     pub(crate) const fn strands(&self, value: &[u8]) -> bool {
-        self.way_back.strands(codec::split_version(value).0)
+        self.downgrader.strands(codec::split_version(value).0)
     }
 
-    /// The keys of the entries that stop fitting with these changes.
+    /// The keys of the entries that these changes newly strand.
     pub(crate) fn added_by<'a>(&self, changes: &'a Changes) -> SortedSet<&'a Bytes> {
         let added = changes.entries.iter().filter(|(key, value)| {
             value.as_ref().is_some_and(|value| self.strands(value))

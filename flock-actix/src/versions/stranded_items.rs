@@ -1,7 +1,8 @@
-//! The items of one log that don't fit the way back of their type.
+//! The stranded items of one log: those that can't be downgraded to the previous version of their type.
 //!
-//! A bird reads only its newest items, so the log's head remembers the others. A log is trimmed from
-//! its beginning, so the last such item of each version tells whether any is left.
+//! A bird reads only its newest items, so the log's head in the record must remember the older ones. It has only the
+//! position of the last stranded item of each version. That is enough to tell whether any is left, because a log is
+//! trimmed from its beginning.
 
 use serde::{Deserialize, Serialize};
 

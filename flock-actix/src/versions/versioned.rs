@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Loss};
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
 use crate::versions::OldState;
@@ -69,7 +69,7 @@ pub trait Versioned: Registered + Sized + 'static {
     /// After an error, the stored state stays untouched, and the bird doesn't hatch.
     fn upgrade(old: OldState) -> anyhow::Result<Self>;
 
-    /// The way back: returns the value as the type of the previous version, or `None` if it doesn't fit.
+    /// Returns the value as the type of the previous version, or `None` if it doesn't fit.
     ///
     /// While a type has this function, each value that fits is stored in the previous version. So the
     /// previous build can run the bird, and a rollback is an ordinary deploy. A value *fits* if
@@ -221,25 +221,25 @@ pub(crate) fn read<T: 'static>(
 pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
     decoder: &Decoder,
     bytes: &[u8],
-) -> Result<(T, Loss), Unfit> {
+) -> Result<(T, Loss), RejectedValue> {
     let (version, bytes) = codec::split_version(bytes);
     let own = codec::own_version::<T>().unwrap_or(1);
     let unfit = |why: String| format!("it is stored with version {version}, and {why}");
     let (value, loss) = match version.cmp(&own) {
         Ordering::Equal => decoder.read(bytes).map_err(|unfit| match unfit {
-            Unfit::Unreadable(why) => Unfit::Unreadable(format!(
+            RejectedValue::Unreadable(why) => RejectedValue::Unreadable(format!(
                 "{why}; give a new field `#[serde(default)]` and a renamed one \
                  `#[serde(rename = \"its old name\")]`, or upgrade the type with `Versioned`. After a \
                  rollback, deploy the newer build again"
             )),
-            renamed @ Unfit::Renamed(_) => renamed,
+            renamed @ RejectedValue::Renamed(_) => renamed,
         })?,
         Ordering::Greater => {
             let why = format!(
                 "this build knows only version {own}; deploy the newer build, or for an entry run \
                  `flockctl undo-upgrade` with `--map`"
             );
-            return Err(Unfit::Unreadable(unfit(why)));
+            return Err(RejectedValue::Unreadable(unfit(why)));
         }
         Ordering::Less => {
             let old = State { version, value: Bytes::copy_from_slice(bytes) };
@@ -250,16 +250,16 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
                 upgrade(old, |old| old.decode_encodable()).map_err(|error| {
                     let why = unfit(format!("its upgrade has failed: {error:#}"));
                     match error.downcast_ref() {
-                        Some(Unfit::Renamed(_)) => Unfit::Renamed(why),
-                        _ => Unfit::Unreadable(why),
+                        Some(RejectedValue::Renamed(_)) => RejectedValue::Renamed(why),
+                        _ => RejectedValue::Unreadable(why),
                     }
                 })
             };
-            let panicked = |panic| Unfit::Unreadable(unfit(format!("its upgrade {panic}")));
+            let panicked = |panic| RejectedValue::Unreadable(unfit(format!("its upgrade {panic}")));
             (caught(run).map_err(panicked)??, loss.take())
         }
     };
-    codec::refuse_inner_versions(&value).map_err(Unfit::Unreadable)?;
+    codec::refuse_inner_versions(&value).map_err(RejectedValue::Unreadable)?;
     Ok((value, loss))
 }
 

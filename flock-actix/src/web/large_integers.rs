@@ -38,7 +38,7 @@ fn warn_once(type_name: &'static str) {
          can take one id for another; make such a field a `String`, or let serde write and read it as one"
     );
     tracing::warn!(target: "flock_actix::web", "{warning}");
-    // Otherwise nobody would learn of it.
+    // Without a subscriber for `tracing`, nobody would see the warning.
     if tracing::dispatcher::get_default(|dispatch| dispatch.is::<NoSubscriber>()) {
         let _ = writeln!(std::io::stderr(), "{warning}");
     }

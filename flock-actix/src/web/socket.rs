@@ -1,11 +1,11 @@
 //! [`Socket`], which carries a feed to a browser, and its commands and signals back.
 //!
 //! - `protocol`: the messages, the close codes and the limits. The crate's folder `client` has the other end.
-//! - `connection`: the loop, which knows no web server. `pace`: its limits in time.
+//! - `connection`: the loop, which knows no web server. `flow_control`: its rate limit, heartbeat and backpressure.
 //! - `downstream`: turns the follower's items into messages. `history`: the same for a log.
-//! - `commands`: runs commands in order. `acks`: holds their answers back behind their events.
-//! - `owner`: keeps a client with one user. `parts`: splits large messages.
-//! - `leftovers`: runs the commands of a client that has left.
+//! - `commands`: runs commands in order. `acks`: sends each answer only after its command's events.
+//! - `owner`: checks that a client reconnects as the same user. `parts`: splits large messages.
+//! - `last_commands`: runs the commands of a client that has left.
 //! - `signals`: passes the client's signals on.
 //! - `admission`: checks the request. `script`: serves the client.
 //! - `for_actix_ws`, `for_axum_ws`: each server's WebSocket as a transport.
@@ -15,14 +15,14 @@ mod admission;
 mod commands;
 mod connection;
 mod downstream;
+mod flow_control;
 #[cfg(feature = "actix-ws")]
 pub(super) mod for_actix_ws;
 #[cfg(feature = "axum-ws")]
 pub(super) mod for_axum_ws;
 mod history;
-mod leftovers;
+mod last_commands;
 mod owner;
-mod pace;
 mod parts;
 pub(crate) mod protocol;
 mod script;
@@ -40,7 +40,7 @@ use crate::calls::follow::FollowRequest;
 use crate::durable::logs::reader::LogReader;
 use crate::error::HttpResult;
 pub use crate::web::socket::commands::{Command, CommandKey};
-use crate::web::socket::connection::Plan;
+use crate::web::socket::connection::SocketConfig;
 use crate::web::socket::downstream::FeedTypes;
 use crate::web::socket::history::TypedLog;
 pub use crate::web::socket::script::{ClientScript, client_script};
@@ -85,7 +85,7 @@ pub struct Socket<B> {
     bird: BirdRef<B>,
     /// The origins that may connect, besides the server's own.
     origins: Vec<String>,
-    plan: Box<Plan>,
+    config: Box<SocketConfig>,
 }
 
 impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
@@ -101,7 +101,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// which then stops connecting.
     pub fn socket(self, user: &str) -> Socket<B> {
         let bird = self.bird().clone();
-        let plan = Plan {
+        let config = SocketConfig {
             user: user.into(),
             follower: self.as_user(user).prepare(),
             types: FeedTypes::of::<M::Result, B::Event, B::Presence>(),
@@ -109,7 +109,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
             commands: None,
             signals: None,
         };
-        Socket { bird, origins: Vec::new(), plan: Box::new(plan) }
+        Socket { bird, origins: Vec::new(), config: Box::new(config) }
     }
 }
 
@@ -134,15 +134,15 @@ impl<B: Publishes> Socket<B> {
         R: Serialize,
         F: Future<Output = HttpResult<R>> + Send + 'static,
     {
-        self.plan.commands = Some(commands::erase(self.bird.clone(), run));
+        self.config.commands = Some(commands::erase(self.bird.clone(), run));
         self
     }
 
-    /// Lets the client send signals of the type `T`, such as the position of its cursor. The bird's other
-    /// sockets get each with the user's name. Signals pass the bird by, so they wait for no commit. A signal
-    /// may be lost, or replaced by the next one.
+    /// Lets the client send signals of the type `T`, such as the position of its cursor. The bird's other sockets
+    /// get each with the user's name. Signals bypass the bird, so they wait for no commit. A signal may be lost, or
+    /// replaced by the next one.
     pub fn signals<T: Serialize + DeserializeOwned>(mut self) -> Self {
-        self.plan.signals = Some(signals::rewrite::<T>);
+        self.config.signals = Some(signals::rewrite::<T>);
         self
     }
 
@@ -161,15 +161,15 @@ impl<B: Publishes> Socket<B> {
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         let reader = LogReader::new(&self.bird, name);
-        let user = self.plan.user.clone();
-        self.plan.log = Some(Arc::new(TypedLog { name: name.into(), reader, user, is_visible }));
+        let user = self.config.user.clone();
+        self.config.log = Some(Arc::new(TypedLog { name: name.into(), reader, user, is_visible }));
         self
     }
 
     /// Sends only the events for which `is_wanted` returns true. If you call this twice, an event must pass both
     /// filters. For private events, use [`publish_to`](crate::Feed::publish_to), which holds for every follower.
     pub fn only_events(mut self, is_wanted: impl Fn(&B::Event) -> bool + Send + 'static) -> Self {
-        self.plan.types.filter_events(is_wanted);
+        self.config.types.filter_events(is_wanted);
         self
     }
 

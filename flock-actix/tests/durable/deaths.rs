@@ -207,7 +207,7 @@ async fn a_deadly_job_gives_up_and_the_jobs_beside_it_finish() {
 }
 
 #[simulated::test]
-async fn jobs_that_have_missed_their_probations_in_a_long_outage_do_not_share_one() {
+async fn jobs_that_have_missed_their_isolated_runs_in_a_long_outage_do_not_share_one() {
     let mut site = Site::new(Place::Job).await;
     site.outage = Duration::from_secs(25);
     for id in 11..=13 {

@@ -2,8 +2,8 @@
 //!
 //! - `firing`: reminders that commit with the state.
 //! - `cron`: reminders that follow the calendar.
-//! - `lulls`: an idle flock polls seldom, and is still on time.
+//! - `idle_polling`: an idle flock polls seldom, and is still on time.
 
 pub(crate) mod cron;
 mod firing;
-mod lulls;
+mod idle_polling;

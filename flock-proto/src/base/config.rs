@@ -167,8 +167,9 @@ pub struct Config {
     pub short_vector: usize,
     /// How long to collect registry operations before sending them together.
     pub batch_ops: Duration,
-    /// The same, while all of them only wake durable birds or let them sleep. Calls find such birds
-    /// by the ring, and the store keeps them, so no other nest waits for these operations.
+    /// Replaces [`batch_ops`](Self::batch_ops) while all waiting operations only wake durable birds
+    /// or let them sleep. Calls find such birds by the ring, and the store keeps them, so no other
+    /// nest waits for these operations.
     pub batch_wakes: Duration,
     /// When this many registry operations are waiting to be sent, they are sent at once, without
     /// waiting for [`batch_ops`](Self::batch_ops). Must be well below

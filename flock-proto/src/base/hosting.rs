@@ -17,7 +17,7 @@ pub struct Hosting {
     pub zone: Option<String>,
     /// A species without an entry has the default rules.
     pub species: LiteMap<SpeciesId, SpeciesRules>,
-    /// The build of each species. Without them, the nest acts like one of version 0.1.6.
+    /// The build of each species. If this is `None`, the nest acts like one of version 0.1.6.
     pub builds: Option<BTreeMap<SpeciesId, BuildId>>,
 }
 
@@ -33,7 +33,8 @@ pub struct Hosting {
 ///
 /// Such a rule has two side effects. `View::is_uniform` becomes false if nests then differ in their
 /// species (see its callers). And if all members leave a durable species out,
-/// `placement/plain_hosts.rs` no longer refuses a nest that runs this species without a store.
+/// `placement/non_durable_hosts.rs` no longer refuses a nest that runs this species without a
+/// store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SpeciesRules {
     /// The labels that a nest needs to run these birds.
@@ -62,7 +63,8 @@ impl Hosting {
     }
 }
 
-/// Why a nest can't be in one flock with durable birds. The text addresses that nest's operator.
+/// Why a nest can't be in one flock with durable birds. The error texts are written for the
+/// operator of the refused nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Exclusion {
@@ -72,15 +74,15 @@ pub enum Exclusion {
          without their stored state; start a build in which it is durable, or one without \
          the species"
     )]
-    PlainHost(SpeciesId),
-    /// The nest runs version 0.1.0 and has a weight, so it may be a plain host.
+    NonDurableHost(SpeciesId),
+    /// The nest runs version 0.1.0 and has a weight, so it may be a non-durable host.
     #[error(
         "this flock has durable birds, which a nest of version 0.1.0 would run without \
          their stored state; upgrade that nest, or give it weight 0"
     )]
     OldHost,
-    /// The flock would have durable birds, a plain host, and a nest of version 0.1.0, which makes
-    /// the plain host ignore what those birds need.
+    /// The flock would have durable birds, a non-durable host, and a nest of version 0.1.0, which
+    /// makes the non-durable host ignore what those birds need.
     #[error(
         "with a nest of version 0.1.0 in the flock, durable birds could run on nests where \
          their species isn't durable yet; replace the nests of version 0.1.0 first"

@@ -18,7 +18,7 @@ impl fmt::Display for Shown<'_> {
             if n == MOST {
                 return f.write_char('…');
             }
-            if is_treacherous(c) {
+            if must_be_escaped(c) {
                 write!(f, "{}", c.escape_unicode())?;
             } else {
                 f.write_char(c)?;
@@ -30,7 +30,7 @@ impl fmt::Display for Shown<'_> {
 
 /// Whether a character must be escaped: control characters, line and paragraph separators, and
 /// marks that change the text direction.
-fn is_treacherous(c: char) -> bool {
+fn must_be_escaped(c: char) -> bool {
     let turns = matches!(c, '\u{61c}' | '\u{200e}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}') || turns
 }

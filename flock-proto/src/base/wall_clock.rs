@@ -11,16 +11,16 @@ use crate::Time;
 /// paused virtual machine resumes, or after a machine without a clock battery boots. Wall time
 /// follows jumps of up to `max_step` at once.
 ///
-/// A larger jump is *disputed*: wall time ignores it until a peer confirms it. Following a wrong
-/// jump would do lasting damage, because fencing tokens contain wall time. After one write with a
-/// token from next year, a user's database would reject all writes until next year.
+/// Wall time ignores a larger jump until a peer confirms it. Following a wrong jump would do
+/// lasting damage, because fencing tokens contain wall time. After one write with a token from next
+/// year, a user's database would reject all writes until next year.
 #[derive(Clone, Debug)]
 pub(crate) struct WallClock {
     /// How many microseconds wall time is ahead of the nest's own [`Time`], which never jumps.
     ahead: i64,
     /// How many microseconds the system clock is ahead of the nest's own [`Time`]. `Some` only
     /// while a large jump of the system clock waits for a peer's confirmation.
-    disputed: Option<i64>,
+    unconfirmed: Option<i64>,
     max_step: Duration,
 }
 
@@ -38,7 +38,7 @@ impl WallClock {
     /// Creates a wall clock with an offset of zero. At startup, the nest's own `Time` equals the
     /// system clock.
     pub(crate) const fn new(max_step: Duration) -> Self {
-        Self { ahead: 0, disputed: None, max_step }
+        Self { ahead: 0, unconfirmed: None, max_step }
     }
 
     /// Converts the nest's own time into wall time.
@@ -50,25 +50,25 @@ impl WallClock {
         self.ahead
     }
 
-    pub(crate) const fn disputed(&self) -> Option<i64> {
-        self.disputed
+    pub(crate) const fn unconfirmed(&self) -> Option<i64> {
+        self.unconfirmed
     }
 
     /// Records that the system clock is `ahead` microseconds ahead of the nest's own [`Time`].
     /// Returns `true` if this reading reveals a new large jump, which a peer must confirm.
     pub(crate) fn read(&mut self, ahead: i64) -> bool {
         if self.is_near(ahead, self.ahead) {
-            (self.ahead, self.disputed) = (ahead, None);
+            (self.ahead, self.unconfirmed) = (ahead, None);
             return false;
         }
-        let before = self.disputed.replace(ahead);
+        let before = self.unconfirmed.replace(ahead);
         !before.is_some_and(|before| self.is_near(ahead, before))
     }
 
     /// Whether the system clock has made a large, unconfirmed jump, and now agrees with the peer's
     /// time.
     pub(crate) fn is_system(&self, now: Time, peer: Time) -> bool {
-        self.disputed.is_some_and(|system| self.is_near(peer.ahead_of(now), system))
+        self.unconfirmed.is_some_and(|system| self.is_near(peer.ahead_of(now), system))
     }
 
     /// Returns which local clock agrees with the peer's time, or `None` if neither or both do. The
@@ -83,7 +83,7 @@ impl WallClock {
 
     /// Adopts the time of the system clock as wall time, after a peer has confirmed it.
     pub(crate) const fn follow_system(&mut self) {
-        if let Some(ahead) = self.disputed.take() {
+        if let Some(ahead) = self.unconfirmed.take() {
             self.ahead = ahead;
         }
     }
@@ -103,7 +103,7 @@ mod tests {
     fn read(seconds: i64) -> WallClock {
         let mut clock = WallClock::new(Duration::from_secs(10));
         assert_eq!(clock.read(seconds * SECOND), seconds.abs() > 10);
-        assert!(!clock.read(seconds * SECOND), "the dispute is known");
+        assert!(!clock.read(seconds * SECOND), "the jump is known");
         clock
     }
 
@@ -112,7 +112,7 @@ mod tests {
         for seconds in [9, -9] {
             let clock = read(seconds);
             assert_eq!(clock.at(NOW), NOW.shifted(seconds * SECOND));
-            assert_eq!(clock.disputed(), None);
+            assert_eq!(clock.unconfirmed(), None);
         }
     }
 
@@ -135,7 +135,7 @@ mod tests {
             assert_eq!((undone.at(NOW), undone.side(NOW, there)), (NOW, None));
             clock.follow_system();
             assert_eq!(clock.at(NOW), NOW.shifted(seconds * SECOND));
-            assert_eq!(clock.disputed(), None);
+            assert_eq!(clock.unconfirmed(), None);
         }
     }
 }

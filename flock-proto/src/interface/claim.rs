@@ -6,20 +6,21 @@ use crate::{NestId, NestName, NestState, Peer};
 
 /// A peer's claim to a name, for [`Nest::judge_claim`](crate::Nest::judge_claim).
 #[derive(Clone, Copy, Debug)]
-pub struct Claim<'a> {
+pub struct NameClaim<'a> {
     pub(crate) id: NestId,
     pub(crate) name: &'a NestName,
     pub(crate) address: &'a str,
     pub(crate) is_address_proven: bool,
 }
 
-impl<'a> Claim<'a> {
+impl<'a> NameClaim<'a> {
     /// The claim that this peer makes in its handshake.
     pub fn of(peer: &'a Peer) -> Self {
         Self { id: peer.id, name: &peer.name, address: &peer.address, is_address_proven: false }
     }
 
-    /// The claim of a peer that counts as the only process at its address.
+    /// Like [`Self::of`], for a peer that is trusted to be the only process at its address. Any
+    /// other incarnation with that address then counts as gone.
     pub(crate) fn proven(peer: &'a Peer) -> Self {
         Self { is_address_proven: true, ..Self::of(peer) }
     }
@@ -31,7 +32,7 @@ pub enum NameRefusal {
     /// Another nest has the name. The peer should get
     /// [`Input::NameTaken`](crate::Input::NameTaken).
     Taken {
-        /// What that nest does.
+        /// The state of that nest.
         by: Holder,
         /// The time since its last frame. `None` without a link to it.
         silent_for: Option<Duration>,
@@ -46,7 +47,7 @@ pub enum NameRefusal {
     Yielded,
 }
 
-/// What the nest does that has a name.
+/// The state of the nest that holds a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holder {
     /// Its join may still fail.

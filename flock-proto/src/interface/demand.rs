@@ -21,7 +21,8 @@ pub struct Origin {
     pub request: Option<u64>,
     /// The nest labels that the bird needs, besides those of its species.
     pub labels: Vec<String>,
-    /// The timestamp of a recent stop of the name's previous bird, and until when that counts.
+    /// The timestamp of a recent stop of the name's previous bird, and the time at which this nest
+    /// forgets that stop.
     pub last_stop: Option<(Hlc, Time)>,
 }
 

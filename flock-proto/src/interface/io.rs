@@ -267,18 +267,19 @@ pub enum Input {
         /// when they move.
         snapshot: Option<BirdState>,
     },
-    /// An instance has met a message or a stored value that it can't read whole. The core answers
-    /// with [`Effect::Depart`] or [`Effect::Stay`], unless the instance ends first.
+    /// An instance can't fully decode a message or a stored value, and asks to move to another
+    /// build. The core answers with [`Effect::Depart`] or [`Effect::Stay`], unless the instance
+    /// ends first.
     Divert {
         /// The bird's name.
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// The builds that can read more of it.
+        /// The builds that can decode more of that message or value.
         to: Vec<crate::BuildId>,
     },
     /// A bird that was told to depart has calls in progress that take long.
-    Lingers {
+    SlowToDepart {
         /// The bird's name.
         name: BirdName,
     },
@@ -308,7 +309,7 @@ pub enum Input {
     /// Whether anybody listens to [`Event::Started`] and [`Event::Hatching`]. Initially `true`. If
     /// `false`, the nest doesn't emit these events. This avoids a million unused events when the
     /// nest joins a flock of a million birds.
-    Audience(bool),
+    HasListeners(bool),
     /// Sends a message to the driver of another nest, which receives [`Effect::Posted`]. The
     /// message may be lost.
     Post {
@@ -342,7 +343,7 @@ impl Input {
                 | Self::Ended { .. }
                 | Self::Grounded { .. }
                 | Self::Departed { .. }
-                | Self::Lingers { .. }
+                | Self::SlowToDepart { .. }
                 | Self::Divert { .. }
                 | Self::Checkpoint { .. }
         )

@@ -18,7 +18,7 @@ pub(super) mod unreachable;
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::collections::nest_map::NestMap;
-use crate::nest::agreement::seals::{Parts, Sealed};
+use crate::nest::agreement::seals::{PartialListing, Sealed};
 use crate::nest::io::peers::Peers;
 use crate::registry::{Registry, Vector};
 use crate::{BirdName, NestId, Segment};
@@ -30,7 +30,7 @@ pub(crate) struct Agreement {
     seals: NestMap<Sealed>,
     /// The partly received list of birds from each peer. A long list arrives in several `Listing`
     /// messages, and ends with a `Seal` message.
-    parts: NestMap<Parts>,
+    parts: NestMap<PartialListing>,
     /// The sequence number of the last `Seal` message that this nest sent.
     seal_seq: u64,
     /// The digest of each nest's version vector, as last reported by that nest.
@@ -40,10 +40,10 @@ pub(crate) struct Agreement {
     /// Nests from the other side of a partition. A nest is added if it already belongs to a flock
     /// when this nest first sees it. It is removed when it enters the hash ring, which signals that
     /// the partition has healed.
-    strangers: BTreeSet<NestId>,
+    from_other_side: BTreeSet<NestId>,
     /// Members from the other side of a partition, whose birds may conflict with birds on this
-    /// side. Unlike `strangers`, this excludes the members that a new nest meets during its first
-    /// join, and keeps a member after it has entered the hash ring.
+    /// side. Unlike `from_other_side`, this excludes the members that a new nest meets during its
+    /// first join, and keeps a member after it has entered the hash ring.
     rivals: BTreeSet<NestId>,
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.
@@ -58,7 +58,8 @@ pub(crate) struct Agreement {
     /// ignored unless that number is greater than this value.
     entered: u64,
     ready: BTreeSet<NestId>,
-    /// The members that have diverted birds to this nest, each with the number that its seal must exceed.
+    /// The members that have diverted birds to this nest. Each must send a seal with a sequence
+    /// number above the given one, because only such a seal lists these birds.
     awaited: NestMap<u64>,
     late_ops: late_ops::LateOps,
 }
@@ -90,7 +91,7 @@ impl Agreement {
         self.gained.is_empty() && self.newcomers.is_empty()
     }
 
-    /// Whether another member may still take itself for the ring owner of this hash.
+    /// Whether another member may still consider itself the ring owner of this hash.
     pub(super) fn is_new_on_ring(&self, hash: u64) -> bool {
         self.gained.is_new_on_ring(hash)
     }
@@ -111,8 +112,8 @@ impl Agreement {
 
     /// Records that nest `id` comes from the other side of a partition: it already belonged to a
     /// flock when this nest first saw it.
-    pub(super) fn note_stranger(&mut self, peers: &Peers, id: NestId) {
-        self.strangers.insert(id);
+    pub(super) fn note_from_other_side(&mut self, peers: &Peers, id: NestId) {
+        self.from_other_side.insert(id);
         if !peers.is_first_join() {
             self.rivals.insert(id);
         }
@@ -136,7 +137,7 @@ impl Agreement {
         self.awaited.remove(&id);
         self.ready.remove(&id);
         self.newcomers.remove(&id);
-        self.strangers.remove(&id);
+        self.from_other_side.remove(&id);
         self.rivals.remove(&id);
     }
 
@@ -144,7 +145,7 @@ impl Agreement {
     pub(super) fn forget_view(&mut self) {
         self.gained = gained::Gained::default();
         self.newcomers.clear();
-        self.strangers.clear();
+        self.from_other_side.clear();
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).

@@ -1,10 +1,10 @@
 //! The rules about birds. Hatching, moving, ending and executing requests all decide about one name
-//! from the same facts, and each can cause the next. So they are one topic, [`Birds`].
+//! from the same facts, and each can cause the next. So they are one component, [`Birds`].
 //!
-//! An input or frame updates a table and marks the name as *dirty*. The round then decides about
+//! An input or frame updates a table and marks the name as *dirty*. `reconcile` then decides about
 //! each dirty name. A file calls only files further down:
 //!
-//! - `round.rs`, `inputs.rs`, `frames.rs`: the order of the steps, the inputs, and the frames.
+//! - `reconcile.rs`, `inputs.rs`, `frames.rs`: the order of the steps, the inputs, and the frames.
 //! - `lifecycle.rs`: the next step for one name, and the hatch.
 //! - `execution.rs`, `starts.rs`, `stops.rs`, `first_call.rs`: executing requests and first calls.
 //! - `view_changes.rs`, `joining.rs`: new views, new links, the quorum, and this nest's own join.
@@ -33,12 +33,12 @@ mod joining;
 mod lifecycle;
 mod owners;
 mod pruning;
+mod reconcile;
 mod recovery;
 mod redirects;
 mod registry_changes;
 mod remote_ops;
 mod reports;
-mod round;
 mod seals;
 mod sleep;
 mod starts;
@@ -72,7 +72,7 @@ use crate::registry::Registry;
 use crate::wire::{InstanceKey, Outcome};
 use crate::{BirdName, Dot, NestId, Time};
 
-/// The registry, the birds of this nest, and the topics that their rules need.
+/// The registry, the birds of this nest, and the components that their rules need.
 #[derive(Debug)]
 pub(crate) struct Birds {
     registry: Registry,
@@ -80,7 +80,8 @@ pub(crate) struct Birds {
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
     dirty: NameList,
     instances: Instances,
-    /// The instances that were displaced since the last round.
+    /// The instances that didn't hatch because the store keeps another bird under their names
+    /// (`Input::Displaced`). The next `reconcile` reports their ends.
     displaced: Vec<InstanceKey>,
     moves: Departures,
     fences: Fences,
@@ -104,7 +105,7 @@ pub(crate) struct Birds {
     /// The grounded birds of all nests, and when this nest learnt of each.
     grounded: NameMap<Time>,
     /// Whether anybody listens to start and hatch events. If not, these events aren't created.
-    audience: bool,
+    has_listeners: bool,
     /// Names that have received calls although the bird doesn't run here. `Some(peer)` means that
     /// the calls are forwarded: this nest owns the name, but `peer` still runs the bird.
     callers: NameMap<Option<NestId>>,
@@ -112,7 +113,7 @@ pub(crate) struct Birds {
     duplicates_until: Time,
 }
 
-/// Read access to the topics in [`Birds`]. Only its own rules can change them.
+/// Read access to the components in [`Birds`]. Only its own rules can change them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Parts<'a> {
     pub(super) registry: &'a Registry,
@@ -139,7 +140,7 @@ impl Birds {
         Self {
             registry,
             requests,
-            audience: true,
+            has_listeners: true,
             duplicates_until: Time::default(),
             replication: Replication::default(),
             instances: Instances::default(),

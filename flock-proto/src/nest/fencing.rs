@@ -27,7 +27,7 @@ const MAX_HANDED_ON: usize = 16_384;
 /// An instance that ended on this nest, while another instance of the same name may still run on
 /// another nest.
 #[derive(Clone, Debug)]
-pub(crate) struct Lost {
+pub(crate) struct EndedInstance {
     pub(crate) instance: InstanceKey,
     pub(crate) left: Vec<Snapshot>,
     until: Time,
@@ -63,7 +63,7 @@ pub(crate) struct Fences {
     heard_ends: HeardEnds,
     /// Instances that ended here, kept because another instance of the same name may still be
     /// running elsewhere.
-    lost: NameMap<Lost>,
+    lost: NameMap<EndedInstance>,
     /// Until this time, this nest raises the fencing tokens of all local birds whenever a member
     /// joins. Set when a local bird wins a name conflict, because the loser may have had a greater
     /// token that this nest doesn't know yet.
@@ -134,7 +134,7 @@ impl Fences {
         left: Vec<Snapshot>,
     ) {
         let until = now + config.aftermath;
-        self.lost.insert(instance.name.clone(), Lost { instance, left, until });
+        self.lost.insert(instance.name.clone(), EndedInstance { instance, left, until });
     }
 
     /// Stops reporting an earlier instance, because a later one has taken a greater token along.
@@ -162,7 +162,7 @@ impl Fences {
 
     /// Raises the fencing tokens of local birds if new members make that necessary. `merged` is
     /// true if some of them were already up, which means that a partition has healed.
-    pub(super) fn on_reunion(&mut self, io: &mut Io, instances: &mut Instances, merged: bool) {
+    pub(super) fn on_new_members(&mut self, io: &mut Io, instances: &mut Instances, merged: bool) {
         // Raise all local fencing tokens in two cases:
         //
         // - A partition has healed. Any of these birds may have had an instance with a greater
@@ -199,8 +199,9 @@ impl Fences {
         from: NestId,
         fence: Fence,
     ) {
-        // An instance that was handed over had ended before the one here began. So had one whose
-        // end is reported again.
+        // Tell the local instance only of a rival that may have run at the same time. Skip an
+        // instance that was handed over, because it had ended before the local one began. Also skip
+        // repeated reports of the same end.
         let is_news = !instances.was_accepted(name, from, fence)
             && self.heard_ends.insert(name, InstanceId(from, fence), io.now());
         self.ensure_fence_above(io, instances, name, fence);
@@ -264,8 +265,8 @@ impl Fences {
         }
     }
 
-    /// The tokens that a timestamp may not exceed yet. A name's next owner needs them, even if the
-    /// bird is asleep or gone.
+    /// The recorded tokens that may still be greater than a new timestamp. A name's next owner
+    /// needs them, even if the bird is asleep or gone.
     pub(super) fn floors(
         &self,
         io: &Io,
@@ -281,13 +282,15 @@ impl Fences {
         self.lost.keys()
     }
 
-    pub(super) fn lost_instance(&self, name: &BirdName) -> Option<&Lost> {
+    pub(super) fn lost_instance(&self, name: &BirdName) -> Option<&EndedInstance> {
         self.lost.get(name)
     }
 }
 
-/// The greatest token that any new timestamp exceeds, here and on the peers that hear from this
-/// nest. They ignore its timestamps while those are far ahead, as after a clock was set back.
+/// The greatest token that every new timestamp is certain to exceed, both here and on the peers.
+///
+/// Normally that is this nest's last timestamp. But peers ignore timestamps that are far ahead, as
+/// after this nest's clock was set back. Wall time is used then.
 fn passed(io: &Io) -> Fence {
     let (last, wall) = (io.last_stamp(), io.wall_time());
     let is_ignored = last.time() > wall + io.config.max_clock_skew;

@@ -1,4 +1,5 @@
-//! Passes each received frame to its topic. `birds/frames.rs` does so for the frames about birds.
+//! Passes each received frame to its component. `birds/frames.rs` does so for the frames about
+//! birds.
 
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;

@@ -11,7 +11,7 @@ use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
 use crate::{
@@ -75,7 +75,7 @@ impl Nest {
 
     /// The number of nests whose metadata this nest stores, including dead nests that it may still
     /// dial.
-    pub fn acquaintances(&self) -> usize {
+    pub fn known_nests(&self) -> usize {
         self.io.peers().roster.cards().count()
     }
 
@@ -161,7 +161,7 @@ impl Nest {
     /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
     /// while a member runs version 0.1.0, because placement then ignores species.
     pub fn lacks_species(&self) -> bool {
-        !self.io.view().supports(Newer::Eligibility)
+        !self.io.view().supports(Capability::Eligibility)
             && self.io.view().member(self.io.id()).is_some_and(|me| me.weight > 0)
             && self.birds.registry().species().any(|species| !self.io.me.species.contains(&species))
     }
@@ -192,7 +192,7 @@ impl Nest {
     /// counts as possibly taken if a peer has reported a running bird of that name, but the
     /// operation that started that bird hasn't arrived here yet.
     #[cfg(feature = "sim")]
-    pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
+    pub(crate) fn has_started_taken_name(&self, name: &BirdName) -> bool {
         let just_now =
             |record: crate::registry::Record| record.dot == self.birds.registry().last_dot();
         let mut listed = self.birds.parts().elsewhere.listed(name);
@@ -209,7 +209,7 @@ impl Nest {
 
     /// Lists every bird instance on this nest: its name, the registry operation that started the
     /// bird, and its fencing token. Includes instances that are hatching, ending, or about to move.
-    pub fn lives(&self) -> impl Iterator<Item = (&BirdName, Dot, crate::Fence)> {
+    pub fn instances(&self) -> impl Iterator<Item = (&BirdName, Dot, crate::Fence)> {
         self.birds.parts().instances.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
     }
 
@@ -234,7 +234,7 @@ impl Nest {
     }
 
     /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
-    pub fn open_questions(&self) -> (usize, usize) {
+    pub fn open_requests(&self) -> (usize, usize) {
         self.birds.parts().requests.open()
     }
 
@@ -297,8 +297,8 @@ impl Nest {
 
     /// True if this nest is leaving and no other nest can own its birds. The birds then stop
     /// without a hand-over.
-    pub fn leaves_nobody(&self) -> bool {
-        self.io.peers().leaves_nobody()
+    pub fn leaves_without_successor(&self) -> bool {
+        self.io.peers().leaves_without_successor()
     }
 
     /// The features that another nest has announced.

@@ -1,4 +1,4 @@
-//! What a topic needs from outside the nest: time, randomness, links, and the driver.
+//! What a component needs from outside the nest: time, randomness, links, and the driver.
 //!
 //! - `timers.rs`: the list of timers.
 //! - `peers.rs`, `hosts.rs`: what this nest knows about the nests of its flock.
@@ -32,7 +32,8 @@ use crate::nest::io::timers::{Timer, Timers};
 use crate::wire::{Frame, SystemClock};
 use crate::{Answer, Config, Effect, Event, Hlc, Me, NestId, NestState, ReqId, Rng, Time, View};
 
-/// The nest's side of the driver. It holds no state of any topic, and calls none.
+/// The time, timers, peers and effects that all components share. It holds no state of any
+/// component, and calls none.
 #[derive(Debug)]
 pub(crate) struct Io {
     pub(crate) me: Me,
@@ -173,7 +174,7 @@ impl Io {
             let peers: BTreeSet<NestId> = self.peers.linked().chain(self.view().others()).collect();
             self.send_to_all(peers, &Frame::SystemClock(clock));
         }
-        self.clocks.settle_dispute(self.now, &self.me.name, &mut self.effects);
+        self.clocks.evaluate_jump(self.now, &self.me.name, &mut self.effects);
     }
 
     /// Chooses up to `count` of these nests at random.

@@ -75,7 +75,7 @@ pub(crate) struct Departures {
     held_back: NestMap<NameSet>,
     /// True if a partition ended and birds may still run on both sides. Such birds move without a
     /// rate limit.
-    reunited: bool,
+    is_healing: bool,
     /// The earliest time at which the rate limit lets another bird leave this nest.
     next: Time,
     /// The destination of the last queued move. Destinations are served round-robin.
@@ -157,13 +157,13 @@ impl Departures {
     /// Lifts the rate limit on moves after a partition has healed. A bird that ran on both sides
     /// has two instances until one of them has moved.
     pub(super) const fn on_partition_ended(&mut self) {
-        self.reunited = true;
+        self.is_healing = true;
     }
 
     /// Restores the rate limit on moves once all local birds that had to move are gone. The limit
     /// is lifted when a partition heals.
     pub(super) fn note_away(&mut self, has_birds_to_move: bool) {
-        self.reunited &= has_birds_to_move;
+        self.is_healing &= has_birds_to_move;
     }
 
     /// When the rate limit lets the next queued bird move. The other limits need no timer: only an
@@ -207,13 +207,13 @@ impl Departures {
     /// Whether moves are throttled. They aren't while this nest leaves or withholds a species, or while
     /// birds may have two instances after a partition.
     fn may_delay_moves(&self, peers: &Peers) -> bool {
-        peers.state == NestState::Up && peers.withheld.is_empty() && !self.reunited
+        peers.state == NestState::Up && peers.withheld.is_empty() && !self.is_healing
     }
 
     fn move_reason(&self, peers: &Peers) -> MoveReason {
         match peers.state {
             NestState::Leaving => MoveReason::Leave,
-            _ if self.reunited => MoveReason::Heal,
+            _ if self.is_healing => MoveReason::Heal,
             _ => MoveReason::Rebalance,
         }
     }

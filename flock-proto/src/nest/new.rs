@@ -38,7 +38,7 @@ impl Nest {
 
         nest.gossip.write_card(&mut nest.io, &nest.balance);
         nest.seeds.dial_seeds(&mut nest.io);
-        nest.round();
+        nest.reconcile();
         nest
     }
 }

@@ -1,4 +1,4 @@
-//! What a nest does when an event concerns several topics. These are methods of
+//! What a nest does when an event concerns several components. These are methods of
 //! [`Nest`](crate::Nest). A file calls only files further down:
 //!
 //! - `leaving.rs`, `joining.rs`: this nest leaves, or comes up.

@@ -35,8 +35,8 @@ use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::batching::Lane;
 use crate::nest::requests::executed::ExecutedRequests;
-use crate::nest::requests::owner::{Asker, Key, Served};
-use crate::nest::requests::requester::Ask;
+use crate::nest::requests::owner::{IncomingRequest, Key, RequesterState};
+use crate::nest::requests::requester::OutgoingRequest;
 use crate::registry::Registry;
 use crate::wire::Response;
 use crate::{BirdName, NestId, ReqId, Time};
@@ -47,19 +47,19 @@ use crate::{BirdName, NestId, ReqId, Time};
 pub(crate) struct Requests {
     /// The seed from which the idempotency tokens of this nest's requests are computed.
     token_key: u64,
-    asks: RequestMap<Ask>,
-    ask_times: DeadlineQueue,
+    outgoing: RequestMap<OutgoingRequest>,
+    outgoing_deadlines: DeadlineQueue,
     lanes: NestMap<Lane>,
     /// The requests that this nest is working on. Usually there is only one for each name.
-    served: NameMap<LiteMap<Key, Box<Served>>>,
-    /// The number of requests in `served`.
-    serving: usize,
+    incoming: NameMap<LiteMap<Key, Box<IncomingRequest>>>,
+    /// The number of requests in `incoming`.
+    incoming_count: usize,
     /// Requests that are waiting for permission to execute, each with its bird's name. After a
     /// retry, the same request may be waiting on several nests. So each nest asks the request's
     /// sender first, and the sender lets only one of them execute it (`Claimed`).
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
-    askers: NestMap<Asker>,
+    requesters: NestMap<RequesterState>,
     pub(super) executed: ExecutedRequests,
     responses: NestMap<Vec<Response>>,
     /// Answers to local users, delayed until a second nest has stored the request's registry
@@ -75,7 +75,7 @@ pub(crate) struct Context<'a> {
     pub(super) io: &'a mut Io,
     pub(super) registry: &'a Registry,
     pub(super) replication: &'a mut Replication,
-    /// The names about which the next round decides.
+    /// The names that `reconcile` must check next.
     pub(super) dirty: &'a mut NameList,
 }
 
@@ -86,51 +86,55 @@ impl Requests {
 
     /// Whether this nest has no request to execute and no answer that waits to be sent.
     pub(super) fn is_idle(&self) -> bool {
-        self.served.is_empty() && self.held.is_empty()
+        self.incoming.is_empty() && self.held.is_empty()
     }
 
     /// Whether this nest is working on a request about this name.
     pub(super) fn concern(&self, name: &BirdName) -> bool {
-        self.served.contains_key(name)
+        self.incoming.contains_key(name)
     }
 
     pub(super) fn open(&self) -> (usize, usize) {
-        (self.asks.len(), self.serving)
+        (self.outgoing.len(), self.incoming_count)
     }
 
     /// How many answers are kept after they were sent, to repeat them if a late copy of the request
     /// arrives.
     pub(super) fn remembered(&self) -> usize {
-        self.askers.values().map(|asker| asker.answered.len()).sum()
+        self.requesters.values().map(|requester| requester.answered.len()).sum()
     }
 
     /// The bird names for which this nest is handling requests.
     pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
-        self.served.keys()
+        self.incoming.keys()
     }
 
     /// When the next request of a local user is repeated or times out.
     #[inline]
     pub(super) fn deadline(&self) -> Time {
-        self.ask_times.first().unwrap_or(Time::NEVER)
+        self.outgoing_deadlines.first().unwrap_or(Time::NEVER)
     }
 
-    pub(super) fn served(&self, name: &BirdName, key: Key) -> Option<&Served> {
-        self.served.get(name)?.get(&key).map(Box::as_ref)
+    pub(super) fn incoming(&self, name: &BirdName, key: Key) -> Option<&IncomingRequest> {
+        self.incoming.get(name)?.get(&key).map(Box::as_ref)
     }
 
-    pub(super) fn served_mut(&mut self, name: &BirdName, key: Key) -> Option<&mut Served> {
-        self.served.get_mut(name)?.get_mut(&key).map(Box::as_mut)
+    pub(super) fn incoming_mut(
+        &mut self,
+        name: &BirdName,
+        key: Key,
+    ) -> Option<&mut IncomingRequest> {
+        self.incoming.get_mut(name)?.get_mut(&key).map(Box::as_mut)
     }
 
-    pub(super) fn remove(&mut self, name: &BirdName, key: Key) -> Option<Served> {
+    pub(super) fn remove(&mut self, name: &BirdName, key: Key) -> Option<IncomingRequest> {
         self.claimed.remove(&key);
-        let all = self.served.get_mut(name)?;
-        let served = all.remove(&key)?;
+        let all = self.incoming.get_mut(name)?;
+        let incoming = all.remove(&key)?;
         if all.is_empty() {
-            self.served.remove(name);
+            self.incoming.remove(name);
         }
-        self.serving -= 1;
-        Some(*served)
+        self.incoming_count -= 1;
+        Some(*incoming)
     }
 }

@@ -16,7 +16,8 @@ impl Nest {
             return Time::NEVER;
         }
         if self.birds.parts().agreement.has_unchecked() {
-            // The last round has left work, so that inputs get a turn between its batches.
+            // `reconcile` scans newly owned names in batches, so that it doesn't block other
+            // inputs. The next batch is due at once.
             return self.io.now();
         }
         let mut earliest = Time::NEVER;
@@ -58,7 +59,7 @@ impl Nest {
             | Timer::Introduction
             | Timer::Join
             | Timer::Leave => self.io.timers.get(timer),
-            // These follow from the state of a topic, so they can't be out of date.
+            // These follow from the state of a component, so they can't be out of date.
             Timer::Swim => self.io.peers().swim.deadline(),
             Timer::Requests => birds.requests.deadline(),
             Timer::CoolDown => self.balance.share_at(self.io.peers(), &self.io.config),
@@ -84,7 +85,7 @@ impl Nest {
             Timer::NameRetry => self.seeds.ask_for_name(&mut self.io),
             Timer::Seeds => self.seeds.retry_seeds(&mut self.io),
             Timer::Requests => self.birds.repeat_requests(&mut self.io),
-            // The round follows every tick, and its steps compare the time themselves.
+            // `reconcile` runs after every tick, and its steps compare the time themselves.
             Timer::Refresh
             | Timer::RingChange
             | Timer::Introduction
@@ -115,7 +116,7 @@ impl Nest {
             self.io.now() + self.io.config.redial_every + Duration::from_micros(jitter),
         );
         self.seeds.dial_missing(&mut self.io);
-        self.announce_to_strangers();
+        self.announce_to_unknown_peers();
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.io.notify_suspects(|_| true);
         self.birds.drop_late(&self.io);
@@ -123,6 +124,6 @@ impl Nest {
         self.repeat_over_relays();
         self.judge_peers_without_profile();
         self.send_held_to_joiners();
-        self.birds.forget_aftermath(&self.io);
+        self.birds.expire_temporary_state(&self.io);
     }
 }

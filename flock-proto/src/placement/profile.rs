@@ -6,16 +6,16 @@
 //! 1. Add the nest's property to `Hosting`, to `Profile` and, as an `Option`,
 //!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
 //!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does.
-//! 2. Add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs`
-//!    spells it into the bytes of `Arguments`. `Arguments::with_store` and a durable bird's row
-//!    rebuild those, so they must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know
-//!    the bird's name. For a rule about names, derive a need where the record is written
-//!    (`nest/birds/starts.rs` and `nest/birds/first_call.rs`).
+//! 2. Add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs` encodes it in the
+//!    bytes of `Arguments`. `Arguments::with_store` and a durable bird's row rebuild those, so they
+//!    must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know the bird's name. For a
+//!    rule about names, derive a need where the record is written (`nest/birds/starts.rs` and
+//!    `nest/birds/first_call.rs`).
 //! 3. In `eligibility.rs`, add the property to `differ`, and the need to the shortcut in
 //!    `Placement::runner`. Otherwise the ring alone picks the owner, which then can't run the bird.
 //! 4. Add the property to `Profile::hash_into`, for views in which all members support it. Views
 //!    with equal fingerprints must place all birds alike.
-//! 5. Released nests take an unknown need for a label that no nest has. Add a `Newer`, and its
+//! 5. Released nests treat an unknown need as a label that no nest has. Add a `Capability`, and its
 //!    bit to `Features::OURS` (`base/features.rs`). Refuse such starts beside older nests, as
 //!    `nest/requests/requester.rs` and `nest/birds/starts.rs` do for labels.
 
@@ -76,7 +76,7 @@ impl Profile {
     }
 
     /// Whether the nest runs this species without a store.
-    pub(crate) fn is_plain(&self, species: SpeciesId) -> bool {
+    pub(crate) fn is_non_durable(&self, species: SpeciesId) -> bool {
         self.species.contains(&species) && !self.is_durable(species)
     }
 

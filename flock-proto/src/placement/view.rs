@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::placement::eligibility::{Builds, Placement, agreed_rule};
 use crate::placement::profile::{Needs, Profile};
 use crate::{BuildId, Features, Fingerprint, NestId, NestName, Ring, SpeciesId};
@@ -162,8 +162,10 @@ impl View {
 
     /// Whether all members support something that older releases lack.
     #[inline]
-    pub(crate) fn supports(&self, newer: Newer) -> bool {
-        newer.feature().map_or_else(|| self.has_profiles(), |feature| self.features().has(feature))
+    pub(crate) fn supports(&self, capability: Capability) -> bool {
+        capability
+            .feature()
+            .map_or_else(|| self.has_profiles(), |feature| self.features().has(feature))
     }
 
     /// Whether placement depends only on a name's hash. True if all nests can run the same birds,

@@ -63,9 +63,12 @@ impl<Name> Change<Name> {
 pub struct Changes<'a>(VecDeque<Change<Cow<'a, str>>>);
 
 impl Changes<'_> {
-    /// Finds the removals that have found no record, because the batch had overwritten or removed
-    /// it before. They name the bird's start. The bird may have been restored in between, so a stop
-    /// outranks any other cause.
+    /// Fills in the cause for birds that the batch has ended, if the cause is still missing.
+    ///
+    /// A removal finds no record if an earlier operation of the batch has overwritten or removed
+    /// that record. But it also lists the bird's start operation, so it can be matched by that. A
+    /// bird may have been restored and removed again, so a stop takes precedence over any other
+    /// cause.
     pub(super) fn find_causes<'a>(&mut self, batch: impl Iterator<Item = Item<'a>>) {
         let is_open = |change: &&mut Change<_>| {
             change.after.is_none() && change.cause != Some(Cause::Stopped)
@@ -113,7 +116,7 @@ pub(super) struct Touch {
     only: Option<(Dot, bool)>,
     /// Set if the name had a record before, or if several operations of the batch affected it.
     /// Boxed to save memory, because it is `None` for most names in a large batch.
-    past: Option<Box<Past>>,
+    past: Option<Box<NameHistory>>,
 }
 
 impl Touch {
@@ -125,8 +128,8 @@ impl Touch {
 
 /// A name's state before a batch of operations, and how the batch changed it.
 #[derive(Debug, Default)]
-struct Past {
-    /// The result of [`Registry::lives`] for this name before the batch.
+struct NameHistory {
+    /// The result of [`Registry::births`] for this name before the batch.
     before: Vec<(Dot, bool)>,
     /// What the batch did to the record of the name's previous bird.
     end: RecordEvent,
@@ -156,26 +159,26 @@ impl Registry {
         &self,
         hash: u64,
         name: Cow<'a, str>,
-        life: (Dot, bool),
+        birth_and_halt: (Dot, bool),
         what: RecordEvent,
         touched: &mut Touched<'a>,
     ) {
         let touch = match touched.entry(name) {
             indexmap::map::Entry::Occupied(touch) => touch.into_mut(),
             indexmap::map::Entry::Vacant(name) => {
-                let before = self.lives(hash, name.key());
+                let before = self.births(hash, name.key());
                 if before.is_empty() && what == RecordEvent::Added {
-                    name.insert(Touch { hash, only: Some(life), past: None });
+                    name.insert(Touch { hash, only: Some(birth_and_halt), past: None });
                     return;
                 }
-                let past = Some(Box::new(Past { before, ..Past::default() }));
+                let past = Some(Box::new(NameHistory { before, ..NameHistory::default() }));
                 name.insert(Touch { hash, only: None, past })
             }
         };
         let past = touch.past.get_or_insert_default();
-        let was_winner = past.before.first().is_some_and(|(birth, _)| *birth == life.0);
+        let was_winner = past.before.first().is_some_and(|(birth, _)| *birth == birth_and_halt.0);
         match what {
-            RecordEvent::Won(loser) => past.won = Some((life.0, loser)),
+            RecordEvent::Won(loser) => past.won = Some((birth_and_halt.0, loser)),
             RecordEvent::Added => {}
             // If the record was both removed and overwritten, the removal is reported.
             _ if was_winner && !matches!(past.end, RecordEvent::Removed(_)) => past.end = what,
@@ -196,12 +199,12 @@ impl Registry {
             // The batch only added a new bird. That is the most frequent case, and needs no lookup.
             return Change { after: touch.only, ..change };
         };
-        let &Past { ref before, end, won } = &**past;
-        let after = self.lives(touch.hash, &change.name);
+        let &NameHistory { ref before, end, won } = &**past;
+        let after = self.births(touch.hash, &change.name);
         (change.before, change.after) = (before.first().copied(), after.first().copied());
         change.conflict = won;
         let is_in =
-            |lives: &[(Dot, bool)], life: Dot| lives.iter().any(|(birth, _)| *birth == life);
+            |births: &[(Dot, bool)], wanted: Dot| births.iter().any(|(birth, _)| *birth == wanted);
         if let Some((old, _)) = change.before
             && !is_in(&after, old)
         {
@@ -223,17 +226,17 @@ impl Registry {
 
     /// Returns the start operation and grounded flag of each bird with a record of this name,
     /// greatest timestamp first. There can be several birds after concurrent starts.
-    fn lives(&self, hash: u64, name: &str) -> Vec<(Dot, bool)> {
+    fn births(&self, hash: u64, name: &str) -> Vec<(Dot, bool)> {
         let mut siblings: Vec<_> = self.live.siblings(hash, name).collect();
         siblings.sort_by_key(|entry| std::cmp::Reverse((entry.hlc, entry.dot)));
-        let mut lives = Vec::new();
-        for (birth, grounded) in siblings.iter().map(Entry::life) {
-            if !lives.iter().any(|(other, _)| *other == birth) {
+        let mut births = Vec::new();
+        for (birth, grounded) in siblings.iter().map(Entry::birth_and_halt) {
+            if !births.iter().any(|(other, _)| *other == birth) {
                 let is_stopping =
                     siblings.iter().any(|sibling| sibling.birth == birth && sibling.is_stopping());
-                lives.push((birth, grounded || is_stopping));
+                births.push((birth, grounded || is_stopping));
             }
         }
-        lives
+        births
     }
 }

@@ -54,7 +54,7 @@ const ADD: u8 = 1;
 /// removed.
 const REMOVE: u8 = 2;
 /// A record that is sent without the operation that wrote it.
-const SLOT: u8 = 3;
+const RECORD: u8 = 3;
 /// A tombstone. The sender received a record's removal or replacement, but not yet the
 /// record. Contains only the record's ID.
 const SEEN: u8 = 4;
@@ -77,7 +77,7 @@ const FOLLOWS: u8 = 0b0100_0000;
 /// Flag of a hash range: digests of its subranges follow, not records. Same bit as `HAS_COVERS`,
 /// which hash ranges don't use.
 const IN_PARTS: u8 = 0b0000_1000;
-pub(super) const IS_ANEW: u8 = 0b1000_0000;
+pub(super) const IS_COPY: u8 = 0b1000_0000;
 
 /// The greatest valid sequence number. Low enough that adding to a sequence number can't overflow.
 pub(super) const MAX_SEQ: u64 = 1 << 62;
@@ -116,8 +116,8 @@ pub enum DecodeError {
     Misplaced,
 }
 
-/// A record as it is encoded, with the spellings of `older.rs`. It borrows its data from the
-/// registry's memory, a received message, or the caller.
+/// A record as it is encoded, with newer fields in the encodings of `older.rs`. It borrows its data
+/// from the registry's memory, a received message, or the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
     pub(super) dot: Dot,
@@ -127,8 +127,8 @@ pub(super) struct Entry<'a> {
     pub(super) token: u64,
     pub(super) grounded: Option<(&'a str, u32)>,
     /// Whether this record is a copy of a dead nest's record: see
-    /// [`Record::anew`](crate::Record::anew).
-    pub(super) anew: bool,
+    /// [`Record::is_copy`](crate::Record::is_copy).
+    pub(super) is_copy: bool,
     /// The bird's name. If the record comes from a peer's message, [`Entry::check`] must validate
     /// the name first.
     pub(super) name: &'a str,
@@ -198,7 +198,7 @@ impl Removal {
 
 impl Entry<'_> {
     /// Returns the operation that started the bird, and whether the bird is grounded.
-    pub(super) const fn life(&self) -> (Dot, bool) {
+    pub(super) const fn birth_and_halt(&self) -> (Dot, bool) {
         (self.birth, self.grounded.is_some())
     }
 
@@ -296,8 +296,8 @@ impl Writer {
         }
     }
 
-    pub(super) fn slot(&mut self, entry: &Entry<'_>) {
-        self.head(SLOT | flags(entry), entry.dot, &[]);
+    pub(super) fn record(&mut self, entry: &Entry<'_>) {
+        self.head(RECORD | flags(entry), entry.dot, &[]);
         self.entry(entry);
     }
 
@@ -408,7 +408,7 @@ impl Table {
 pub(super) fn flags(entry: &Entry<'_>) -> u8 {
     let birth = if entry.birth == entry.dot { 0 } else { HAS_BIRTH };
     let grounded = if entry.grounded.is_some() { IS_GROUNDED } else { 0 };
-    birth | grounded | if entry.anew { IS_ANEW } else { 0 }
+    birth | grounded | if entry.is_copy { IS_COPY } else { 0 }
 }
 
 pub(super) fn put(out: &mut Vec<u8>, mut number: u64) {

@@ -47,7 +47,7 @@ pub enum Compared {
     /// peer had when the comparison began. Contains the changed names.
     Done(Vec<Change>),
     /// The message is outdated, or doesn't belong to the current comparison. Nothing changed.
-    Stray,
+    Ignored,
     /// The message can't be decoded. Nothing changed.
     Bad(DecodeError),
 }
@@ -102,8 +102,9 @@ impl Comparison {
         self.vector.has_seen(dot) || self.dead.contains(&dot)
     }
 
-    /// Whether this record must go if the peer lacks it. The peer can't take a retired nest's record, so a
-    /// repair that kept it would never end.
+    /// Whether this record must go if the peer lacks it. In a repair, that includes the records of
+    /// retired nests. The peer rejects those, so the registries would differ for ever if this nest
+    /// kept them.
     fn removes(&self, dot: Dot) -> bool {
         self.knew(dot) || (self.repair && self.vector.is_retired(dot.origin))
     }
@@ -155,27 +156,27 @@ impl Registry {
 
     /// Handles a peer's message with digests or records of hash ranges. A message with an
     /// [`Opening`] starts a comparison, unless one is already running.
-    pub fn compare(&mut self, peer: NestId, told: &Ranges) -> Compared {
-        let blob = match Blob::parse(&told.items) {
+    pub fn compare(&mut self, peer: NestId, message: &Ranges) -> Compared {
+        let blob = match Blob::parse(&message.items) {
             Ok(blob) => blob,
             Err(error) => return Compared::Bad(error),
         };
-        if let Err(error) = self.check_told(told, &blob) {
+        if let Err(error) = self.check_message(message, &blob) {
             return Compared::Bad(error);
         }
         let known = self.vector_digest();
         let fits = |comparison: &Comparison| {
             // A repair continues only while the nests' version vectors are equal. Otherwise a
             // difference may be due to an operation that only one of them has.
-            let comparable = !comparison.repair || told.known == known;
-            comparison.peer == peer && told.revision >= comparison.revision && comparable
+            let comparable = !comparison.repair || message.known == known;
+            comparison.peer == peer && message.revision >= comparison.revision && comparable
         };
-        let mut comparison = match (self.comparison.take(), &told.opening) {
-            (None, Some(opening)) => begin(peer, told.revision, opening, &blob),
+        let mut comparison = match (self.comparison.take(), &message.opening) {
+            (None, Some(opening)) => begin(peer, message.revision, opening, &blob),
             (Some(comparison), None) if fits(&comparison) => comparison,
             (other, _) => {
                 self.comparison = other;
-                return Compared::Stray;
+                return Compared::Ignored;
             }
         };
         let (mut touched, mut items) = (Touched::default(), blob.items);
@@ -196,13 +197,13 @@ impl Registry {
             self.finish_comparison(&comparison);
             return Compared::Done(self.finish(touched).collect());
         }
-        let wanted = if told.number != comparison.number {
+        let wanted = if message.number != comparison.number {
             // This message answers an older request. A newer request was already sent.
             None
-        } else if told.last {
+        } else if message.last {
             Some(self.next_request(&mut comparison, 0))
         } else {
-            let from = told.upto.checked_add(1);
+            let from = message.upto.checked_add(1);
             let from = from.filter(|&from| comparison.open.range(from..).next().is_some());
             from.map(|from| self.next_request(&mut comparison, from))
         };
@@ -289,7 +290,7 @@ impl Registry {
         let (mut theirs, mut held) = (Vec::new(), BTreeSet::new());
         for item in inside.flatten() {
             match item {
-                Item::Slot(entry) => theirs.push(entry),
+                Item::Record(entry) => theirs.push(entry),
                 Item::Have(dot) => _ = held.insert(dot),
                 _ => break,
             }
@@ -334,8 +335,8 @@ impl Registry {
     }
 
     /// Validates the whole message before anything is applied.
-    fn check_told(&self, told: &Ranges, blob: &Blob<'_>) -> Result<(), DecodeError> {
-        if let Some(Opening { vector, .. }) = &told.opening {
+    fn check_message(&self, message: &Ranges, blob: &Blob<'_>) -> Result<(), DecodeError> {
+        if let Some(Opening { vector, .. }) = &message.opening {
             if vector.seq(self.me) > self.last_dot().seq {
                 return Err(DecodeError::Forged);
             }
@@ -351,11 +352,11 @@ impl Registry {
                     within = Some((first..=last, in_parts))
                 }
                 (Item::Sum(_), Some((_, true))) => {}
-                (Item::Seen(dot), None) if told.opening.is_some() => {
+                (Item::Seen(dot), None) if message.opening.is_some() => {
                     self.check_own(dot)?;
                 }
                 (Item::Have(dot), Some((_, false))) => self.check_own(dot)?,
-                (Item::Slot(entry), Some((range, false))) => {
+                (Item::Record(entry), Some((range, false))) => {
                     entry.check()?;
                     self.check_own(entry.dot)?;
                     if !range.contains(&entry.hash()) {

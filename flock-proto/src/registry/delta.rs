@@ -155,7 +155,7 @@ impl Registry {
                 Item::Op { dot, hash, covers, op } if !self.covers(dot) => {
                     self.apply(dot, hash, covers, op, &mut touched);
                 }
-                Item::Slot(entry) => self.put_peers(&entry, &mut touched),
+                Item::Record(entry) => self.put_peers(&entry, &mut touched),
                 _ => {}
             }
         }
@@ -188,7 +188,7 @@ impl Registry {
                         entry.check()?;
                     }
                 }
-                Item::Slot(entry) => {
+                Item::Record(entry) => {
                     hashes.push(entry.hash());
                     self.check_own(entry.dot)?;
                     entry.check()?;
@@ -266,7 +266,7 @@ impl Registry {
             let sent = sent.get(&dot.origin).copied().unwrap_or(0);
             sent.max(after(dot.origin).unwrap_or(0)) >= dot.seq
         };
-        self.encode_heirs(&mut dead, knows, &mut blob);
+        self.encode_successors(&mut dead, knows, &mut blob);
         Some(Delta(blob.finish(if more { MORE } else { 0 }).into()))
     }
 
@@ -286,10 +286,15 @@ impl Registry {
     /// Example: nest A starts a bird, and nest B overwrites the record. A delta of only A's
     /// operations contains the start, but no record. Without B's record, the receiver would treat
     /// the bird as removed until B's operation arrives.
-    fn encode_heirs(&self, dead: &mut Vec<u64>, knows: impl Fn(Dot) -> bool, blob: &mut Writer) {
+    fn encode_successors(
+        &self,
+        dead: &mut Vec<u64>,
+        knows: impl Fn(Dot) -> bool,
+        blob: &mut Writer,
+    ) {
         dead.sort_unstable();
         dead.dedup();
-        let heirs = dead.iter().flat_map(|&hash| self.live.group(hash));
-        heirs.filter(|entry| !knows(entry.dot)).for_each(|entry| blob.slot(&entry));
+        let successors = dead.iter().flat_map(|&hash| self.live.group(hash));
+        successors.filter(|entry| !knows(entry.dot)).for_each(|entry| blob.record(&entry));
     }
 }

@@ -311,7 +311,7 @@ mod tests {
                 species: SpeciesId(seq % 3),
                 token: 2,
                 grounded: None,
-                anew: false,
+                is_copy: false,
                 name: &format!("bird-{seq}"),
                 args: b"args",
             };

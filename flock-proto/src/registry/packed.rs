@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use slab::Slab;
 
 use crate::registry::DecodeError;
-use crate::registry::codec::{Entry, HAS_BIRTH, IS_ANEW, Reader, flags, put, put_details};
+use crate::registry::codec::{Entry, HAS_BIRTH, IS_COPY, Reader, flags, put, put_details};
 use crate::registry::digest::{Sum, digest};
 use crate::{Dot, Hlc, NestId, SpeciesId};
 
@@ -77,8 +77,8 @@ impl Tables {
             Dot { origin: NestId(record.u64()?), seq: record.varint()? }
         };
         let (grounded, name, args) = record.details(flags)?;
-        let anew = flags & IS_ANEW != 0;
-        Ok(Entry { dot, birth, hlc, species, token, grounded, anew, name, args })
+        let is_copy = flags & IS_COPY != 0;
+        Ok(Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args })
     }
 
     fn dot(&self, record: &mut Reader<'_>) -> Result<Dot, DecodeError> {
@@ -153,7 +153,7 @@ mod tests {
                     species: SpeciesId(1002),
                     token: u64::MAX,
                     grounded,
-                    anew: grounded.is_none(),
+                    is_copy: grounded.is_none(),
                     name: "robin",
                     args: b"args",
                 };

@@ -68,7 +68,7 @@ impl Registry {
         self.dead.iter().for_each(|&dot| blob.seen(dot));
         self.write_parts(&(0..=u64::MAX), &mut blob);
         let opening = Opening { vector: self.vector().clone(), repair, wanted };
-        Ranges { opening: Some(opening), last: true, ..self.told(0, blob) }
+        Ranges { opening: Some(opening), last: true, ..self.message(0, blob) }
     }
 
     /// Answers a peer's request with one or more messages, up to the configured
@@ -82,7 +82,7 @@ impl Registry {
         let mut answer = Answer {
             registry: self,
             number: wanted.number,
-            told: Vec::new(),
+            messages: Vec::new(),
             blob: Writer::default(),
             upto: 0,
         };
@@ -111,7 +111,7 @@ impl Registry {
         Ok(answer.finish())
     }
 
-    fn told(&self, number: u64, blob: Writer) -> Ranges {
+    fn message(&self, number: u64, blob: Writer) -> Ranges {
         Ranges {
             revision: self.revision,
             known: self.vector_digest(),
@@ -135,7 +135,7 @@ impl Registry {
 struct Answer<'a> {
     registry: &'a Registry,
     number: u64,
-    told: Vec<Ranges>,
+    messages: Vec<Ranges>,
     blob: Writer,
     /// The last hash that the answer covers so far.
     upto: u64,
@@ -177,7 +177,7 @@ impl Answer<'_> {
             if has.binary_search(&entry.dot).is_ok() {
                 self.blob.have(entry.dot);
             } else {
-                self.blob.slot(&entry);
+                self.blob.record(&entry);
             }
         }
         self.upto = *range.end();
@@ -195,20 +195,20 @@ impl Answer<'_> {
         if !self.is_full() {
             return true;
         }
-        if (self.told.len() + 2) * config.message_bytes > config.window_bytes {
+        if (self.messages.len() + 2) * config.message_bytes > config.window_bytes {
             return false;
         }
         let blob = std::mem::take(&mut self.blob);
-        self.told.push(self.registry.told(self.number, blob));
+        self.messages.push(self.registry.message(self.number, blob));
         true
     }
 
     fn finish(mut self) -> Vec<Ranges> {
-        self.told.push(Ranges { last: true, ..self.registry.told(self.number, self.blob) });
-        for told in &mut self.told {
-            told.upto = self.upto;
+        self.messages.push(Ranges { last: true, ..self.registry.message(self.number, self.blob) });
+        for message in &mut self.messages {
+            message.upto = self.upto;
         }
-        self.told
+        self.messages
     }
 }
 

@@ -68,7 +68,7 @@ pub struct Record {
     /// Whether this record is a copy of the bird's original record. Nests make such copies to
     /// settle a conflict, and to drop a dead nest from the version vectors. A concurrent removal of
     /// the original also removes the copy.
-    pub anew: bool,
+    pub is_copy: bool,
 }
 
 /// What has started a bird.
@@ -109,7 +109,7 @@ impl Record {
     /// False for a record that has restored or revived its bird. Such a record and its copies must
     /// survive an earlier removal of the original.
     pub(super) fn is_original_or_copy(&self) -> bool {
-        self.anew || self.dot == self.birth
+        self.is_copy || self.dot == self.birth
     }
 
     pub(crate) const fn is_stopping(&self) -> bool {
@@ -117,7 +117,7 @@ impl Record {
     }
 
     pub(super) fn entry(&self) -> Entry<'_> {
-        let Self { dot, birth, hlc, ref name, species, ref args, started_by, ref halt, anew } =
+        let Self { dot, birth, hlc, ref name, species, ref args, started_by, ref halt, is_copy } =
             *self;
         let (token, grounded) = (started_by.encoded(), halt.as_ref().map(Halt::encoded));
         Entry {
@@ -127,7 +127,7 @@ impl Record {
             species,
             token,
             grounded,
-            anew,
+            is_copy,
             name: name.as_str(),
             args: args.encoded(),
         }
@@ -136,7 +136,7 @@ impl Record {
 
 impl From<Entry<'_>> for Record {
     fn from(entry: Entry<'_>) -> Self {
-        let Entry { dot, birth, hlc, species, token, grounded, anew, name, args } = entry;
+        let Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args } = entry;
         Self {
             dot,
             birth,
@@ -150,7 +150,7 @@ impl From<Entry<'_>> for Record {
                 StartedBy::Request(token)
             },
             halt: grounded.map(Halt::from_encoded),
-            anew,
+            is_copy,
         }
     }
 }
@@ -223,7 +223,7 @@ mod tests {
             species: SpeciesId(1),
             token,
             grounded,
-            anew: false,
+            is_copy: false,
             name: "robin",
             args: b"",
         };

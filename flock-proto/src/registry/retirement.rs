@@ -19,10 +19,11 @@ use crate::registry::delta::Logged;
 use crate::registry::{Change, Registry};
 use crate::{BirdName, Cause, Dot, NestId};
 
-/// A rewritten record, queued for `remove_outdone`. It must be removed if another nest concurrently
-/// removed the record that it replaced. `removal` is `None` until such a removal is found.
+/// A rewritten record, queued for `remove_racing_rewrites`. It must be removed if another nest
+/// concurrently removed the record that it replaced. `removal` is `None` until such a removal is
+/// found.
 #[derive(Clone, Debug)]
-pub(super) struct Outdone {
+pub(super) struct RacingRewrite {
     name: BirdName,
     dot: Dot,
     birth: Dot,
@@ -30,11 +31,11 @@ pub(super) struct Outdone {
     removal: Option<Removal>,
 }
 
-impl Outdone {
+impl RacingRewrite {
     /// Returns `None` for the records that no concurrent removal affects: an original, and the mark
     /// of a stop, which that stop removes itself.
     fn of(entry: &Entry<'_>, removal: Option<Removal>) -> Option<Self> {
-        let &Entry { dot, birth, anew: is_copy, .. } = entry;
+        let &Entry { dot, birth, is_copy, .. } = entry;
         let is_rewritten = is_copy || (dot != birth && !entry.is_stopping());
         let name = || BirdName::trusted(entry.name);
         is_rewritten.then(|| Self { name: name(), dot, birth, is_copy, removal })
@@ -80,14 +81,15 @@ impl Registry {
     pub fn rewrite(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let record = self.siblings(name).into_iter().find(|record| record.dot == dot)?;
         let entry =
-            Entry { dot: self.next_dot(), anew: record.is_original_or_copy(), ..record.entry() };
+            Entry { dot: self.next_dot(), is_copy: record.is_original_or_copy(), ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 
     /// Adds a record that a peer holds, and has sent without its operation.
     ///
     /// A record by a nest that is retired here can't be added. But it may have replaced the name's
-    /// last record, which this nest has just given up. The bird then lives on in a copy.
+    /// last record, which this nest has just removed. In that case, this nest writes a copy under
+    /// its own ID, so that the bird isn't lost.
     pub(super) fn put_peers<'a>(&mut self, entry: &Entry<'a>, touched: &mut Touched<'a>) {
         let hash = entry.hash();
         if !self.vector.is_retired(entry.dot.origin) {
@@ -96,8 +98,8 @@ impl Registry {
         } else if touched.get(entry.name).is_some_and(Touch::had_bird)
             && self.live.siblings(hash, entry.name).next().is_none()
         {
-            let anew = entry.anew || entry.dot == entry.birth;
-            let copy = Entry { dot: self.next_dot(), anew, ..*entry };
+            let is_copy = entry.is_copy || entry.dot == entry.birth;
+            let copy = Entry { dot: self.next_dot(), is_copy, ..*entry };
             self.apply(copy.dot, hash, Vec::new(), Op::Add(copy), touched);
         }
     }
@@ -118,38 +120,40 @@ impl Registry {
     }
 
     /// Called when the records in `covers` are removed. Queues any other records of the same birds
-    /// for `remove_outdone`. Such a record exists if one nest rewrote a record while another nest
-    /// removed it.
-    pub(super) fn note_outdone(&mut self, hash: u64, covers: &[Dot], removal: Removal) {
+    /// for `remove_racing_rewrites`. Such a record exists if one nest rewrote a record while
+    /// another nest removed it.
+    pub(super) fn note_racing_rewrites(&mut self, hash: u64, covers: &[Dot], removal: Removal) {
         let left = self.live.group(hash).filter(|entry| covers.contains(&entry.birth));
-        self.outdone.extend(left.filter_map(|entry| Outdone::of(&entry, Some(removal))));
+        self.racing_rewrites
+            .extend(left.filter_map(|entry| RacingRewrite::of(&entry, Some(removal))));
     }
 
     /// Handles a rewritten record that arrives when its bird has no record any more. The bird may
-    /// have been stopped concurrently, so the record is queued for `remove_outdone` to check.
+    /// have been stopped concurrently, so the record is queued for `remove_racing_rewrites` to
+    /// check.
     pub(super) fn note_late(&mut self, hash: u64, entry: &Entry<'_>) {
         if entry.dot != entry.birth
             && self.covers(entry.birth)
             && !self.live.group(hash).any(|other| other.birth == entry.birth)
         {
-            self.outdone.extend(Outdone::of(entry, None));
+            self.racing_rewrites.extend(RacingRewrite::of(entry, None));
         }
     }
 
     /// Resolves a race: one nest rewrote a record while another nest removed it. Removes the new
     /// record too, because it would keep a stopped bird alive.
-    pub fn remove_outdone(&mut self) -> Vec<Change> {
-        if self.outdone.is_empty() {
+    pub fn remove_racing_rewrites(&mut self) -> Vec<Change> {
+        if self.racing_rewrites.is_empty() {
             return Vec::new();
         }
-        let mut outdone = std::mem::take(&mut self.outdone);
-        self.find_removals(&mut outdone);
+        let mut racing_rewrites = std::mem::take(&mut self.racing_rewrites);
+        self.find_removals(&mut racing_rewrites);
         let mut changes = Vec::new();
-        for late in outdone {
+        for late in racing_rewrites {
             let Some(removal) = late.removal.filter(|removal| late.yields_to(*removal)) else {
                 continue;
             };
-            let Outdone { name, dot, birth, .. } = late;
+            let RacingRewrite { name, dot, birth, .. } = late;
             if !self.siblings(&name).iter().any(|record| record.dot == dot) {
                 continue;
             }
@@ -158,11 +162,12 @@ impl Registry {
         changes
     }
 
-    /// For each record in `outdone`, searches the log for a removal of its bird. Usually there is
-    /// none: the earlier record is gone only because this one replaced it.
-    fn find_removals(&self, outdone: &mut [Outdone]) {
-        let late = outdone.iter_mut().filter(|outdone| outdone.removal.is_none());
-        let mut late: BTreeMap<Dot, &mut Outdone> = late.map(|late| (late.birth, late)).collect();
+    /// For each record in `racing_rewrites`, searches the log for a removal of its bird. Usually
+    /// there is none: the earlier record is gone only because this one replaced it.
+    fn find_removals(&self, racing_rewrites: &mut [RacingRewrite]) {
+        let late = racing_rewrites.iter_mut().filter(|rewrite| rewrite.removal.is_none());
+        let mut late: BTreeMap<Dot, &mut RacingRewrite> =
+            late.map(|late| (late.birth, late)).collect();
         if late.is_empty() {
             return;
         }
@@ -179,7 +184,7 @@ impl Registry {
     /// Reissues removals under this nest's ID on behalf of the dead nests `origins`. This covers
     /// each logged operation in which they removed or replaced another nest's record. A nest
     /// that is cut off may lack the original operations, and can't get them once they are pruned.
-    pub fn remove_anew(&mut self, origins: &[NestId]) {
+    pub fn reissue_removals(&mut self, origins: &[NestId]) {
         let logged = self.log.iter().filter(|logged| origins.contains(&logged.dot.origin));
         for Logged { hash, mut covers, removal, .. } in logged.cloned().collect::<Vec<_>>() {
             covers.retain(|dot| !origins.contains(&dot.origin));

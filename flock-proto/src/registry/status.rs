@@ -10,7 +10,7 @@ use crate::{Dot, NestId};
 
 /// How a peer's registry compares with this nest's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum SyncState {
     /// Both nests have the same operations and records.
     Equal,
     /// The peer lacks operations that this nest has.
@@ -55,16 +55,16 @@ const FINALS: u8 = 8;
 impl Registry {
     /// Compares a peer's registry with this nest's. Returns `None` if that needs the peer's version
     /// vector, but `peer.vector` is omitted.
-    pub fn standing(&self, peer: &Status) -> Option<Standing> {
+    pub fn sync_state(&self, peer: &Status) -> Option<SyncState> {
         if peer.known == self.vector_digest() {
             let is_equal = peer.digest == self.digest();
-            return Some(if is_equal { Standing::Equal } else { Standing::Diverged });
+            return Some(if is_equal { SyncState::Equal } else { SyncState::Diverged });
         }
         let vector = peer.vector.as_ref()?;
         Some(match (self.vector().covers_all(vector), vector.covers_all(self.vector())) {
-            (true, _) => Standing::PeerLacks,
-            (false, true) => Standing::WeLack,
-            (false, false) => Standing::BothLack,
+            (true, _) => SyncState::PeerLacks,
+            (false, true) => SyncState::WeLack,
+            (false, false) => SyncState::BothLack,
         })
     }
 }

@@ -124,9 +124,10 @@ impl Vector {
 
     /// The horizon for pruning `last` and smaller IDs. Normally it is `last`.
     ///
-    /// In the digest, a horizon looks like a nest with one operation, and older releases need the
-    /// same digest. If `last` is such a nest, the horizon lies just above it. Otherwise the digest
-    /// could stay the same, and no peer would notice the pruning.
+    /// The digest hashes the horizon like a nest with one operation, and that can't change, because
+    /// older releases must compute the same digest. So if `last` has issued exactly one operation,
+    /// the horizon is `last + 1`. Otherwise the digest could stay the same, and no peer would
+    /// notice the pruning.
     pub(crate) fn horizon_for(&self, last: NestId) -> NestId {
         NestId(last.0.saturating_add(u64::from(self.seq(last) == 1)))
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::sim::check::Made;
+use crate::sim::check::OpenCall;
 use crate::sim::host::{CallEnd, Envelope, Later, State, Waiting};
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::world::{SPECIES, World};
@@ -24,10 +24,10 @@ impl World {
     pub fn call(&mut self, host: usize, name: &BirdName) -> u64 {
         let number = self.number();
         let deadline = self.now + DEADLINE;
-        let life = self.facts.certain_life(name);
-        let made = Made { host, name: name.clone(), deadline, life };
+        let changes = self.facts.changes_if_running(name);
+        let made = OpenCall { host, name: name.clone(), deadline, changes };
         self.checks.on_call(number, made);
-        let pending = &mut self.hosts[host].body.pending;
+        let pending = &mut self.hosts[host].process.pending;
         let id = pending.insert(DEADLINE, Waiting { number, link: None });
         // The timeout of a new call starts only at the next `sweep`. Sweep right away, because the
         // checks expect the exact deadline.
@@ -75,13 +75,13 @@ impl World {
     /// Ends the calls whose deadlines have passed.
     pub(super) fn sweep(&mut self, host: usize) {
         let now = self.local(host);
-        for waiting in self.hosts[host].body.pending.expired(now) {
+        for waiting in self.hosts[host].process.pending.expired(now) {
             self.end_call(waiting.number, CallEnd::TimedOut);
         }
     }
 
     pub(super) fn is_me(&self, host: usize, id: NestId) -> bool {
-        let former = self.hosts[host].body.former.contains(&id) && !self.by_id.contains_key(&id);
+        let former = self.hosts[host].process.former.contains(&id) && !self.by_id.contains_key(&id);
         self.hosts[host].id() == Some(id) || former
     }
 
@@ -104,10 +104,10 @@ impl World {
             return;
         }
 
-        let Some(view) = self.hosts[host].body.view.clone() else {
+        let Some(view) = self.hosts[host].process.view.clone() else {
             return self.park(host, envelope);
         };
-        if let Some(entry) = self.hosts[host].body.table.get_mut(&envelope.name) {
+        if let Some(entry) = self.hosts[host].process.table.get_mut(&envelope.name) {
             match entry.state {
                 State::Running => {
                     let fence = entry.fence;
@@ -118,7 +118,7 @@ impl World {
                     local = Local::Moved(to);
                 }
                 State::Moved(_) => {
-                    self.hosts[host].body.table.remove(&envelope.name);
+                    self.hosts[host].process.table.remove(&envelope.name);
                 }
                 _ => return entry.queue.push_back(envelope),
             }
@@ -136,7 +136,7 @@ impl World {
     fn want(&mut self, host: usize, envelope: Envelope) {
         let first = self.first_call(host, &envelope, Hlc(0));
         let name = envelope.name.clone();
-        let table = &mut self.hosts[host].body.table;
+        let table = &mut self.hosts[host].process.table;
         let entry = table.entry(name.clone()).or_default();
         entry.state = State::Waiting;
         entry.queue.push_back(envelope);
@@ -155,12 +155,13 @@ impl World {
         // Later messages may also overtake a message that another nest forwards.
         let redirected = envelope.redirected || envelope.hop > 0;
         self.checks.on_handled(host, envelope.number, origin, &envelope.name, redirected);
-        if let Some(entry) = self.hosts[host].body.table.get_mut(&envelope.name) {
+        if let Some(entry) = self.hosts[host].process.table.get_mut(&envelope.name) {
             entry.memory.note(envelope.number);
             let birth = entry.birth;
             birth.into_iter().for_each(|b| self.checks.remembered.note(b, envelope.number));
         }
-        let first = self.hosts[host].body.table.get(&envelope.name).map(|entry| entry.first_fence);
+        let first =
+            self.hosts[host].process.table.get(&envelope.name).map(|entry| entry.first_fence);
         first.into_iter().for_each(|first| self.perhaps_checkpoint(host, &envelope.name, first));
         self.reply(host, envelope, CallEnd::Answered(fence));
     }
@@ -189,7 +190,7 @@ impl World {
     }
 
     fn settle(&mut self, host: usize, id: CallId, number: u64, end: CallEnd) {
-        if let Some(waiting) = self.hosts[host].body.pending.take(id) {
+        if let Some(waiting) = self.hosts[host].process.pending.take(id) {
             self.checks.on_reply(host, waiting.number, number);
             self.end_call(waiting.number, end);
         }
@@ -208,7 +209,7 @@ impl World {
             return self.park(host, envelope);
         };
         if own {
-            if let Some(waiting) = self.hosts[host].body.pending.call_mut(envelope.id) {
+            if let Some(waiting) = self.hosts[host].process.pending.call_mut(envelope.id) {
                 waiting.link = Some(link);
             }
         } else {
@@ -271,7 +272,7 @@ impl World {
         {
             return self.send_on(host, link, frame);
         }
-        let Some(view) = self.hosts[host].body.view.clone() else { return };
+        let Some(view) = self.hosts[host].process.view.clone() else { return };
         if let Step::Forward { link, .. } = pass_on(&view, dest, hop)
             && let Some(link) = self.data_link(host, link, &view)
         {
@@ -281,7 +282,7 @@ impl World {
 
     /// Returns the data link to a neighbour, and dials the neighbour on first use.
     fn data_link(&mut self, host: usize, to: NestId, view: &View) -> Option<LinkId> {
-        if let Some(&link) = self.hosts[host].body.data.get(&to) {
+        if let Some(&link) = self.hosts[host].process.data.get(&to) {
             return Some(link);
         }
         let member = view.member(to)?;
@@ -292,7 +293,7 @@ impl World {
         if let Some(link) = self.net.link_mut(link) {
             link.open = [true, false];
         }
-        self.hosts[host].body.data.insert(to, link);
+        self.hosts[host].process.data.insert(to, link);
         self.later(open.since(self.now), host, Later::DialData(link, 0));
         Some(link)
     }
@@ -328,7 +329,7 @@ impl World {
         if let CallKind::Retry { call } = head.kind {
             envelope.kind = if call { CallKind::Call } else { CallKind::Cast };
             envelope.back = None;
-            if call && self.hosts[host].body.pending.call_mut(envelope.id).is_none() {
+            if call && self.hosts[host].process.pending.call_mut(envelope.id).is_none() {
                 return;
             }
             return self.park(host, envelope);
@@ -338,7 +339,7 @@ impl World {
 
     /// Relays a frame whose destination is another nest.
     fn on_transit(&mut self, host: usize, head: &CallHead<'_>, envelope: Envelope, frame: &Bytes) {
-        let Some(view) = self.hosts[host].body.view.clone() else { return };
+        let Some(view) = self.hosts[host].process.view.clone() else { return };
         if let Step::Forward { link, .. } = pass_on(&view, head.dest, head.hop)
             && let Some(link) = self.data_link(host, link, &view)
         {
@@ -371,9 +372,9 @@ impl World {
     /// Handles the loss of a data link that this host dialled. Calls sent over the link may have
     /// been handled, so their outcome is unknown.
     pub(super) fn on_data_closed(&mut self, host: usize, link: LinkId) {
-        let body = &mut self.hosts[host].body;
-        body.data.retain(|_, of| *of != link);
-        let lost = body.pending.take_where(|_, waiting| waiting.link == Some(link));
+        let process = &mut self.hosts[host].process;
+        process.data.retain(|_, of| *of != link);
+        let lost = process.pending.take_where(|_, waiting| waiting.link == Some(link));
         for (_, waiting) in lost {
             self.end_call(waiting.number, CallEnd::OutcomeUnknown);
         }
@@ -382,14 +383,14 @@ impl World {
     /// Handles a data link that couldn't be dialled. The frames that waited for the link weren't
     /// delivered, so their calls can safely be routed again.
     pub(super) fn on_no_data(&mut self, host: usize, link: LinkId, frames: Vec<Bytes>) {
-        self.hosts[host].body.data.retain(|_, of| *of != link);
+        self.hosts[host].process.data.retain(|_, of| *of != link);
         for frame in frames {
             let Ok(DataFrame::Call(head, body)) = DataFrame::read(&frame) else { continue };
             let Some(envelope) = Envelope::read(&head, body, self.now) else { continue };
             if matches!(head.kind, CallKind::Retry { .. }) {
                 continue;
             }
-            if let Some(waiting) = self.hosts[host].body.pending.call_mut(head.id)
+            if let Some(waiting) = self.hosts[host].process.pending.call_mut(head.id)
                 && waiting.link == Some(link)
             {
                 waiting.link = None;

@@ -1,7 +1,7 @@
 //! The invariants that the simulator checks. Their numbers refer to the list in
 //! `tests/exploration/simulator/README.md`.
 //!
-//! - `check/lives.rs`: one instance of each bird, growing fencing tokens, restart limits, no
+//! - `check/instances.rs`: one instance of each bird, growing fencing tokens, restart limits, no
 //!   resurrection.
 //! - `check/calls.rs`: calls and casts.
 //! - `check/views.rs`: views and the ring, and who may take over a bird.
@@ -10,16 +10,16 @@
 //! - `check/reminders.rs`: reminders fire.
 //! - `check/requests.rs`: the answers that users receive.
 //! - `check/states.rs`: the state that birds keep when they move.
-//! - `check/rest.rs`: what must hold after all faults have ended.
+//! - `check/convergence.rs`: what must hold after all faults have ended.
 //!
 //! Most invariants are checked only when an event could break them, which keeps the checks cheap.
 
 mod calls;
-mod lives;
+mod convergence;
+mod instances;
 mod quorum;
 mod reminders;
 mod requests;
-mod rest;
 mod shares;
 mod states;
 mod stops;
@@ -28,8 +28,8 @@ mod views;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub(super) use crate::sim::check::calls::Made;
-use crate::sim::check::lives::Life;
+pub(super) use crate::sim::check::calls::OpenCall;
+use crate::sim::check::instances::RunningInstance;
 use crate::sim::check::quorum::Flocks;
 use crate::sim::check::shares::Due;
 use crate::sim::check::states::Remembered;
@@ -58,7 +58,7 @@ pub(super) struct Checks {
     now: Time,
     /// Whether two instances of a bird may coexist. Set by a crash, a partition, or a nest that
     /// leaves without handing over all its birds. Cleared when the flock has converged.
-    rough: bool,
+    has_had_fault: bool,
     /// When a fault other than a freeze last began or ended, or a view last changed.
     disturbed: Time,
     /// When each machine that was suspended resumes.
@@ -66,7 +66,7 @@ pub(super) struct Checks {
     /// The end of each host's last freeze.
     thawed: BTreeMap<usize, Time>,
     /// When two hosts last lost their connection while other hosts could still reach both.
-    muted: Time,
+    pair_cut_at: Time,
     /// The longest delay that a link has had since the flock last converged.
     pub(super) slowest: Duration,
     /// For each bird, when it last began to hatch with an injected delay.
@@ -75,12 +75,12 @@ pub(super) struct Checks {
     /// get a lower fencing token than before.
     pub(super) skewed: bool,
     /// Whether a live nest may have been declared dead since the flock last converged.
-    pub(super) torn: bool,
+    pub(super) partitioned: bool,
     /// Whether a nest rejoined after the other nests had garbage-collected its incarnation.
     pub(super) renewed: bool,
 
     /// The running instances of each bird.
-    lives: BTreeMap<BirdName, Vec<Life>>,
+    instances: BTreeMap<BirdName, Vec<RunningInstance>>,
     doubled: BTreeSet<BirdName>,
     /// For each bird name: the operation that started the bird, the highest fencing token, and the
     /// host that issued the token.
@@ -100,18 +100,18 @@ pub(super) struct Checks {
     /// Birds that were ended because their nest left without handing them over.
     left_behind: BTreeSet<BirdName>,
     /// Birds that every nest knows to be dead, identified by their start operations.
-    buried: BTreeSet<Dot>,
+    known_dead: BTreeSet<Dot>,
     /// Birds that ended permanently, identified by their start operations. Some nests may still
     /// believe that they are alive.
     ended: BTreeSet<Dot>,
     /// The birds that existed when the flock last converged, by their start operations. A later
     /// request to start or stop a bird removes its entry.
-    at_rest: BTreeMap<BirdName, Dot>,
+    at_convergence: BTreeMap<BirdName, Dot>,
     pub(super) may_be_freed: MayBeFreed,
     /// When each host's nest was told to leave.
     leaving: BTreeMap<usize, Time>,
 
-    made: BTreeMap<u64, Made>,
+    made: BTreeMap<u64, OpenCall>,
     due: BTreeSet<(Time, u64)>,
     handled: BTreeSet<u64>,
     /// The highest message number handled so far, by sending host and bird. Redirected messages
@@ -140,9 +140,9 @@ pub(super) struct Checks {
     /// For each host, whether its nest must take over its share of the birds.
     shares: BTreeMap<usize, Due>,
     /// When a user last asked all nests to take over their shares of the birds.
-    called_at: Option<Time>,
+    rebalance_requested_at: Option<Time>,
     /// Whether the flock hasn't converged since then.
-    is_call_open: bool,
+    is_rebalance_open: bool,
 }
 
 impl Checks {
@@ -162,8 +162,8 @@ impl Checks {
         }
     }
 
-    pub(super) const fn is_rough(&self) -> bool {
-        self.rough
+    pub(super) const fn has_had_fault(&self) -> bool {
+        self.has_had_fault
     }
 
     pub(super) const fn on_time(&mut self, now: Time) {
@@ -172,7 +172,7 @@ impl Checks {
 
     /// Records a fault after which two instances of a bird may coexist.
     pub(super) fn on_fault(&mut self) {
-        self.rough = true;
+        self.has_had_fault = true;
         // Birds that ended may come back, because every nest that knew they had ended may now be
         // dead or unreachable.
         self.ended.clear();
@@ -189,9 +189,9 @@ impl Checks {
     }
 
     /// Records that two hosts lost their connection.
-    pub(super) const fn on_mute(&mut self, now: Time) {
+    pub(super) const fn on_pair_cut(&mut self, now: Time) {
         self.disturbed = self.now;
-        self.muted = now;
+        self.pair_cut_at = now;
     }
 
     pub(super) fn on_slow_hatch(&mut self, name: &BirdName, now: Time) {
@@ -219,18 +219,18 @@ impl Checks {
     }
 
     /// Whether the flock has had time to settle since the last fault or change of membership.
-    fn is_calm(&self) -> bool {
+    fn has_stabilized(&self) -> bool {
         let last = self.thawed.values().copied().fold(self.disturbed, Time::max);
         self.now > last + SETTLING
     }
 
     /// Makes the checks strict again once the flock has converged after a fault.
-    pub(super) fn calm(&mut self) {
-        self.calm_states();
+    pub(super) fn on_converged(&mut self) {
+        self.reset_expected_states();
         self.flocks.unite();
-        self.torn = false;
-        self.is_call_open = false;
-        if std::mem::take(&mut self.rough) {
+        self.partitioned = false;
+        self.is_rebalance_open = false;
+        if std::mem::take(&mut self.has_had_fault) {
             // During the fault, several instances of a bird may have counted their crashes
             // separately, so the total is unknown.
             self.crashes.clear();
@@ -254,8 +254,8 @@ mod tests {
         checks.on_freeze(0, thaw);
         checks.on_disturbance();
         checks.on_time(thaw + SETTLING);
-        assert!(!checks.is_calm());
+        assert!(!checks.has_stabilized());
         checks.on_time(thaw + SETTLING + Duration::from_millis(1));
-        assert!(checks.is_calm());
+        assert!(checks.has_stabilized());
     }
 }

@@ -50,7 +50,7 @@ impl World {
 
     /// Fails the calls that waited for an on-demand bird whose first hatch has failed.
     pub(super) fn fail_first_calls(&mut self, host: usize, name: &BirdName) {
-        let entry = self.hosts[host].body.table.get_mut(name).filter(|_| self.variety.on_demand);
+        let entry = self.hosts[host].process.table.get_mut(name).filter(|_| self.variety.on_demand);
         for envelope in entry.map(|entry| std::mem::take(&mut entry.queue)).unwrap_or_default() {
             self.reply(host, &envelope, CallEnd::NoSuchBird);
         }
@@ -58,7 +58,7 @@ impl World {
 
     /// Begins an idle shutdown of a bird. Does nothing unless the bird is running on this host.
     pub fn idle(&mut self, host: usize, name: &BirdName) {
-        let entry = self.hosts[host].body.table.get_mut(name);
+        let entry = self.hosts[host].process.table.get_mut(name);
         if let Some(entry) = entry.filter(|entry| entry.state == State::Running) {
             (entry.state, entry.is_idle) = (State::Ending, true);
             self.saved.extend(entry.memory.numbers());
@@ -91,14 +91,15 @@ impl World {
     }
 
     pub(super) fn on_idled(&mut self, host: usize, name: BirdName, fence: Fence) {
-        let entry = self.hosts[host].body.table.get_mut(&name);
-        let Some(entry) = entry.filter(|entry| entry.state.lives() && entry.first_fence == fence)
+        let entry = self.hosts[host].process.table.get_mut(&name);
+        let Some(entry) =
+            entry.filter(|entry| entry.state.has_instance() && entry.first_fence == fence)
         else {
             return;
         };
         let (queue, birth) = (std::mem::take(&mut entry.queue), entry.birth);
         let called = !queue.is_empty();
-        self.drop_life(host, &name);
+        self.drop_instance(host, &name);
         birth.into_iter().for_each(|birth| self.checks.remembered.give_up(birth));
         self.checks.on_idle_end(&name);
         *self.events.entry("idled").or_default() += 1;
@@ -108,7 +109,7 @@ impl World {
                 state: State::Kept,
                 ..super::host::HostedBird::default()
             };
-            self.hosts[host].body.table.insert(name.clone(), kept);
+            self.hosts[host].process.table.insert(name.clone(), kept);
         }
         self.feed(host, Input::Idled { name, fence, called });
     }
@@ -154,7 +155,7 @@ impl World {
         name: &BirdName,
         action: ReminderAction,
     ) -> ReqId {
-        let fence = self.hosts[host].body.table.get(name).map_or(Fence(0), |entry| entry.fence);
+        let fence = self.hosts[host].process.table.get(name).map_or(Fence(0), |entry| entry.fence);
         let (req, deadline) = (self.next_req(), self.local(host) + Duration::from_secs(5));
         let request = ReminderRequest { req, name: name.clone(), fence, action, deadline };
         self.feed(host, Input::Reminder(Box::new(request)));
@@ -166,7 +167,7 @@ impl World {
     }
 
     pub(super) fn finish_reminder(&mut self, host: usize, fired: Box<ReminderEntry>) {
-        let entry = self.hosts[host].body.table.get(&fired.bird);
+        let entry = self.hosts[host].process.table.get(&fired.bird);
         let runs = entry
             .is_some_and(|entry| entry.state == State::Running && entry.birth == Some(fired.birth));
         let fails =

@@ -82,13 +82,13 @@ impl World {
                 let merges = merges.into_iter().map(|state| state.bytes).collect();
                 let memory = self.on_inheritance(&name, ((host, fence), birth), snapshot, merges);
                 self.on_hatch(host, name.clone(), birth, fence, why, &crashes);
-                if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
+                if let Some(entry) = self.hosts[host].process.table.get_mut(&name) {
                     entry.memory = memory;
                 }
             }
             Effect::Merge { name, fence, state } => self.on_merge(host, &name, fence, &state.bytes),
             Effect::Checkpoint { name, .. } => {
-                let entry = self.hosts[host].body.table.get(&name);
+                let entry = self.hosts[host].process.table.get(&name);
                 if let Some(first) = entry.map(|entry| entry.first_fence) {
                     self.plan_checkpoint(host, name, first);
                 }
@@ -102,26 +102,27 @@ impl World {
                     EndWhy::Stopped => self.checks.on_told_stopped(&name, host),
                     _ => {}
                 }
-                if let Some(fence) = self.turn(host, &name, State::Ending) {
+                if let Some(fence) = self.set_state(host, &name, State::Ending) {
                     let delay = Duration::from_millis(1 + self.rng.below(20));
                     self.later(delay, host, Later::Ended(name, fence, why));
                 }
             }
             Effect::Depart { name, .. } => {
-                let stops = |nest: &crate::Nest| nest.is_stopped() || nest.leaves_nobody();
+                let stops =
+                    |nest: &crate::Nest| nest.is_stopped() || nest.leaves_without_successor();
                 let stops = self.hosts[host].nest.as_ref().is_some_and(stops);
-                if let Some(view) = self.hosts[host].body.view.clone().filter(|_| !stops) {
+                if let Some(view) = self.hosts[host].process.view.clone().filter(|_| !stops) {
                     let owner = self.nest(host).and_then(|nest| nest.owner_of(&name));
                     self.checks.on_depart(host, &name, owner, &view);
                 }
-                if let Some(fence) = self.turn(host, &name, State::Departing) {
+                if let Some(fence) = self.set_state(host, &name, State::Departing) {
                     let delay = Duration::from_millis(1 + self.rng.below(50));
                     self.later(delay, host, Later::Departed(name, fence));
                 }
             }
             Effect::SetFence { name, old, new } => {
                 self.checks.on_merged_fence(&name, old, new, host);
-                if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
+                if let Some(entry) = self.hosts[host].process.table.get_mut(&name) {
                     entry.fence = new;
                 }
             }
@@ -134,7 +135,7 @@ impl World {
             }
             Effect::KeptOut { .. } => self.vacate(host),
             Effect::Publish(view) => {
-                let before = self.hosts[host].body.view.clone();
+                let before = self.hosts[host].process.view.clone();
                 self.checks.on_view(host, before.as_deref(), &view);
                 self.check_up(host, before.as_deref(), &view);
                 self.check_share(host, before.as_deref(), &view);
@@ -149,7 +150,7 @@ impl World {
                     let seen = self.hosts_seen_by(host);
                     self.checks.on_seen(host, &seen);
                 }
-                self.hosts[host].body.enter(view);
+                self.hosts[host].process.enter(view);
             }
             Effect::Tell(event) => self.on_event(host, &event),
             // Simulated birds neither answer while they depart, nor rehatch.
@@ -248,7 +249,8 @@ impl World {
     }
 
     fn on_left(&mut self, host: usize) {
-        let still_here = self.hosts[host].body.table.values().any(|entry| entry.state.lives());
+        let still_here =
+            self.hosts[host].process.table.values().any(|entry| entry.state.has_instance());
         let others = self.running().len() > 1;
         self.check_left(host);
         self.checks.remembered.on_holder_left(host);
@@ -261,10 +263,10 @@ impl World {
         }
         // During a partition, the leaving nest may have found no other nest that could store its
         // birds' states. These states are lost.
-        if self.checks.is_rough() {
+        if self.checks.has_had_fault() {
             self.forget_states_of(host);
         }
-        self.checks.on_silence(host);
+        self.checks.forget_fences_of(host);
         self.vacate(host);
     }
 
@@ -279,10 +281,10 @@ impl World {
         machine.armed = Time::NEVER;
         machine.timers.clear();
         machine.control.clear();
-        let body = std::mem::take(&mut machine.body);
-        for (name, entry) in &body.table {
-            if entry.state.lives() {
-                self.checks.on_life_over(name, host);
+        let process = std::mem::take(&mut machine.process);
+        for (name, entry) in &process.table {
+            if entry.state.has_instance() {
+                self.checks.on_instance_end(name, host);
             }
         }
         for number in self.checks.calls_of(host) {
@@ -300,7 +302,7 @@ impl World {
 
     fn on_renamed(&mut self, host: usize, id: NestId) {
         let former = self.by_id.iter().filter(|(_, at)| **at == host).map(|(id, _)| *id);
-        self.hosts[host].body.former.extend(former);
+        self.hosts[host].process.former.extend(former);
         // Rebuild the map instead of removing the old ID. Two nests may have shared that ID, and
         // the other nest still needs its entry.
         let ids = self.hosts.iter().zip(0..).filter_map(|(host, at)| Some((host.id()?, at)));
@@ -312,8 +314,8 @@ impl World {
 
     /// Sets the state of an instance. Returns the instance's first fencing token, which serves as
     /// its ID.
-    fn turn(&mut self, host: usize, name: &BirdName, state: State) -> Option<Fence> {
-        let entry = self.hosts[host].body.table.get_mut(name)?;
+    fn set_state(&mut self, host: usize, name: &BirdName, state: State) -> Option<Fence> {
+        let entry = self.hosts[host].process.table.get_mut(name)?;
         entry.state = state;
         Some(entry.first_fence)
     }
@@ -328,23 +330,23 @@ impl World {
         crashes: &[Duration],
     ) {
         let whole = self.net.is_whole();
-        if whole && self.checks.lives_of(&name) > 0 {
+        if whole && self.checks.instance_count(&name) > 0 {
             let mut others = self.hosts_seen_by(host);
             others.retain(|other| self.hosts_seen_by(*other).contains(&host));
             if self.nest(host).is_some_and(|nest| !nest.view().is_uniform()) {
                 // The winner of a name conflict may need another nest than the loser. That nest
                 // hatches the winner without waiting for the loser to end.
-                let birth_on = |other: usize| self.hosts[other].body.table.get(&name)?.birth;
+                let birth_on = |other: usize| self.hosts[other].process.table.get(&name)?.birth;
                 others.retain(|&other| birth_on(other) == Some(birth));
             }
             self.checks.check_meeting(&name, host, &others);
         }
         self.checks.check_ended(&name, birth);
-        self.checks.check_heritage(&name, birth, why, crashes);
+        self.checks.check_handed_over(&name, birth, why, crashes);
         self.check_majority((&name, birth), host, why);
-        self.checks.on_life(&name, birth, fence, host, whole);
+        self.checks.on_instance(&name, birth, fence, host, whole);
         let now = self.now;
-        let entry = self.hosts[host].body.table.entry(name.clone()).or_default();
+        let entry = self.hosts[host].process.table.entry(name.clone()).or_default();
         entry.state = State::Hatching;
         entry.birth = Some(birth);
         entry.fence = fence;
@@ -362,8 +364,8 @@ impl World {
         if why != Why::Start && !store_away.is_zero() {
             delay += store_away + Duration::from_millis(self.rng.below(2_000));
         }
-        if self.slow_hatches > 0 && self.whims.one_in(self.slow_hatches) {
-            delay += Duration::from_millis(self.whims.below(2_000));
+        if self.slow_hatches > 0 && self.extra_rng.one_in(self.slow_hatches) {
+            delay += Duration::from_millis(self.extra_rng.below(2_000));
             self.checks.on_slow_hatch(&name, self.now);
         }
         self.later(delay, host, Later::Hatched(name, fence, why, ok));
@@ -379,8 +381,8 @@ impl World {
     }
 
     fn on_route(&mut self, host: usize, name: &BirdName, route: Route) {
-        let Some(entry) = self.hosts[host].body.table.get_mut(name) else { return };
-        if entry.state.lives() {
+        let Some(entry) = self.hosts[host].process.table.get_mut(name) else { return };
+        if entry.state.has_instance() {
             return self
                 .checks
                 .fail("I1", format!("calls to {name} were redirected although it runs here"));
@@ -393,14 +395,14 @@ impl World {
         };
         let end = match route {
             Route::To(_) | Route::Outdated => {
-                let view = self.hosts[host].body.view.as_ref();
+                let view = self.hosts[host].process.view.as_ref();
                 let keeps = view.is_some_and(|view| {
                     !view.is_uniform() || view.owner(name.hash64()) == Some(view.me())
                 });
                 if let (Route::To(to), true) = (route, keeps) {
-                    self.turn(host, name, State::Moved(to));
+                    self.set_state(host, name, State::Moved(to));
                 } else {
-                    self.hosts[host].body.table.remove(name);
+                    self.hosts[host].process.table.remove(name);
                 }
                 for envelope in waiting {
                     self.redispatch(host, envelope);
@@ -414,7 +416,7 @@ impl World {
             Route::NoEligibleNest => CallEnd::NoEligibleNest,
             _ => CallEnd::Grounded,
         };
-        self.hosts[host].body.table.remove(name);
+        self.hosts[host].process.table.remove(name);
         for envelope in waiting {
             if self.first_call(host, &envelope, stopped).is_some() {
                 self.park(host, envelope);
@@ -430,15 +432,21 @@ impl World {
         }
     }
 
-    pub(super) fn is_life(&self, host: usize, name: &BirdName, fence: Fence, state: State) -> bool {
-        let entry = self.hosts[host].body.table.get(name);
+    pub(super) fn is_instance(
+        &self,
+        host: usize,
+        name: &BirdName,
+        fence: Fence,
+        state: State,
+    ) -> bool {
+        let entry = self.hosts[host].process.table.get(name);
         entry.is_some_and(|entry| entry.state == state && entry.first_fence == fence)
     }
 
     /// Merges the final state of an ended instance into the instance that continues.
     fn on_merge(&mut self, host: usize, name: &BirdName, fence: Fence, state: &[u8]) {
-        let Some(entry) = self.hosts[host].body.table.get_mut(name) else { return };
-        if !entry.state.lives() || entry.fence != fence {
+        let Some(entry) = self.hosts[host].process.table.get_mut(name) else { return };
+        if !entry.state.has_instance() || entry.fence != fence {
             let what = format!("a state of {name} was to be merged without an instance");
             return self.checks.fail("I17", what);
         }
@@ -452,7 +460,7 @@ impl World {
         if self.variety.on_demand {
             self.later(Duration::ZERO, host, Later::MergeReceived(name.clone(), fence));
         }
-        if let Some(entry) = self.hosts[host].body.table.get_mut(name) {
+        if let Some(entry) = self.hosts[host].process.table.get_mut(name) {
             entry.memory = memory;
         }
     }
@@ -465,17 +473,17 @@ impl World {
         why: Why,
         ok: bool,
     ) {
-        if !self.is_life(host, &name, fence, State::Hatching) {
+        if !self.is_instance(host, &name, fence, State::Hatching) {
             return;
         }
         if !ok {
             self.fail_first_calls(host, &name);
-            self.drop_life(host, &name);
+            self.drop_instance(host, &name);
             let reason = "failed".to_owned();
             return self.feed(host, Input::HatchFailed { name, fence, reason });
         }
         let mut waiting = Vec::new();
-        if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
+        if let Some(entry) = self.hosts[host].process.table.get_mut(&name) {
             entry.state = State::Running;
             entry.ran = true;
             waiting.extend(entry.queue.drain(..));
@@ -488,37 +496,37 @@ impl World {
     }
 
     pub(super) fn on_ended(&mut self, host: usize, name: BirdName, fence: Fence, why: EndWhy) {
-        if self.is_life(host, &name, fence, State::Ending) {
-            let entry = self.hosts[host].body.table.get(&name);
+        if self.is_instance(host, &name, fence, State::Ending) {
+            let entry = self.hosts[host].process.table.get(&name);
             let lost = entry.filter(|entry| entry.ran && why == EndWhy::LostConflict);
             let snapshot = lost.map(|entry| entry.memory.encode(None).into());
-            self.drop_life(host, &name);
+            self.drop_instance(host, &name);
             self.feed(host, Input::Ended { name, fence, snapshot });
         }
     }
 
     pub(super) fn on_departed(&mut self, host: usize, name: BirdName, fence: Fence) {
-        if !self.is_life(host, &name, fence, State::Departing) {
+        if !self.is_instance(host, &name, fence, State::Departing) {
             return;
         }
         let now = self.now;
         let mut crashes = Vec::new();
         // Sometimes the bird moves without a snapshot of its state, as if the state were too large
         // or took too long to save.
-        let forgets = self.whims.one_in(32) && !self.variety.on_demand;
+        let forgets = self.extra_rng.one_in(32) && !self.variety.on_demand;
         let mut snapshot = None;
-        if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
+        if let Some(entry) = self.hosts[host].process.table.get_mut(&name) {
             entry.state = State::Kept;
             crashes.extend(entry.crashes.iter().map(|&at| now.since(at)));
             let memory = std::mem::take(&mut entry.memory);
             let birth = entry.birth;
-            birth.into_iter().for_each(|b| self.checks.remembered.on_life_over(b, host));
+            birth.into_iter().for_each(|b| self.checks.remembered.on_instance_end(b, host));
             match entry.birth.filter(|_| forgets && entry.ran) {
                 Some(birth) => self.checks.remembered.forget(birth, &memory),
                 None => snapshot = entry.ran.then(|| memory.encode(None)),
             }
         }
-        self.checks.on_life_over(&name, host);
+        self.checks.on_instance_end(&name, host);
         self.feed(
             host,
             Input::Departed { name, fence, crashes, snapshot: snapshot.map(Into::into) },

@@ -27,7 +27,7 @@ pub(super) struct FormerHolders {
 
 /// An answered request, and what was known about the bird when the request was made.
 #[derive(Clone, Debug)]
-pub(super) struct Verdict {
+pub(super) struct AnsweredRequest {
     pub(super) asked: Asked,
     /// Whether the bird was running when the request was made. `None` if that wasn't certain, or if
     /// other requests for the name overlapped with this request.
@@ -38,13 +38,13 @@ pub(super) struct Verdict {
 
 /// What is known about one bird name.
 #[derive(Debug, Default)]
-struct About {
+struct NameFacts {
     open: BTreeSet<ReqId>,
     /// Whether two requests for this name overlapped. If so, it is unknown which request took
     /// effect last.
     contested: bool,
     /// Whether a request ended without a definite answer, so that it may still take effect.
-    loose: bool,
+    may_still_apply: bool,
     /// Whether the bird runs, according to the last answer. `None` if that isn't certain.
     certain: Option<bool>,
     /// The value of `certain` just before the open request was made.
@@ -64,7 +64,7 @@ struct About {
     changes: u64,
 }
 
-impl About {
+impl NameFacts {
     fn doubt(&mut self) {
         self.changes += 1;
         self.certain = None;
@@ -77,8 +77,8 @@ impl About {
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     asked: BTreeMap<ReqId, Asked>,
-    names: BTreeMap<BirdName, About>,
-    torn: bool,
+    names: BTreeMap<BirdName, NameFacts>,
+    partitioned: bool,
 }
 
 impl Facts {
@@ -99,11 +99,11 @@ impl Facts {
             about.doubt();
             about.contested = true;
         }
-        if self.torn {
+        if self.partitioned {
             about.askers.insert(host);
             if about.askers.len() > 1 {
                 about.doubt();
-                about.loose = true;
+                about.may_still_apply = true;
             }
         }
         about.open.insert(req);
@@ -116,30 +116,32 @@ impl Facts {
         req: ReqId,
         answer: &Answer,
         heard: impl Fn(&BirdName) -> bool,
-    ) -> Option<Verdict> {
+    ) -> Option<AnsweredRequest> {
         let asked = self.asked.remove(&req)?;
         let about = self.names.get_mut(&asked.name)?;
         about.open.remove(&req);
-        let alone = !about.contested && !about.loose;
+        let alone = !about.contested && !about.may_still_apply;
         // During a partition, the nest that answered may not know whether the bird was running
         // before.
-        let before = about.before.take().filter(|_| alone && !self.torn);
+        let before = about.before.take().filter(|_| alone && !self.partitioned);
         match answer {
             // The owner that answered may not have learned yet that the bird ended.
             Answer::AlreadyExists { .. } | Answer::NotGrounded if about.unheard.is_some() => {
                 about.certain = None;
             }
             Answer::Started { .. } | Answer::AlreadyExists { .. } if alone => {
-                about.fresh |= self.torn;
+                about.fresh |= self.partitioned;
                 about.certain = Some(true);
             }
             // During a partition, the nest that answered may not know the other side's bird.
-            Answer::NoSuchBird | Answer::HatchFailed { .. } if self.torn => about.certain = None,
+            Answer::NoSuchBird | Answer::HatchFailed { .. } if self.partitioned => {
+                about.certain = None
+            }
             Answer::Stopped if about.fresh => about.certain = None,
             // `Stopped` proves nothing here, because the bird may still run on the other side of
             // the partition. If the nest that handles a stop request dies, the request is retried.
             // The retry answers `Stopped` even if it finds no bird.
-            Answer::Stopped if self.torn && !heard(&asked.name) => about.certain = None,
+            Answer::Stopped if self.partitioned && !heard(&asked.name) => about.certain = None,
             Answer::Stopped | Answer::NoSuchBird | Answer::HatchFailed { .. } if alone => {
                 about.certain = Some(false);
             }
@@ -147,14 +149,14 @@ impl Facts {
             // The owner may already have begun to execute the request, so it may still take effect.
             Answer::TimedOut | Answer::NoQuorum => {
                 about.doubt();
-                about.loose = true;
+                about.may_still_apply = true;
             }
             _ => about.certain = None,
         }
         if about.open.is_empty() {
             about.contested = false;
         }
-        Some(Verdict { asked, before, alone })
+        Some(AnsweredRequest { asked, before, alone })
     }
 
     /// Handles a request to undo an earlier start request. The undo stops the bird only if that
@@ -162,21 +164,27 @@ impl Facts {
     pub(super) fn on_undo(&mut self, name: &BirdName) {
         let about = self.names.entry(name.clone()).or_default();
         about.doubt();
-        about.loose = true;
+        about.may_still_apply = true;
     }
 
     /// Records that a bird ended by itself.
     ///
     /// - `at_home`: the bird ran on the owner of its name, so the owner finds out at once.
-    /// - `rough`: a fault has occurred, so another instance may still run elsewhere.
-    pub(super) fn on_own_end(&mut self, name: &BirdName, at_home: bool, rough: bool, now: Time) {
+    /// - `has_had_fault`: a fault has occurred, so another instance may still run elsewhere.
+    pub(super) fn on_own_end(
+        &mut self,
+        name: &BirdName,
+        at_home: bool,
+        has_had_fault: bool,
+        now: Time,
+    ) {
         let about = self.names.entry(name.clone()).or_default();
         about.ended = Some(now);
         about.unheard = (!at_home).then_some(now + UNDER_WAY);
         let open = !about.open.is_empty();
         about.doubt();
-        about.loose |= rough;
-        if !open && !about.loose {
+        about.may_still_apply |= has_had_fault;
+        if !open && !about.may_still_apply {
             about.certain = Some(false);
         }
     }
@@ -184,21 +192,21 @@ impl Facts {
     /// Marks a bird's existence as uncertain if it is grounded during a partition. The other side
     /// may still revive or stop the bird.
     pub(super) fn on_grounded(&mut self, name: &BirdName) {
-        if self.torn {
+        if self.partitioned {
             self.names.entry(name.clone()).or_default().doubt();
         }
     }
 
     /// Handles the start of a partition. From now on, users on both sides may make contradictory
     /// requests for the same name.
-    pub(super) fn on_torn(&mut self, now: Time) {
-        self.torn = true;
+    pub(super) fn on_partition(&mut self, now: Time) {
+        self.partitioned = true;
         for about in self.names.values_mut() {
             // If a request is open or the bird ended recently, the two sides may disagree on
             // whether the bird exists.
             if !about.open.is_empty() || about.ended.is_some_and(|at| now < at + UNDER_WAY) {
                 about.doubt();
-                about.loose = true;
+                about.may_still_apply = true;
             }
         }
     }
@@ -208,8 +216,8 @@ impl Facts {
     /// rewrites the bird's record. The rewritten record then survives.
     pub(super) fn on_renewed(&mut self) {
         for about in self.names.values_mut() {
-            about.certain = about.certain.filter(|&lives| lives);
-            about.before = about.before.filter(|&lived| lived);
+            about.certain = about.certain.filter(|&is_alive| is_alive);
+            about.before = about.before.filter(|&was_alive| was_alive);
             about.fresh = true;
         }
     }
@@ -239,7 +247,7 @@ impl Facts {
             {
                 about.open.remove(&req);
                 about.doubt();
-                about.loose = true;
+                about.may_still_apply = true;
             }
         }
         for (name, about) in &mut self.names {
@@ -262,9 +270,9 @@ impl Facts {
 
     /// If the bird certainly runs, returns the counter of requests and events for its name. While
     /// the counter stays the same, nothing has happened to the bird.
-    pub(super) fn certain_life(&self, name: &BirdName) -> Option<u64> {
+    pub(super) fn changes_if_running(&self, name: &BirdName) -> Option<u64> {
         let about = self.names.get(name)?;
-        about.certain.filter(|&lives| lives).map(|_| about.changes)
+        about.certain.filter(|&is_alive| is_alive).map(|_| about.changes)
     }
 
     /// Iterates over the names for which it is certain whether a bird runs.
@@ -274,11 +282,11 @@ impl Facts {
 
     /// Resets all facts after the flock has converged. `alive` returns whether a bird with this
     /// name is running.
-    pub(super) fn calm(&mut self, alive: impl Fn(&BirdName) -> bool) {
-        self.torn = false;
+    pub(super) fn on_converged(&mut self, alive: impl Fn(&BirdName) -> bool) {
+        self.partitioned = false;
         for (name, about) in &mut self.names {
             let changes = about.changes;
-            *about = About { certain: Some(alive(name)), changes, ..About::default() };
+            *about = NameFacts { certain: Some(alive(name)), changes, ..NameFacts::default() };
         }
     }
 }

@@ -18,7 +18,7 @@ impl World {
         if !nest.view().members().iter().any(stays) {
             self.checks.reminders.on_loss();
         }
-        nest.kept_birds().for_each(|name| self.checks.on_keeper_gone(name));
+        nest.kept_birds().for_each(|name| self.checks.on_handover_lost(name));
         self.checks.on_host_gone(host);
         self.forget_states_of(host);
         self.close_links_of(host, Duration::ZERO);
@@ -44,7 +44,7 @@ impl World {
             }
         }
         self.hosts[host].control.clear();
-        self.hosts[host].body.data.clear();
+        self.hosts[host].process.data.clear();
     }
 
     /// Cuts all connections between two groups of hosts, in both directions.
@@ -55,7 +55,7 @@ impl World {
                 self.net.cut(b, a);
             }
         }
-        self.note_torn();
+        self.note_partition();
         self.checks.forget_crashes();
     }
 
@@ -64,17 +64,17 @@ impl World {
     pub(super) fn note_second_flock(&mut self, host: usize, before: Option<&View>, after: &View) {
         let is_up = |view: &View| view.my_state() == Some(NestState::Up);
         let founds = after.members().len() == 1 && is_up(after) && !before.is_some_and(is_up);
-        if founds && self.checks.is_rough() {
+        if founds && self.checks.has_had_fault() {
             let has_seed = self.hosts[host].seeds.iter().any(|&seed| self.is_up(seed));
             let has_rival = self.up().iter().any(|&other| other != host);
-            self.checks.torn |= has_rival && !has_seed;
+            self.checks.partitioned |= has_rival && !has_seed;
         }
     }
 
     /// Tells the checks that live nests may be declared dead from now on.
-    pub fn note_torn(&mut self) {
-        self.facts.on_torn(self.now);
-        self.checks.torn = true;
+    pub fn note_partition(&mut self) {
+        self.facts.on_partition(self.now);
+        self.checks.partitioned = true;
         self.checks.on_fault();
     }
 
@@ -83,20 +83,20 @@ impl World {
     pub fn cut_pair(&mut self, a: usize, b: usize) {
         self.net.cut(a, b);
         self.net.cut(b, a);
-        self.checks.on_mute(self.now);
+        self.checks.on_pair_cut(self.now);
     }
 
     /// Simulates a firewall between two hosts: breaks their links and refuses new ones. Other hosts
     /// can still reach both.
-    pub fn wall_pair(&mut self, a: usize, b: usize) {
-        self.net.wall(a, b);
+    pub fn firewall_pair(&mut self, a: usize, b: usize) {
+        self.net.add_firewall(a, b);
         self.break_link(a, b);
     }
 
     /// Drops everything that `from` sends to `to`. The other direction still works.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         self.net.cut(from, to);
-        self.note_torn();
+        self.note_partition();
     }
 
     /// Restores the connection between two hosts.
@@ -189,7 +189,7 @@ impl World {
             link.deaf = true;
             link.lose_frames();
         }
-        self.checks.on_mute(self.now);
+        self.checks.on_pair_cut(self.now);
     }
 
     /// Delays all frames in transit between two hosts by `span`.
@@ -236,7 +236,7 @@ impl World {
 
     /// Freezes a process for so long that the other nests may declare it dead.
     pub fn freeze_long(&mut self, host: usize, span: Duration) {
-        self.note_torn();
+        self.note_partition();
         self.checks.forget_crashes();
         self.freeze_hard(host, span);
     }
@@ -295,19 +295,19 @@ mod tests {
             let mut world = without_seeds();
             world.set_seeds(Vec::from_iter(has_seed.then_some(2)));
             let founder = world.add_empty_host(0);
-            world.wall_pair(2, founder);
+            world.firewall_pair(2, founder);
             world.boot(founder);
             world.run(A_WHILE);
             assert!(world.is_up(founder));
-            assert_eq!(world.checks.torn, !has_seed);
+            assert_eq!(world.checks.partitioned, !has_seed);
         }
     }
 
     #[test]
-    fn a_member_that_loses_its_links_is_not_excused() {
+    fn a_member_that_loses_its_links_is_not_exempt_from_the_checks() {
         let mut world = without_seeds();
-        world.wall_pair(2, 3);
+        world.firewall_pair(2, 3);
         world.run(A_WHILE);
-        assert!(!world.checks.torn);
+        assert!(!world.checks.partitioned);
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 pub(super) struct Host {
     pub(super) name: NestName,
     pub(super) nest: Option<Nest>,
-    pub(super) body: Body,
+    pub(super) process: ProcessState,
     /// The hosts that this host's nest uses as seeds.
     pub(super) seeds: BTreeSet<usize>,
     /// How many microseconds the nest's time is ahead of simulated time.
@@ -49,7 +49,7 @@ impl Host {
         Self {
             name,
             nest: None,
-            body: Body::default(),
+            process: ProcessState::default(),
             seeds: BTreeSet::new(),
             skew,
             error: skew,
@@ -187,7 +187,7 @@ pub(super) enum Later {
     /// Try to open this data link. Contains the number of earlier attempts.
     DialData(LinkId, u8),
     /// The dialling end of a link learns that the link is open.
-    Welcome(LinkId),
+    Connected(LinkId),
     /// One end of a link notices that the link is closed.
     LinkGone(LinkId, usize),
 }
@@ -209,7 +209,7 @@ pub(super) enum State {
 
 impl State {
     /// Whether the host has an instance of the bird, in any phase.
-    pub(super) const fn lives(self) -> bool {
+    pub(super) const fn has_instance(self) -> bool {
         matches!(self, Self::Hatching | Self::Running | Self::Ending | Self::Departing)
     }
 }
@@ -242,7 +242,7 @@ pub(super) const CRASH_WINDOW: Duration = Duration::from_secs(30);
 /// The part of a host's state that ends with its process: birds, calls, data links and the current
 /// view.
 #[derive(Debug, Default)]
-pub(super) struct Body {
+pub(super) struct ProcessState {
     pub(super) table: BTreeMap<BirdName, HostedBird>,
     pub(super) pending: Pending<Waiting>,
     pub(super) view: Option<Arc<View>>,
@@ -253,7 +253,7 @@ pub(super) struct Body {
     pub(super) former: Vec<NestId>,
 }
 
-impl Body {
+impl ProcessState {
     /// Switches to a new membership view, and removes outdated `State::Moved` entries. An entry
     /// stays only if all of these hold:
     ///

@@ -8,12 +8,12 @@ use crate::sim::world::{SPECIES, World};
 use crate::{BirdName, Input, ReqId};
 
 /// The timeout of each request in a batch.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl World {
     /// Starts all these birds with one batch from `host`.
     pub fn start_many(&mut self, host: usize, names: &[BirdName]) -> Vec<ReqId> {
-        let deadline = self.local(host) + PATIENCE;
+        let deadline = self.local(host) + TIMEOUT;
         let mut reqs = Vec::new();
         let start = |name: &BirdName| {
             let req = self.ask(host, name);
@@ -29,7 +29,7 @@ impl World {
 
     /// Stops all these birds with one batch from `host`.
     pub fn stop_many(&mut self, host: usize, names: &[BirdName]) -> Vec<ReqId> {
-        let deadline = self.local(host) + PATIENCE;
+        let deadline = self.local(host) + TIMEOUT;
         let mut reqs = Vec::new();
         let stop = |name: &BirdName| {
             let req = self.ask(host, name);
@@ -43,7 +43,7 @@ impl World {
 
     /// Undoes all these start requests with one batch from `host`.
     pub fn undo_many(&mut self, host: usize, starts: &[(ReqId, BirdName)]) -> Vec<ReqId> {
-        let deadline = self.local(host) + PATIENCE;
+        let deadline = self.local(host) + TIMEOUT;
         let mut reqs = Vec::new();
         let undo = |(start, name): &(ReqId, BirdName)| {
             self.facts.on_undo(name);

@@ -7,18 +7,18 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::Fence;
 
 /// Identifies an instance by the host on which it hatched and by its first fencing token.
-pub(super) type LifeKey = (usize, Fence);
+pub(super) type HostedInstanceId = (usize, Fence);
 
 /// The state of a simulated bird, including what it inherited from earlier instances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Memory {
     /// The instance that this state belongs to.
-    life: LifeKey,
+    instance: HostedInstanceId,
     /// The sequence number of the checkpoint from which this state was read. `None` for the state
     /// of a running instance, and for the final state of an ended one.
     number: Option<u64>,
     /// The handled calls, grouped by the instance that handled them.
-    lives: BTreeMap<LifeKey, Known>,
+    instances: BTreeMap<HostedInstanceId, Known>,
 }
 
 /// The part of a bird's state that one instance contributed.
@@ -49,12 +49,12 @@ pub(super) enum Taken {
 
 impl Memory {
     /// Creates the empty state of a new instance.
-    pub(super) fn of(life: LifeKey) -> Self {
-        Self { life, ..Self::default() }
+    pub(super) fn of(instance: HostedInstanceId) -> Self {
+        Self { instance, ..Self::default() }
     }
 
-    pub(super) const fn life(&self) -> LifeKey {
-        self.life
+    pub(super) const fn instance(&self) -> HostedInstanceId {
+        self.instance
     }
 
     /// Whether this state was read from a checkpoint.
@@ -63,41 +63,41 @@ impl Memory {
     }
 
     pub(super) fn note(&mut self, number: u64) {
-        self.lives.entry(self.life).or_default().numbers.insert(number);
+        self.instances.entry(self.instance).or_default().numbers.insert(number);
     }
 
     pub(super) fn numbers(&self) -> impl Iterator<Item = u64> {
-        self.lives.values().flat_map(|known| &known.numbers).copied()
+        self.instances.values().flat_map(|known| &known.numbers).copied()
     }
 
     /// Iterates over the instances that contributed to this state: the current one, and those whose
     /// states it inherited or merged.
-    pub(super) fn known_lives(&self) -> impl Iterator<Item = LifeKey> {
-        self.lives.keys().copied().chain([self.life])
+    pub(super) fn known_instances(&self) -> impl Iterator<Item = HostedInstanceId> {
+        self.instances.keys().copied().chain([self.instance])
     }
 
-    pub(super) fn knows(&self, life: LifeKey) -> bool {
-        self.life == life || self.lives.contains_key(&life)
+    pub(super) fn knows(&self, instance: HostedInstanceId) -> bool {
+        self.instance == instance || self.instances.contains_key(&instance)
     }
 
     /// Returns the initial state of the next instance, which continues from this state.
-    pub(super) fn passed_on(self, life: LifeKey) -> Self {
-        let mut lives = self.lives;
+    pub(super) fn passed_on(self, instance: HostedInstanceId) -> Self {
+        let mut instances = self.instances;
         // Add an entry even for an instance that handled no call, so that a second merge is
         // detected.
-        lives.entry(self.life).or_default().reach = reach(self.number);
-        Self { life, lives, number: None }
+        instances.entry(self.instance).or_default().reach = reach(self.number);
+        Self { instance, instances, number: None }
     }
 
     /// Merges another instance's state into this one.
     pub(super) fn merge(&mut self, other: Self) -> Taken {
-        let known = self.lives.get(&other.life).map(|known| known.reach);
-        let twice =
-            other.life == self.life || known.is_some_and(|known| known >= reach(other.number));
+        let known = self.instances.get(&other.instance).map(|known| known.reach);
+        let twice = other.instance == self.instance
+            || known.is_some_and(|known| known >= reach(other.number));
         let numbers: BTreeSet<u64> = self.numbers().collect();
         let partly = other.numbers().any(|number| numbers.contains(&number));
-        for (life, known) in other.passed_on(self.life).lives {
-            let mine = self.lives.entry(life).or_default();
+        for (instance, known) in other.passed_on(self.instance).instances {
+            let mine = self.instances.entry(instance).or_default();
             mine.reach = mine.reach.max(known.reach);
             mine.numbers.extend(known.numbers);
         }
@@ -112,10 +112,10 @@ impl Memory {
     /// `None`.
     pub(super) fn encode(&self, number: Option<u64>) -> Bytes {
         let mut bytes = BytesMut::new();
-        put_life(&mut bytes, self.life);
+        put_instance(&mut bytes, self.instance);
         bytes.put_u64_le(reach(number));
-        for (life, Known { reach, numbers }) in &self.lives {
-            put_life(&mut bytes, *life);
+        for (instance, Known { reach, numbers }) in &self.instances {
+            put_instance(&mut bytes, *instance);
             bytes.put_u64_le(*reach);
             bytes.put_u32_le(numbers.len() as u32);
             numbers.iter().for_each(|&number| bytes.put_u64_le(number));
@@ -126,11 +126,11 @@ impl Memory {
     /// Decodes a state. Returns `None` if the bytes are invalid.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut bytes = bytes;
-        let mut memory = Self::of(get_life(&mut bytes)?);
+        let mut memory = Self::of(get_instance(&mut bytes)?);
         memory.number = Some(bytes.try_get_u64_le().ok()?).filter(|number| *number != u64::MAX);
         while !bytes.is_empty() {
-            let life = get_life(&mut bytes)?;
-            let known = memory.lives.entry(life).or_default();
+            let instance = get_instance(&mut bytes)?;
+            let known = memory.instances.entry(instance).or_default();
             known.reach = bytes.try_get_u64_le().ok()?;
             for _ in 0..bytes.try_get_u32_le().ok()? {
                 known.numbers.insert(bytes.try_get_u64_le().ok()?);
@@ -140,12 +140,12 @@ impl Memory {
     }
 }
 
-fn put_life(bytes: &mut BytesMut, (host, fence): LifeKey) {
+fn put_instance(bytes: &mut BytesMut, (host, fence): HostedInstanceId) {
     bytes.put_u32_le(host as u32);
     bytes.put_u64_le(fence.0);
 }
 
-fn get_life(bytes: &mut &[u8]) -> Option<LifeKey> {
+fn get_instance(bytes: &mut &[u8]) -> Option<HostedInstanceId> {
     let host = bytes.try_get_u32_le().ok()? as usize;
     Some((host, Fence(bytes.try_get_u64_le().ok()?)))
 }

@@ -70,7 +70,7 @@ pub(super) struct Net {
     /// The `(sender, receiver)` pairs of hosts whose frames are held back.
     cuts: BTreeSet<(usize, usize)>,
     /// Pairs of hosts, the lower number first, that refuse connections from each other.
-    walls: BTreeSet<[usize; 2]>,
+    firewalls: BTreeSet<[usize; 2]>,
 }
 
 impl Net {
@@ -84,21 +84,21 @@ impl Net {
     }
 
     /// Whether two hosts can't connect because at least one direction is cut.
-    pub(super) fn is_torn(&self, a: usize, b: usize) -> bool {
+    pub(super) fn is_partitioned(&self, a: usize, b: usize) -> bool {
         self.is_cut(a, b) || self.is_cut(b, a)
     }
 
     pub(super) fn is_whole(&self) -> bool {
-        self.cuts.is_empty() && self.walls.is_empty()
+        self.cuts.is_empty() && self.firewalls.is_empty()
     }
 
     /// Whether a simulated firewall refuses connections between two hosts.
-    pub(super) fn is_walled(&self, a: usize, b: usize) -> bool {
-        self.walls.contains(&[a.min(b), a.max(b)])
+    pub(super) fn is_firewalled(&self, a: usize, b: usize) -> bool {
+        self.firewalls.contains(&[a.min(b), a.max(b)])
     }
 
-    pub(super) fn wall(&mut self, a: usize, b: usize) {
-        self.walls.insert([a.min(b), a.max(b)]);
+    pub(super) fn add_firewall(&mut self, a: usize, b: usize) {
+        self.firewalls.insert([a.min(b), a.max(b)]);
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) {
@@ -110,12 +110,12 @@ impl Net {
     pub(super) fn mend(&mut self, a: usize, b: usize) {
         self.cuts.remove(&(a, b));
         self.cuts.remove(&(b, a));
-        self.walls.remove(&[a.min(b), a.max(b)]);
+        self.firewalls.remove(&[a.min(b), a.max(b)]);
     }
 
     pub(super) fn heal(&mut self) {
         self.cuts.clear();
-        self.walls.clear();
+        self.firewalls.clear();
     }
 
     pub(super) fn add(&mut self, kind: LinkKind, ends: [End; 2], from: Time) -> LinkId {

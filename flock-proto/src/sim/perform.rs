@@ -348,13 +348,13 @@ impl<'a> ScriptRunner<'a> {
             }),
             Action::CutPair { a, b } => self.cut_pair(a, b),
             Action::Heal {} => self.heal(),
-            rough if !self.script.smooth => self.ruin(rough),
+            rough if !self.script.smooth => self.inject_severe_fault(rough),
             _ => {}
         }
     }
 
     /// Executes a step that occurs only in scenarios with crashes and partitions.
-    fn ruin(&mut self, action: Action) {
+    fn inject_severe_fault(&mut self, action: Action) {
         match action {
             Action::Kill { host } => {
                 let running = self.world.running();
@@ -549,7 +549,7 @@ impl<'a> ScriptRunner<'a> {
         }
         let begun = self.world.elapsed();
         let nests = self.world.running().len();
-        self.world.come_to_rest(Duration::from_secs(6));
+        self.world.run_until_converged(Duration::from_secs(6));
         self.world.check_reminders();
         self.world.call_everyone();
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();

@@ -65,10 +65,11 @@ impl World {
         self.variety.builds.get(&host).copied().unwrap_or_default()
     }
 
-    /// Lets each instance of a bird meet a message that all other builds can read.
+    /// Makes each instance of a bird report a message that it can't decode, but all other builds
+    /// can.
     pub fn divert(&mut self, name: &BirdName) {
         for host in self.checks.hosts_of(name) {
-            let fence = self.hosts[host].body.table.get(name).map(|entry| entry.fence);
+            let fence = self.hosts[host].process.table.get(name).map(|entry| entry.fence);
             if let Some(fence) = fence.filter(|_| !self.is_frozen(host)) {
                 let to = (0..PROGRAMS).map(BuildId).collect();
                 self.feed(host, Input::Divert { name: name.clone(), fence, to });
@@ -78,14 +79,16 @@ impl World {
 
     /// Exempts the birds that sleep or that no nest can run from the check for lost state. Applies
     /// only after a fault, which their next hatch may still show.
-    pub(super) fn excuse_unplaced(&mut self) {
+    pub(super) fn exempt_unplaced(&mut self) {
         let nest = self
             .running()
             .first()
             .and_then(|&host| self.nest(host))
-            .filter(|_| self.checks.is_rough());
+            .filter(|_| self.checks.has_had_fault());
         for bird in nest.map(|nest| nest.page(None, usize::MAX)).unwrap_or_default() {
-            if bird.unplaced || (self.variety.on_demand && self.checks.lives_of(&bird.name) == 0) {
+            if bird.unplaced
+                || (self.variety.on_demand && self.checks.instance_count(&bird.name) == 0)
+            {
                 self.checks.on_left_behind(bird.name);
             }
         }
@@ -94,19 +97,19 @@ impl World {
     /// The species and settings of a nest that boots now.
     pub(super) fn hosting(&mut self, host: usize) -> (BTreeSet<SpeciesId>, Hosting) {
         if self.variety.random {
-            let (lacks_species, gpu) = (self.whims.one_in(3), !self.whims.one_in(3));
+            let (lacks_species, gpu) = (self.extra_rng.one_in(3), !self.extra_rng.one_in(3));
             self.set_build(
                 host,
                 Build { lacks_species, gpu, zone: Some(host as u8 % 3), ..Build::default() },
             );
         }
         if self.variety.releases {
-            let (old, lacks_values) = (self.whims.one_in(6), self.whims.one_in(2));
+            let (old, lacks_values) = (self.extra_rng.one_in(6), self.extra_rng.one_in(2));
             self.set_build(host, Build { old, lacks_values, ..Build::default() });
         }
         if self.variety.programs {
-            let program = BuildId(self.whims.below(PROGRAMS));
-            let program = Some(program).filter(|_| !self.whims.one_in(24));
+            let program = BuildId(self.extra_rng.below(PROGRAMS));
+            let program = Some(program).filter(|_| !self.extra_rng.one_in(24));
             self.set_build(host, Build { program, ..self.build(host) });
         }
         let build = self.build(host);
@@ -129,7 +132,7 @@ impl World {
     /// Returns the arguments for a new bird. A bird that requires the label `gpu` also gets "gpu"
     /// as its arguments, so that `check_eligible` can recognise it.
     pub(super) fn args(&mut self, name: &BirdName) -> Arguments {
-        if self.variety.all_need_gpu || (self.variety.random && self.whims.one_in(3)) {
+        if self.variety.all_need_gpu || (self.variety.random && self.extra_rng.one_in(3)) {
             return with_labels(GPU.into(), &[GPU.into()]);
         }
         Bytes::copy_from_slice(name.as_str().as_bytes()).into()

@@ -75,7 +75,8 @@ pub fn plan(story: Story) -> Script {
     planner.script
 }
 
-/// Lets half of the starts and calls meet the wrong build.
+/// Adds a `Divert` step after half of the starts and calls, as if the bird's build couldn't decode
+/// a message.
 fn with_diversions(script: Script) -> Script {
     let mut rng = Rng::new(script.seed);
     let mut lines = Vec::new();
@@ -105,7 +106,7 @@ struct Planner {
     rng: Rng,
     /// A separate random generator for optional steps, so that enabling them doesn't change the
     /// scenario's other random choices.
-    whims: Rng,
+    extra_rng: Rng,
     /// A separate random generator that decides which links drop all frames silently.
     firewalls: Rng,
     script: Script,
@@ -154,10 +155,10 @@ impl Planner {
             smooth: !matches!(story.kind, Kind::Rough | Kind::Thawing),
             lines: Vec::new(),
         };
-        let whims = Rng::new(story.seed ^ 0x0057_a7e5_0f7e_3115);
+        let extra_rng = Rng::new(story.seed ^ 0x0057_a7e5_0f7e_3115);
         let sleepy = story.kind == Kind::Rough && story.seed % 7 == 4;
         let firewalls = Rng::new(story.seed ^ 0x0f19_e3a1_15f0_49e7);
-        Self { story, rng, whims, firewalls, script, hosts: 0, sleepy }
+        Self { story, rng, extra_rng, firewalls, script, hosts: 0, sleepy }
     }
 
     fn below(&mut self, n: u32) -> u32 {
@@ -241,15 +242,15 @@ impl Planner {
     /// scenarios in which new nests wait before they take over birds.
     fn balance(&mut self) {
         let Script { passive, cool_ms, .. } = self.script;
-        if (passive == 0 && cool_ms == 0) || !self.whims.one_in(24) {
+        if (passive == 0 && cool_ms == 0) || !self.extra_rng.one_in(24) {
             return;
         }
-        let host = self.whims.below(self.hosts.into()) as u32;
-        let weight = 1 + self.whims.below(3) as u32;
-        let weigh = self.whims.one_in(3);
+        let host = self.extra_rng.below(self.hosts.into()) as u32;
+        let weight = 1 + self.extra_rng.below(3) as u32;
+        let weigh = self.extra_rng.one_in(3);
         let action =
             if weigh { Action::Weigh { host, weight } } else { Action::Rebalance { host } };
-        let then = Duration::from_micros(self.whims.below(2_000));
+        let then = Duration::from_micros(self.extra_rng.below(2_000));
         self.script.lines.push(Line { action, then });
     }
 

@@ -31,7 +31,7 @@ pub(super) enum QueuedEvent {
 pub(super) struct Queue {
     near: Wheel,
     /// Events that are too far in the future for the timer wheel `near`.
-    far: BinaryHeap<Reverse<(Time, u64, Place)>>,
+    far: BinaryHeap<Reverse<(Time, u64, PackedEvent)>>,
     /// The data of `Later` events, stored separately so that the heap and the wheel move only small
     /// entries.
     later: Slab<(usize, u32, Later)>,
@@ -39,7 +39,7 @@ pub(super) struct Queue {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum PackedEvent {
     Timer(u32, u32),
     Arrival(u32, u8),
     Later(u32),
@@ -48,15 +48,15 @@ enum Place {
 impl Queue {
     pub(super) fn plan(&mut self, at: Time, what: QueuedEvent) {
         self.planned += 1;
-        let place = match what {
-            QueuedEvent::Timer { host, boot } => Place::Timer(host as u32, boot),
-            QueuedEvent::Arrival { link, side } => Place::Arrival(link.0, side as u8),
+        let packed = match what {
+            QueuedEvent::Timer { host, boot } => PackedEvent::Timer(host as u32, boot),
+            QueuedEvent::Arrival { link, side } => PackedEvent::Arrival(link.0, side as u8),
             QueuedEvent::Later { host, boot, what } => {
-                Place::Later(self.later.insert((host, boot, what)) as u32)
+                PackedEvent::Later(self.later.insert((host, boot, what)) as u32)
             }
         };
-        if !self.near.plan(at, self.planned, place) {
-            self.far.push(Reverse((at, self.planned, place)));
+        if !self.near.plan(at, self.planned, packed) {
+            self.far.push(Reverse((at, self.planned, packed)));
         }
     }
 
@@ -74,20 +74,20 @@ impl Queue {
 
     pub(super) fn pop(&mut self) -> Option<(Time, QueuedEvent)> {
         let (at, near) = self.next()?;
-        let place = if near {
+        let packed = if near {
             self.near.take(at)?
         } else {
-            let Reverse((.., place)) = self.far.pop()?;
-            place
+            let Reverse((.., packed)) = self.far.pop()?;
+            packed
         };
         self.near.turn(at);
-        let what = match place {
-            Place::Timer(host, boot) => QueuedEvent::Timer { host: host as usize, boot },
-            Place::Arrival(link, side) => {
+        let what = match packed {
+            PackedEvent::Timer(host, boot) => QueuedEvent::Timer { host: host as usize, boot },
+            PackedEvent::Arrival(link, side) => {
                 QueuedEvent::Arrival { link: LinkId(link), side: side.into() }
             }
-            Place::Later(place) => {
-                let (host, boot, what) = self.later.try_remove(place as usize)?;
+            PackedEvent::Later(packed) => {
+                let (host, boot, what) = self.later.try_remove(packed as usize)?;
                 QueuedEvent::Later { host, boot, what }
             }
         };
@@ -106,13 +106,13 @@ struct Wheel {
     lists: Vec<(u32, u32)>,
     /// A bit for each list that isn't empty.
     full: [u64; SPAN / 64],
-    things: Slab<Thing>,
+    entries: Slab<WheelEntry>,
 }
 
 #[derive(Debug)]
-struct Thing {
+struct WheelEntry {
     planned: u64,
-    place: Place,
+    packed: PackedEvent,
     /// The next event in the same list.
     next: u32,
 }
@@ -122,8 +122,8 @@ const SPAN: usize = 4096;
 
 impl Default for Wheel {
     fn default() -> Self {
-        let (lists, things) = (vec![(0, 0); SPAN], Slab::new());
-        Self { from: Time::default(), lists, full: [0; SPAN / 64], things }
+        let (lists, entries) = (vec![(0, 0); SPAN], Slab::new());
+        Self { from: Time::default(), lists, full: [0; SPAN / 64], entries }
     }
 }
 
@@ -133,20 +133,20 @@ impl Wheel {
     }
 
     /// Adds an event. Returns `false` if its time lies outside the wheel's span.
-    fn plan(&mut self, at: Time, planned: u64, place: Place) -> bool {
+    fn plan(&mut self, at: Time, planned: u64, packed: PackedEvent) -> bool {
         let ahead = at.as_micros().checked_sub(self.from.as_micros());
         if ahead.is_none_or(|ahead| ahead >= SPAN as u64) {
             return false;
         }
         let list = Self::list(at);
-        let new = self.things.insert(Thing { planned, place, next: 0 }) as u32;
+        let new = self.entries.insert(WheelEntry { planned, packed, next: 0 }) as u32;
         let bit = 1 << (list % 64);
         let (first, last) = &mut self.lists[list];
         if self.full[list / 64] & bit == 0 {
             self.full[list / 64] |= bit;
             *first = new;
         } else {
-            self.things[*last as usize].next = new;
+            self.entries[*last as usize].next = new;
         }
         *last = new;
         true
@@ -155,7 +155,7 @@ impl Wheel {
     /// Returns the time of the next event in the wheel, and the number that orders events with the
     /// same time.
     fn next(&self) -> Option<(Time, u64)> {
-        if self.things.is_empty() {
+        if self.entries.is_empty() {
             return None;
         }
         let start = Self::list(self.from);
@@ -174,21 +174,21 @@ impl Wheel {
         let (at, seen) = words.into_iter().find(|(_, seen)| *seen != 0)?;
         let list = at * 64 + seen.trailing_zeros() as usize;
         let ahead = (list + SPAN - start) % SPAN;
-        let thing = self.things.get(self.lists[list].0 as usize)?;
-        Some((Time::from_micros(self.from.as_micros() + ahead as u64), thing.planned))
+        let entry = self.entries.get(self.lists[list].0 as usize)?;
+        Some((Time::from_micros(self.from.as_micros() + ahead as u64), entry.planned))
     }
 
     /// Removes the first event that is scheduled for this time.
-    fn take(&mut self, at: Time) -> Option<Place> {
+    fn take(&mut self, at: Time) -> Option<PackedEvent> {
         let list = Self::list(at);
         let (first, last) = self.lists[list];
-        let thing = self.things.try_remove(first as usize)?;
+        let entry = self.entries.try_remove(first as usize)?;
         if first == last {
             self.full[list / 64] &= !(1 << (list % 64));
         } else {
-            self.lists[list].0 = thing.next;
+            self.lists[list].0 = entry.next;
         }
-        Some(thing.place)
+        Some(entry.packed)
     }
 
     /// Moves the start of the wheel's span forward. All earlier events must have been removed.
@@ -224,7 +224,7 @@ mod tests {
                     break;
                 };
                 assert_eq!(Some((at, link.0)), first);
-                plain.retain(|thing| Some(*thing) != first);
+                plain.retain(|entry| Some(*entry) != first);
                 (now, popped) = (now.max(at.as_micros()), popped + 1);
                 if !busy && rng.one_in(3) {
                     break;

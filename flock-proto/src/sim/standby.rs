@@ -15,23 +15,23 @@ impl World {
 
     /// Decides at random whether a bird takes a checkpoint after handling a call.
     pub(super) fn perhaps_checkpoint(&mut self, host: usize, name: &BirdName, fence: Fence) {
-        if self.standby > 0 && self.whims.one_in(self.standby) {
+        if self.standby > 0 && self.extra_rng.one_in(self.standby) {
             self.plan_checkpoint(host, name.clone(), fence);
         }
     }
 
     /// Schedules a checkpoint after a random delay.
     pub(super) fn plan_checkpoint(&mut self, host: usize, name: BirdName, fence: Fence) {
-        let delay = Duration::from_micros(self.whims.below(30_000));
+        let delay = Duration::from_micros(self.extra_rng.below(30_000));
         self.later(delay, host, Later::Checkpoint(name, fence));
     }
 
     pub(super) fn take_checkpoint(&mut self, host: usize, name: BirdName, first: Fence) {
-        if !self.is_life(host, &name, first, State::Running) {
+        if !self.is_instance(host, &name, first, State::Running) {
             return;
         }
-        let forgets = self.whims.one_in(64);
-        let Some(entry) = self.hosts[host].body.table.get_mut(&name) else { return };
+        let forgets = self.extra_rng.one_in(64);
+        let Some(entry) = self.hosts[host].process.table.get_mut(&name) else { return };
         entry.checkpoints += 1;
         let (number, fence) = (entry.checkpoints, entry.fence);
         let mut snapshot = None;
@@ -58,7 +58,7 @@ impl World {
         let Ok(by) = by else { return };
         let Some(holder) = self.hosts.iter().position(|host| host.name == *by) else { return };
         self.check_zones(host, holder, name);
-        if let Some(entry) = self.hosts[host].body.table.get_mut(name)
+        if let Some(entry) = self.hosts[host].process.table.get_mut(name)
             && let Some(birth) = entry.birth
             && let Some(numbers) = entry.taken.remove(&number)
         {

@@ -135,7 +135,7 @@ impl World {
             }
             Later::Dial(address, tries) => self.on_dial(host, address, tries),
             Later::DialData(link, tries) => self.on_data_dial(host, link, tries),
-            Later::Welcome(link) => self.on_welcome(host, link),
+            Later::Connected(link) => self.on_connected(host, link),
             Later::LinkGone(link, side) => self.on_link_gone(link, side),
         }
     }

@@ -8,7 +8,7 @@ use crate::sim::host::Later;
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::queue::QueuedEvent;
 use crate::sim::world::World;
-use crate::{Claim, DialFailure, Input, NameRefusal, NestId, Peer};
+use crate::{DialFailure, Input, NameClaim, NameRefusal, NestId, Peer};
 
 /// How long to wait before a connection attempt is repeated, as in TCP.
 const SYN_AGAIN: Duration = Duration::from_secs(1);
@@ -38,11 +38,11 @@ impl World {
     /// Whether a connection attempt succeeds. `None` means that the target doesn't respond, and the
     /// attempt must be repeated.
     fn reaches(&self, host: usize, target: usize) -> Option<bool> {
-        if self.net.is_torn(host, target) {
+        if self.net.is_partitioned(host, target) {
             return None;
         }
         let machine = &self.hosts[target];
-        if machine.nest.is_none() || self.net.is_walled(host, target) {
+        if machine.nest.is_none() || self.net.is_firewalled(host, target) {
             return Some(false);
         }
         // A frozen process counts as not responding. Its operating system accepts the connection,
@@ -109,7 +109,7 @@ impl World {
             link.open[1] = true;
         }
         self.hosts[target].control.insert(id, link);
-        self.later(delay, host, Later::Welcome(link));
+        self.later(delay, host, Later::Connected(link));
         let peer = self.peer(host, id);
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
@@ -117,10 +117,10 @@ impl World {
     /// Asks the nest on `host` about a peer's name. No simulated nest advertises a wrong address.
     fn refusal_by(&self, host: usize, peer: &Peer) -> Option<NameRefusal> {
         let nest = self.nest(host).filter(|_| self.now >= self.names_unchecked_until)?;
-        nest.judge_claim(self.local(host), Claim::proven(peer)).err()
+        nest.judge_claim(self.local(host), NameClaim::proven(peer)).err()
     }
 
-    pub(super) fn on_welcome(&mut self, host: usize, id: LinkId) {
+    pub(super) fn on_connected(&mut self, host: usize, id: LinkId) {
         let Some(link) = self.net.link_mut(id) else { return };
         link.greeting = false;
         let (me, (target, other)) = (link.ends[0].1, link.ends[1]);
@@ -201,7 +201,7 @@ impl World {
     /// this host are dropped. Otherwise they still arrive.
     pub(super) fn hang_up(&mut self, host: usize, peer: NestId, now: bool) {
         let control = self.hosts[host].control.remove(&peer);
-        let data = self.hosts[host].body.data.get(&peer).copied();
+        let data = self.hosts[host].process.data.get(&peer).copied();
         let others = self.net.links_of(host).into_iter().filter(|id| {
             let link = self.net.link(*id);
             link.is_some_and(|link| {

@@ -46,7 +46,7 @@ pub struct World {
     pub(super) standby: u64,
     /// A separate random generator for optional features, such as slow hatches and checkpoints.
     /// Enabling them therefore doesn't consume numbers from the main generator.
-    pub(super) whims: Rng,
+    pub(super) extra_rng: Rng,
     /// Whether `Rebalancing::Passive` applies only to every second host. A passive nest that joins
     /// takes over birds only when a user asks for a rebalance.
     pub(super) passive_by_halves: bool,
@@ -104,7 +104,7 @@ impl World {
             slow_hatches: 0,
             store_back: Time::default(),
             standby: 0,
-            whims: Rng::new(seed ^ 0x0057_a7e5),
+            extra_rng: Rng::new(seed ^ 0x0057_a7e5),
             passive_by_halves: false,
             seeds: None,
             variety: Default::default(),
@@ -280,7 +280,7 @@ impl World {
     pub fn rebalance(&mut self, host: usize) -> ReqId {
         let req = self.next_req();
         let up = self.up();
-        self.checks.on_call_for_shares(&up);
+        self.checks.on_rebalance_request(&up);
         self.checks.on_disturbance();
         self.feed(host, Input::Rebalance { req });
         req
@@ -347,9 +347,9 @@ impl World {
     /// there.
     pub fn end_some_bird(&mut self, host: usize) -> Option<BirdName> {
         let (name, birth, fence) = self.some_running(host)?;
-        self.drop_life(host, &name);
+        self.drop_instance(host, &name);
         let at_home = self.is_home(host, &name);
-        self.facts.on_own_end(&name, at_home, self.checks.is_rough(), self.now);
+        self.facts.on_own_end(&name, at_home, self.checks.has_had_fault(), self.now);
         self.checks.on_end_for_good(birth);
         self.checks.remembered.give_up(birth);
         self.feed(host, Input::Ended { name: name.clone(), fence, snapshot: None });
@@ -367,7 +367,7 @@ impl World {
     pub fn crash_some_bird(&mut self, host: usize) -> Option<BirdName> {
         let (name, birth, fence) = self.some_running(host)?;
         let now = self.now;
-        let entry = self.hosts[host].body.table.get_mut(&name)?;
+        let entry = self.hosts[host].process.table.get_mut(&name)?;
         entry.crashes.retain(|&at| now.since(at) <= CRASH_WINDOW);
         entry.crashes.push(now);
         let crashes = entry.crashes.len();
@@ -377,7 +377,7 @@ impl World {
         if crashes > MAX_CRASHES {
             self.checks.on_grounded(&name);
             self.facts.on_grounded(&name);
-            self.drop_life(host, &name);
+            self.drop_instance(host, &name);
             let reason = "crashed".to_owned();
             let crashes = crashes as u32;
             self.feed(host, Input::Grounded { name: name.clone(), fence, reason, crashes });
@@ -387,7 +387,7 @@ impl World {
 
     fn some_running(&mut self, host: usize) -> Option<(BirdName, Dot, Fence)> {
         let running: Vec<_> = self.hosts[host]
-            .body
+            .process
             .table
             .iter()
             .filter(|(_, entry)| entry.state == State::Running)
@@ -397,13 +397,13 @@ impl World {
     }
 
     /// Removes an instance that has ended. Its queued messages are routed again.
-    pub(super) fn drop_life(&mut self, host: usize, name: &BirdName) {
-        let Some(entry) = self.hosts[host].body.table.remove(name) else { return };
-        if entry.state.lives() {
-            self.checks.on_life_over(name, host);
+    pub(super) fn drop_instance(&mut self, host: usize, name: &BirdName) {
+        let Some(entry) = self.hosts[host].process.table.remove(name) else { return };
+        if entry.state.has_instance() {
+            self.checks.on_instance_end(name, host);
             if let Some(birth) = entry.birth {
                 self.checks.remembered.forget(birth, &entry.memory);
-                self.checks.remembered.on_life_over(birth, host);
+                self.checks.remembered.on_instance_end(birth, host);
             }
         }
         for envelope in entry.queue {
@@ -455,7 +455,9 @@ impl World {
     pub fn hosts_by_bird(&self) -> BTreeMap<BirdName, Vec<usize>> {
         let mut all = BTreeMap::<BirdName, Vec<usize>>::new();
         for (i, host) in self.hosts.iter().enumerate() {
-            for (name, _) in host.body.table.iter().filter(|(_, entry)| entry.state.lives()) {
+            for (name, _) in
+                host.process.table.iter().filter(|(_, entry)| entry.state.has_instance())
+            {
                 all.entry(name.clone()).or_default().push(i);
             }
         }

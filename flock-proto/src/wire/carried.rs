@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::wire::walk::sparing;
+use crate::wire::walk::without_preallocation;
 use crate::{BirdName, BirdState, Fence, NestId, SpeciesId};
 
 /// Identifies one instance of a bird by the nest on which it hatched and its first fencing token.
@@ -46,7 +46,11 @@ pub struct Snapshot {
     /// Identifies the snapshots that were restored or merged into this state. Merging one of them
     /// again would count its content twice. The list has one entry per earlier instance, oldest
     /// first, and holds at most [`Snapshot::PAST`] entries.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "sparing")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "without_preallocation"
+    )]
     pub past: Vec<Moment>,
     /// The state as the bird's code encoded it.
     pub state: Bytes,
@@ -92,7 +96,7 @@ pub struct Saved {
     /// The bird that went idle.
     pub name: BirdName,
     /// Identifies the states that are part of what the bird has saved.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub past: Vec<Moment>,
     /// How much longer a nest may send one of these states.
     pub remaining: Duration,
@@ -105,7 +109,11 @@ pub struct Carried {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<Snapshot>,
     /// States of other instances of the bird that are still to be merged.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "sparing")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "without_preallocation"
+    )]
     pub others: Vec<Snapshot>,
     /// Whether another nest should always hold a checkpoint of the bird.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -129,9 +137,10 @@ impl Carried {
 
     /// Whether a bird whose nest is gone should continue from `other`, and only merge this state.
     ///
-    /// That is so if this is the backup of a hand-over, and lacks the checkpoint `other`. The bird
-    /// then ran twice, and the instance that has handed its state over is the one that gave way.
-    /// Fencing tokens can't tell, because the checkpoint may be older than the last raise.
+    /// That is so if this state is the backup of a hand-over, and doesn't include the checkpoint
+    /// `other`. The bird then had two instances, and the one that was handed over is the one that
+    /// didn't survive. Fencing tokens can't decide this, because the checkpoint may predate the
+    /// last increase of the survivor's token.
     pub(crate) fn yields_to(&self, other: &Snapshot) -> bool {
         let gave_way = |state: &Snapshot| state.number.is_none() && !state.has(&other.moment());
         self.copy && other.number.is_some() && self.snapshot.as_ref().is_some_and(gave_way)

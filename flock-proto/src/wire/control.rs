@@ -26,7 +26,7 @@ use crate::base::ids::shared_text;
 use crate::registry::{Delta, Ranges, RangesWanted, Status, Vector};
 use crate::wire::carried::{Carried, Snapshot};
 use crate::wire::decode::Decoder;
-use crate::wire::walk::{check_body, sparing};
+use crate::wire::walk::{check_body, without_preallocation};
 use crate::wire::{Claimed, Claims, Requests, Responses};
 use crate::{BirdName, Dot, Features, Fence, Fingerprint, Hlc, NestId, NestName, NestState};
 
@@ -307,7 +307,7 @@ pub struct Card {
     /// The nest's share of the names, relative to the weights of the other nests.
     pub weight: u32,
     /// Members to which the nest has no link. The nest can't relay frames to these members.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub unlinked: Vec<NestId>,
     /// Whether the nest has left the flock gracefully.
     pub left: bool,
@@ -330,7 +330,7 @@ pub struct Card {
 
 impl Card {
     /// Whether the nest is or was a full member of a flock, so that it may run birds.
-    pub(crate) fn has_lived(&self) -> bool {
+    pub(crate) fn has_been_up(&self) -> bool {
         self.state != NestState::Joining || self.renewed
     }
 }
@@ -343,7 +343,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     /// The metadata of the sender alone, of the members that changed, or of all known members.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub cards: Vec<Card>,
 }
 
@@ -385,7 +385,7 @@ pub struct KeptOut {
     pub up: u32,
     /// Known members of the flock that aren't up. The list is sorted by name and truncated to
     /// [`MAX_MISSING`](Self::MAX_MISSING) entries.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub missing: Vec<NestName>,
 }
 
@@ -411,11 +411,15 @@ pub struct Held {
     pub vector: Vector,
     /// The nests that are up in the sender's view. The joining nest becomes `Up` only when all
     /// these nests have it in their views.
-    #[serde(default, deserialize_with = "sparing")]
+    #[serde(default, deserialize_with = "without_preallocation")]
     pub up: Vec<NestId>,
     /// Under a quorum policy: how much longer the sender waits for each missing nest to stop its
     /// birds. Empty if the sender has no quorum, or runs an older release.
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub waits: Vec<(NestName, Duration)>,
 }
 
@@ -474,7 +478,7 @@ pub struct Seal {
     pub wanted: bool,
     /// The birds that must move from the sender to the receiver under this member list. Includes
     /// birds that are already stopped but not yet handed over.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub listing: Vec<Listed>,
     /// How many [`Listing`] frames preceded this frame. They carry the overflow of `listing`.
     #[serde(default)]
@@ -495,13 +499,21 @@ pub struct Listing {
     /// The index of this part, from 0.
     pub part: u32,
     /// Further birds of the list in [`Seal::listing`].
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub listing: Vec<Listed>,
     /// Requests that the sender knows to be executed, and whose retries may reach the receiver.
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub executed: Vec<super::Executed>,
     /// Fencing tokens of the receiver's names that are ahead of the sender's clock.
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub floors: Vec<(BirdName, Fence)>,
 }
 
@@ -522,7 +534,7 @@ pub struct Depart {
     #[serde(rename = "life")]
     pub instance: InstanceKey,
     /// The age of each of the bird's crashes within the restart window.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub crashes: Vec<Duration>,
     /// The bird's state, and states of other instances to merge.
     #[serde(default, skip_serializing_if = "Carried::is_nothing")]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::wire::walk::sparing;
+use crate::wire::walk::without_preallocation;
 use crate::{BirdName, Dot, Hlc, SpeciesId};
 
 /// One entry of the replicated map of reminders. If two entries have the same `bird` and `key`, the
@@ -32,7 +32,7 @@ pub struct ReminderEntry {
     pub value: Option<Box<ReminderValue>>,
 }
 
-/// The value of a reminder, and how its delivery has fared.
+/// The value of a reminder, and the state of its retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReminderValue {
     /// The wire name of the message that delivers the value.
@@ -91,7 +91,7 @@ impl ReminderEntry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reminders {
     /// The entries to merge.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub entries: Vec<ReminderEntry>,
     /// A number that the receiver must send back in `RemindersStored`.
     pub ack: Option<u64>,
@@ -123,7 +123,7 @@ pub struct RemindersWanted {
     pub from: u16,
     /// `(bucket, digest)` for each of the sender's non-empty buckets, in ascending order. Buckets
     /// below `from` are omitted.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub digests: Vec<(u16, u64)>,
     /// If not set, `digests` and the answer have placeholders for reminders with a value.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::registry::Delta;
-use crate::wire::walk::sparing;
+use crate::wire::walk::without_preallocation;
 use crate::{Arguments, BirdName, Dot, Hlc, NestId, SpeciesId};
 
 /// The body of [`Frame::Requests`](super::Frame::Requests), which sends users' requests to the nest
@@ -24,7 +24,7 @@ pub struct Requests {
     /// delayed copies of requests with lower ids.
     pub oldest: u64,
     /// The requests in the order in which they were made.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub requests: Vec<Request>,
 }
 
@@ -78,7 +78,7 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The requests that the sender wants to execute, by the ids that the receiver assigned.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub ids: Vec<u64>,
     /// The sequence number of this message. `None` if the sender runs version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,23 +91,35 @@ pub struct Claims {
 pub struct Claimed {
     /// Ids of requests that the receiver may execute immediately. From now on, only the receiver
     /// may answer them, unless it delegates a request to another nest.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub granted: Vec<u64>,
     /// Ids of requests that have already been answered or have timed out. The receiver drops these
     /// requests.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub closed: Vec<u64>,
     /// For each request in `granted`: when it was made, by the sender's clock. Empty if the sender
     /// runs an earlier release.
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub made: Vec<Hlc>,
     /// The requests in `granted` that no nest has executed, unless it has listed them as
     /// [`Executed`].
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub traced: Vec<u64>,
     /// The requests in `granted` that were granted before. Even their first copies count as
     /// retries.
-    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub regranted: Vec<u64>,
     /// The number of the `Claims` message that this message answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,7 +130,7 @@ pub struct Claimed {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Responses {
     /// The answers to several requests.
-    #[serde(deserialize_with = "sparing")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub responses: Vec<Response>,
     /// The registry operations that resulted from the requests. They travel with the answers, so
     /// that each operation is stored on two nests before a user sees its answer.

@@ -68,19 +68,19 @@ impl Walk<'_> {
 }
 
 /// Deserialises a list without trusting its declared length. Use it with
-/// `#[serde(deserialize_with = "sparing")]`. By default, serde preallocates up to a megabyte based
-/// on that length. This function allocates only as it reads elements.
-pub(super) fn sparing<'de, T, D>(from: D) -> Result<Vec<T>, D::Error>
+/// `#[serde(deserialize_with = "without_preallocation")]`. By default, serde preallocates up to a
+/// megabyte based on that length. This function allocates only as it reads elements.
+pub(super) fn without_preallocation<'de, T, D>(from: D) -> Result<Vec<T>, D::Error>
 where
     T: serde::Deserialize<'de>,
     D: serde::Deserializer<'de>,
 {
-    from.deserialize_seq(Sparing(std::marker::PhantomData))
+    from.deserialize_seq(ListVisitor(std::marker::PhantomData))
 }
 
-struct Sparing<T>(std::marker::PhantomData<T>);
+struct ListVisitor<T>(std::marker::PhantomData<T>);
 
-impl<'de, T: serde::Deserialize<'de>> serde::de::Visitor<'de> for Sparing<T> {
+impl<'de, T: serde::Deserialize<'de>> serde::de::Visitor<'de> for ListVisitor<T> {
     type Value = Vec<T>;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

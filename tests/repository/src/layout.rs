@@ -223,10 +223,10 @@ fn engine_files_used_by(folder: &str) -> BTreeSet<String> {
 
 /// The compiler keeps all other files from the participants, because `durable::turns` is private.
 #[test]
-fn delivery_knows_nothing_of_the_engine_and_supervision_only_its_door() {
+fn delivery_knows_nothing_of_the_engine_and_supervision_only_its_interface() {
     assert_eq!(engine_files_used_by("delivery"), BTreeSet::new());
-    let door = ["durable/door", "durable/life/stored_bird"].map(String::from);
-    assert_eq!(engine_files_used_by("supervision"), door.into());
+    let interface = ["durable/engine", "durable/life/stored_bird"].map(String::from);
+    assert_eq!(engine_files_used_by("supervision"), interface.into());
 }
 
 #[test]
@@ -253,7 +253,7 @@ const SHARED_WITH_OPERATORS: [&str; 11] = [
     "format::time",
     "failing",
     "retry",
-    "strays",
+    "unreachable_birds",
 ];
 
 /// The features' fields in `Storage` and `Record`. A field needs no import.
@@ -330,7 +330,7 @@ fn the_folders_of_the_protocol_import_each_other_one_way() {
             // The import counts for the two modules at which the paths part.
             let depth = module.iter().zip(used).take_while(|(a, b)| a == b).count() + 1;
             let (from, to) = (&module[..depth], &used[..depth]);
-            // The files of one folder are one topic, and may share their types.
+            // The files of one folder are one component, and may share their types.
             if depth == 1 || (depth == 2 && module[0] == "nest") {
                 edges.entry(from.to_vec()).or_default().insert(to.to_vec());
             }
@@ -341,7 +341,7 @@ fn the_folders_of_the_protocol_import_each_other_one_way() {
 }
 
 #[test]
-fn a_topic_of_the_core_imports_only_those_below_it_in_the_drawing() {
+fn a_component_of_the_core_imports_only_those_below_it_in_the_drawing() {
     let about_nests = ["membership", "connections", "io"];
     let about_birds = [
         "leave",
@@ -359,14 +359,15 @@ fn a_topic_of_the_core_imports_only_those_below_it_in_the_drawing() {
         "io",
     ];
     let files = source_of("flock-proto");
-    let topic = |module: &Module| module.get(1).filter(|_| module[0] == "nest").cloned();
+    let component = |module: &Module| module.get(1).filter(|_| module[0] == "nest").cloned();
     let mut checked = 0;
     for side in [&about_nests[..], &about_birds] {
         for module in files.modules.keys() {
-            let Some(at) = side.iter().position(|it| topic(module).as_deref() == Some(it)) else {
+            let Some(at) = side.iter().position(|it| component(module).as_deref() == Some(it))
+            else {
                 continue;
             };
-            for used in files.used_by(module).iter().filter_map(topic) {
+            for used in files.used_by(module).iter().filter_map(component) {
                 assert!(side[at..].contains(&used.as_str()), "{module:?} imports {used}");
                 checked += 1;
             }
@@ -413,8 +414,8 @@ fn only_connections_and_membership_change_what_a_nest_knows_of_its_peers() {
     let allowed = ["io", "connections", "membership", "procedures", "frames"];
     let files = source_of("flock-proto");
     let writers = files.modules.iter().filter(|(_, code)| code.contains("peers_mut"));
-    let (right, wrong): (Vec<_>, Vec<_>) = writers
-        .map(|(module, _)| module)
-        .partition(|module| module.get(1).is_some_and(|topic| allowed.contains(&topic.as_str())));
+    let (right, wrong): (Vec<_>, Vec<_>) = writers.map(|(module, _)| module).partition(|module| {
+        module.get(1).is_some_and(|component| allowed.contains(&component.as_str()))
+    });
     assert!(!right.is_empty() && wrong.is_empty(), "{wrong:?}");
 }

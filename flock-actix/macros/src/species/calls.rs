@@ -11,12 +11,13 @@ use crate::syntax::at;
 /// A trait's methods are all as visible as the trait, so the private ones get a trait of their own.
 pub(super) fn define(methods: &[Method], species: &Species) -> TokenStream {
     let called = methods.iter().filter(|method| method.kind != Kind::Notice);
-    let (private, public): (Vec<_>, Vec<_>) = called.partition(|method| reach(&method.vis) == 0);
+    let (private, public): (Vec<_>, Vec<_>) =
+        called.partition(|method| visibility_rank(&method.vis) == 0);
     let traits = [("Calls", public), ("PrivateCalls", private)];
     traits.iter().filter_map(|(suffix, methods)| define_trait(suffix, methods, species)).collect()
 }
 
-fn reach(vis: &Visibility) -> u8 {
+fn visibility_rank(vis: &Visibility) -> u8 {
     match vis {
         Visibility::Public(_) => 3,
         Visibility::Restricted(restricted) if restricted.path.is_ident("crate") => 2,
@@ -27,7 +28,7 @@ fn reach(vis: &Visibility) -> u8 {
 
 fn define_trait(suffix: &str, methods: &[&Method], species: &Species) -> Option<TokenStream> {
     let Species { ty: bird, ident, .. } = species;
-    let vis = methods.iter().map(|method| &method.vis).max_by_key(|vis| reach(vis))?;
+    let vis = methods.iter().map(|method| &method.vis).max_by_key(|vis| visibility_rank(vis))?;
     let name = format_ident!("{ident}{suffix}", span = at(ident));
     let summary = format!("Calls the methods of `{ident}` through a `BirdRef`.");
     let (declarations, definitions): (Vec<_>, Vec<_>) =

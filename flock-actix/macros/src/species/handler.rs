@@ -1,4 +1,4 @@
-//! Writes what takes a message to its method.
+//! Writes the code that dispatches a message to its method.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};

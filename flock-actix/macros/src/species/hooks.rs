@@ -113,7 +113,8 @@ impl Hooks {
         let span = at(&species.ty);
         let body = match self.hatch {
             None => quote_spanned!(span=> <Self as ::flock_actix::Hatch>::fill(args, bird)),
-            // The mistake is reported, and the derive isn't its remedy.
+            // The user's `hatch` is wrong, and that is reported already. Using `Hatch` here would add a misleading
+            // error that asks for the derive.
             Some(_) => quote!(::core::unreachable!()),
         };
         quote_spanned! {span=>

@@ -97,7 +97,8 @@ fn check_answer(output: &TokenStream) -> TokenStream {
     }}
 }
 
-/// Refuses to wrap an existing message unasked. That would change its bytes, or hide a reminder.
+/// Refuses a method whose only argument is already a message, unless the user has asked for a new type around it.
+/// Wrapping it would change its encoding, or keep the method from receiving a reminder.
 fn check_argument(method: &Method) -> Option<TokenStream> {
     let ([Argument { ty, .. }], None) = (&method.arguments[..], &method.options.ty) else {
         return None;

@@ -26,15 +26,15 @@ pub(super) struct SpeciesOptions {
     pub(super) args: Option<Type>,
     pub(super) prefix: Option<LitStr>,
     in_memory: Option<()>,
-    /// The words that are passed on to `bird!`.
-    pub(super) habits: Vec<Ident>,
-    pub(super) handlers: Vec<Listed>,
+    /// The options without a value that are passed on to `bird!`, such as `fenced`.
+    pub(super) flags: Vec<Ident>,
+    pub(super) handlers: Vec<ListedHandler>,
     /// The jobs whose results need no method.
     pub(super) jobs: Vec<Type>,
 }
 
 /// A message with a hand-written handler.
-pub(super) struct Listed {
+pub(super) struct ListedHandler {
     pub(super) message: TokenStream,
     pub(super) name: LitStr,
     pub(super) aliases: Vec<LitStr>,
@@ -92,7 +92,7 @@ impl SpeciesOptions {
             "prefix" => set_once(&mut self.prefix, option.value()?.parse()?, word)?,
             "formerly" => self.former_names.push(read_name(option.value()?)?),
             "in_memory" => set_once(&mut self.in_memory, (), word)?,
-            "migrates" | "rehatches" | "fenced" | "supervised" => self.habits.push(word.clone()),
+            "migrates" | "rehatches" | "fenced" | "supervised" => self.flags.push(word.clone()),
             "handlers" => self.handlers.extend(read_list(option.input)?),
             "jobs" => self.jobs.extend(read_list(option.input)?),
             "durable" => {
@@ -111,14 +111,11 @@ impl SpeciesOptions {
     fn check(&mut self) -> Result<()> {
         if self.is_durable()
             && let Some(at) =
-                self.habits.iter().position(|habit| habit == "migrates" || habit == "rehatches")
+                self.flags.iter().position(|flag| flag == "migrates" || flag == "rehatches")
         {
-            let habit = self.habits.remove(at);
-            let remedy = format!("remove `{habit}`, or add `in_memory`");
-            return refuse(
-                habit,
-                format!("a durable bird gets its state from the store; {remedy}"),
-            );
+            let flag = self.flags.remove(at);
+            let remedy = format!("remove `{flag}`, or add `in_memory`");
+            return refuse(flag, format!("a durable bird gets its state from the store; {remedy}"));
         }
         match (&self.prefix, &self.id) {
             (Some(prefix), None) => refuse(prefix, "a prefix stands before an id; add `id = Type`"),
@@ -137,7 +134,7 @@ impl SpeciesOptions {
     }
 }
 
-impl Parse for Listed {
+impl Parse for ListedHandler {
     fn parse(input: ParseStream<'_>) -> Result<Self> {
         let message = input.parse::<Type>()?.into_token_stream();
         let name = match input.parse::<Option<Token![as]>>()? {

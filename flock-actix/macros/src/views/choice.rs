@@ -13,7 +13,7 @@ use crate::syntax::{at, named};
 const USAGE: &str = "choose one of `text`, `json`, `decimal` and `as = Type`";
 
 #[derive(Clone)]
-pub(super) enum Choice {
+pub(super) enum ColumnChoice {
     Text,
     Json,
     Decimal,
@@ -21,7 +21,7 @@ pub(super) enum Choice {
     As(Box<Type>),
 }
 
-impl Choice {
+impl ColumnChoice {
     /// Reads `#[view_row(…)]`.
     pub(super) fn of_field(field: &Field) -> Result<Option<Self>> {
         match &named(&field.attrs, "view_row")[..] {
@@ -62,14 +62,14 @@ impl Choice {
     }
 }
 
-impl Parse for Choice {
+impl Parse for ColumnChoice {
     fn parse(input: ParseStream<'_>) -> Result<Self> {
         let word = Ident::parse_any(input)?;
         Self::beginning_with(&word.to_string(), input)?.map_or_else(|| refuse(word, USAGE), Ok)
     }
 }
 
-impl ToTokens for Choice {
+impl ToTokens for ColumnChoice {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         tokens.extend(match self {
             Self::Text => quote!(text),

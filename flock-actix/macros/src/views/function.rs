@@ -10,8 +10,8 @@ use syn::{
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::{at, last_segment};
+use crate::views::canonical_text;
 use crate::views::index::Indexes;
-use crate::views::spelled;
 
 pub(super) const MAX_NAME_BYTES: usize = 40;
 
@@ -52,7 +52,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         quote_spanned!(at(id)=> #borrow #private::id_of::<#species>(name)?)
     };
     let span = at(ident);
-    let code = spelled(&quote!(#map #log (#inputs) #block));
+    let code = canonical_text(&quote!(#map #log (#inputs) #block));
     let code = quote!(const { #private::shape(#code, &[#version]) });
     let (constructor, options, call) = match (&stored[..], map) {
         ([item], _) if log.is_some() => (

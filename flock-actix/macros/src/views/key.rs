@@ -6,10 +6,10 @@ use syn::ext::IdentExt;
 use syn::{Data, DataEnum, DeriveInput, Fields, Result, parse_quote};
 
 use crate::mistakes::refuse;
-use crate::views::spelled;
+use crate::views::canonical_text;
 
 /// A struct, or one variant of an enum.
-struct Form<'a> {
+struct StructOrVariant<'a> {
     path: TokenStream,
     /// The discriminant, as an `i128`.
     tag: Option<TokenStream>,
@@ -21,11 +21,13 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let (private, key) =
         (quote!(::flock_actix::__private::views), quote!(::flock_actix::views::ViewKey));
     let forms = match &data {
-        Data::Struct(data) => vec![Form { path: quote!(Self), tag: None, fields: &data.fields }],
+        Data::Struct(data) => {
+            vec![StructOrVariant { path: quote!(Self), tag: None, fields: &data.fields }]
+        }
         Data::Enum(data) if !data.variants.is_empty() => variants(data),
         _ => return refuse(ident, "a key is a struct, or an enum with a variant"),
     };
-    let arms = forms.iter().map(|Form { path, tag, fields }| {
+    let arms = forms.iter().map(|StructOrVariant { path, tag, fields }| {
         let (members, types, tag) =
             (fields.members(), fields.iter().map(|field| &field.ty), tag.iter());
         let names: Vec<_> =
@@ -35,10 +37,10 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             #(<#types as #key>::write_key(#names, _bytes);)*
         })
     });
-    let shapes = forms.iter().map(|Form { path, tag, fields }| {
+    let shapes = forms.iter().map(|StructOrVariant { path, tag, fields }| {
         let (members, types, tag) =
             (fields.members(), fields.iter().map(|field| &field.ty), tag.iter());
-        let names = spelled(&quote!(#path #(#members)*));
+        let names = canonical_text(&quote!(#path #(#members)*));
         quote!(#private::shape(#names, &[#(#tag as u64,)* #(<#types as #key>::SHAPE),*]))
     });
     let column = column(&data, &private, &key).map(|(kind, cell)| {
@@ -67,7 +69,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     })
 }
 
-fn variants(data: &DataEnum) -> Vec<Form<'_>> {
+fn variants(data: &DataEnum) -> Vec<StructOrVariant<'_>> {
     let (mut base, mut offset, mut forms) = (quote!(0), 0i128, Vec::new());
     for syn::Variant { ident, fields, discriminant, .. } in &data.variants {
         if let Some((_, value)) = discriminant {
@@ -78,7 +80,7 @@ fn variants(data: &DataEnum) -> Vec<Form<'_>> {
         } else {
             quote!(((#base) as i128 + #offset))
         };
-        forms.push(Form { path: quote!(Self::#ident), tag: Some(tag), fields });
+        forms.push(StructOrVariant { path: quote!(Self::#ident), tag: Some(tag), fields });
         offset += 1;
     }
     forms

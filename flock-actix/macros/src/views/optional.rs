@@ -1,11 +1,11 @@
-//! Tells the fields that a stored row may lack from those that it must have.
+//! Distinguishes the fields that a stored row may lack from those that it must have.
 
 use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{Attribute, Field};
 
 use crate::syntax::{last_segment, named};
-use crate::views::spelled;
+use crate::views::canonical_text;
 use crate::views::table::serde_options::SerdeOptions;
 
 /// Constants of `ViewRow`. `columns` has the `Field` of each field. A table's id is a hash of
@@ -23,7 +23,7 @@ pub(super) fn constants(
     let has_optional = required.len() < fields.len();
     let shapes = required.iter().map(|(Field { attrs, ident, ty, .. }, column)| {
         let serde = named(attrs, "serde");
-        let code = spelled(&quote!(#(#serde)* #ident: #ty));
+        let code = canonical_text(&quote!(#(#serde)* #ident: #ty));
         quote!(#shape(#code, &[#column.shape, #column.kind as u64]))
     });
     let positions = required
@@ -31,12 +31,12 @@ pub(super) fn constants(
         .filter_map(|(wanted, _)| fields.iter().position(|field| field.ident == wanted.ident));
     let spellings = fields.iter().zip(columns).map(|(Field { attrs, ident, ty, .. }, column)| {
         let serde = named(attrs, "serde");
-        let head = spelled(&quote!(#(#serde)* #ident:));
-        let ty = spelled(ty);
+        let head = canonical_text(&quote!(#(#serde)* #ident:));
+        let ty = canonical_text(ty);
         quote!(#private::FieldSpelling { head: #head, ty: #ty, shape: #column.shape })
     });
     let serde = named(of_row, "serde");
-    let code = spelled(&quote!(#(#serde)*));
+    let code = canonical_text(&quote!(#(#serde)*));
     let denies_unknown = SerdeOptions::read(of_row).find("deny_unknown_fields").is_some();
     quote! {
         const REQUIRED_SHAPE: u64 = #shape(#code, &[Self::KEY_SHAPE, #(#shapes),*]);

@@ -7,15 +7,15 @@ use syn::{Data, DataStruct, DeriveInput, Field, Fields, Result};
 
 use crate::mistakes::refuse;
 use crate::syntax::{at, named};
-use crate::views::choice::Choice;
+use crate::views::choice::ColumnChoice;
 use crate::views::table::serde_options::SerdeOptions;
-use crate::views::{optional, spelled};
+use crate::views::{canonical_text, optional};
 
 pub(super) const MAX_FIELDS: usize = 64;
 
 /// How a row treats one field. A table changes this for some of its columns.
-pub(super) struct Access {
-    /// The field's `Field`, before its [`Choice`].
+pub(super) struct FieldAccess {
+    /// The field's `Field`, before its [`ColumnChoice`].
     pub(super) column: TokenStream,
     /// The `Field` that gives the shape of a key.
     pub(super) key_column: TokenStream,
@@ -33,12 +33,12 @@ pub(super) struct Access {
 }
 
 pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
-    implement(syn::parse2(item)?, &Access::of)
+    implement(syn::parse2(item)?, &FieldAccess::of)
 }
 
 pub(super) fn implement(
     item: DeriveInput,
-    access: &dyn Fn(&Field) -> Access,
+    access: &dyn Fn(&Field) -> FieldAccess,
 ) -> Result<TokenStream> {
     let DeriveInput { ident, attrs, generics, data, .. } = item;
     let fields: Vec<_> = match data {
@@ -71,7 +71,7 @@ pub(super) fn implement(
     let bytes = quote!(_bytes);
     let row = quote_spanned!(at(&ident)=> row);
     let writes = keys().map(|field @ Field { ident, ty, .. }| {
-        let Access { write_key, source, .. } = access(field);
+        let FieldAccess { write_key, source, .. } = access(field);
         let write = quote_spanned!(at(ty)=> #write_key(&row.#ident, #bytes););
         quote!(let #row = #source; #write)
     });
@@ -79,7 +79,7 @@ pub(super) fn implement(
     if let Some(misplaced) = named(&attrs, "view_row").first() {
         return refuse(misplaced, "put this on a field");
     }
-    let choices = fields.iter().map(Choice::of_field).collect::<Result<Vec<_>>>()?;
+    let choices = fields.iter().map(ColumnChoice::of_field).collect::<Result<Vec<_>>>()?;
     let chosen = || fields.iter().zip(choices.iter().map(Option::as_ref));
     let all: Vec<_> = chosen().map(|(field, choice)| access(field).chosen_column(choice)).collect();
     let cells = chosen().map(|(field, choice)| access(field).cell(field, choice));
@@ -90,7 +90,7 @@ pub(super) fn implement(
         quote!(#(#serde)* #ident: #ty)
     });
     let serde = named(&attrs, "serde");
-    let code = spelled(&quote!(#(#serde)* #(#code)*));
+    let code = canonical_text(&quote!(#(#serde)* #(#code)*));
     let optional = optional::constants(&attrs, &fields, &all);
     Ok(quote! {
         const _: () = {
@@ -124,7 +124,7 @@ pub(super) fn implement(
     })
 }
 
-impl Access {
+impl FieldAccess {
     pub(super) fn of(Field { attrs, ty, .. }: &Field) -> Self {
         let view_key = quote!(::flock_actix::views::ViewKey);
         let column = quote!(<::flock_actix::__private::views::FieldOf<#ty>>::FIELD);
@@ -146,27 +146,27 @@ impl Access {
         }
     }
 
-    fn chosen_column(&self, choice: Option<&Choice>) -> TokenStream {
+    fn chosen_column(&self, choice: Option<&ColumnChoice>) -> TokenStream {
         let Some(choice) = choice else { return self.column.clone() };
         let mut column = choice.apply(&self.column);
-        if matches!(choice, Choice::As(_)) && self.written.is_some() {
+        if matches!(choice, ColumnChoice::As(_)) && self.written.is_some() {
             column.extend(quote!(.with_other_values()));
         }
         column
     }
 
-    fn cell(&self, Field { ident, .. }: &Field, choice: Option<&Choice>) -> TokenStream {
+    fn cell(&self, Field { ident, .. }: &Field, choice: Option<&ColumnChoice>) -> TokenStream {
         let column = self.chosen_column(choice);
         let source = &self.source;
         let written = self.written.clone().unwrap_or_else(|| quote!(self.#ident));
-        if matches!(choice, Some(Choice::As(_))) {
+        if matches!(choice, Some(ColumnChoice::As(_))) {
             quote!(#column.json_from(&#written))
         } else {
             quote!(#column.json({ let _row: &Self = #source; &_row.#ident }, &#written))
         }
     }
 
-    /// The `FieldType` of a field without a [`Choice`].
+    /// The `FieldType` of a field without a [`ColumnChoice`].
     fn field_type(self, field @ Field { ty, .. }: &Field) -> Option<TokenStream> {
         let private = quote!(::flock_actix::__private::views);
         let of_type = quote!(<#private::FieldOf<#ty>>);

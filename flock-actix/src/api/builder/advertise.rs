@@ -13,7 +13,7 @@ impl Builder {
             return Ok(None);
         }
         let mut found = self.machine_addresses.clone().unwrap_or_else(|| self.host.addresses());
-        found.retain(|ip| ip.is_ipv4() == listener.is_ipv4() && reaches_far(ip));
+        found.retain(|ip| ip.is_ipv4() == listener.is_ipv4() && is_routable(ip));
         sort_by(&mut found, Ord::cmp);
         found.dedup();
         if let [only] = found[..] {
@@ -26,7 +26,7 @@ impl Builder {
 }
 
 /// Whether a machine on another network could dial this address.
-const fn reaches_far(ip: &IpAddr) -> bool {
+const fn is_routable(ip: &IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),

@@ -6,7 +6,7 @@ use flock_proto::{NestName, SpeciesId};
 
 use crate::delivery::species::{Sleep, Species};
 use crate::durable::reminders::declared;
-use crate::durable::unique_values::bird::{self as claim, Claim};
+use crate::durable::unique_values::bird::{self as claim, ClaimBird};
 use crate::memory::{self, DURABLE_IDLE_TIME};
 use crate::supervision::bird_supervisor::species;
 use crate::{Bird, Builder, StartError};
@@ -71,15 +71,15 @@ impl Builder {
     /// - The bird's jobs wait for a slot.
     ///
     /// # Deploys and failures
-    /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle
-    /// bird, but ends even if they fail. It takes its turn under [`moves_per_second`](Self::moves_per_second).
-    /// A leaving nest spends up to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds.
-    /// The birds of a dead nest hatch only when they are needed.
+    /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle bird,
+    /// but ends even if they fail. It counts towards [`moves_per_second`](Self::moves_per_second). A leaving nest
+    /// spends up to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds. The birds of a dead nest
+    /// hatch only when they are needed.
     ///
     /// Every 10 s the nest compares 256 of its awake birds with their rows. If one differs, as after a restore
-    /// beneath running nests, all birds on the nest check their rows before their next message.
-    /// The nest also looks for its own newest commits. But if only one row changes behind its back, the nest
-    /// may need a whole round to notice: seven minutes for each 10,000 birds.
+    /// beneath running nests, all birds on the nest check their rows before their next message. The nest also looks
+    /// for its own newest commits. But if only one row changes behind its back, the nest may notice only after it
+    /// has compared all its birds: seven minutes for each 10,000 birds.
     ///
     /// # What programs see
     /// An idle bird stays [`alive`](crate::Flock::alive), counts in [`count`](crate::Flock::count), and keeps
@@ -132,20 +132,21 @@ impl Builder {
         Ok(())
     }
 
-    /// Adds the species of claims, if this nest runs durable birds anyway. Any other nest would get new duties.
+    /// Adds the built-in species that keeps the claims of unique values, but only if this nest already runs durable
+    /// birds. Any other nest would begin to run durable birds just for the claims.
     pub(super) fn host_claims(&mut self) {
         let has_labels = |species: &Species| {
             species.rules.labels.iter().all(|label| self.hosting.labels.contains(*label))
         };
         let runs_durable_birds =
             self.species.values().any(|species| species.rules.durable && has_labels(species));
-        let mut claims = Species { is_built_in: true, ..species::<Claim>() };
+        let mut claims = Species { is_built_in: true, ..species::<ClaimBird>() };
         claims.rules.idle_after = Some(claim::IDLE_TIME);
         let id = SpeciesId::of(claims.name);
         if runs_durable_birds && !self.species.contains_key(&id) {
             self.hosting.species.insert(id, claims.rules);
             self.species.insert(id, claims);
-            self.launchers.add::<Claim>();
+            self.launchers.add::<ClaimBird>();
         }
     }
 

@@ -20,7 +20,7 @@ use crate::settings::Settings;
 use crate::settings::secrets::Token;
 
 /// The HTTP site and its optional listener, both prepared before the nest starts.
-pub(super) struct Prepared {
+pub(super) struct PreparedHttp {
     pub(super) site: Arc<Site>,
     listener: Option<TcpListener>,
 }
@@ -55,7 +55,7 @@ impl Builder {
         self
     }
 
-    pub(super) fn prepare_http(&mut self) -> Result<Prepared, StartError> {
+    pub(super) fn prepare_http(&mut self) -> Result<PreparedHttp, StartError> {
         let config = self.describe();
         let hosts = Hosts::new(self.chosen.page_hosts.iter().flatten().cloned());
         let (address, access) =
@@ -73,7 +73,7 @@ impl Builder {
         let inspector = inspector::State::new(self.readers());
         let scrape = Default::default();
         let site = Site { access, address, config, scrape, streams: Arc::default(), inspector };
-        Ok(Prepared { site: Arc::new(site), listener })
+        Ok(PreparedHttp { site: Arc::new(site), listener })
     }
 
     /// The answer to `/api/config`.
@@ -89,8 +89,8 @@ impl Builder {
     }
 }
 
-/// The settings that `/api/config` of version 0.1.1 shows, in the form that it gives them. A new
-/// setting isn't added here: `settings` shows it by itself.
+/// The settings that `/api/config` of version 0.1.1 shows, in the form that it gives them. Don't add new settings
+/// here: they appear automatically in the field `settings`.
 fn released_fields(settings: &Settings) -> Value {
     let seconds = |time: Option<Duration>| time.map(|time| time.as_secs_f64());
     json!({
@@ -119,9 +119,9 @@ fn bind(address: &str) -> std::io::Result<TcpListener> {
     TcpListener::bind(without_lookup(address).ok_or_else(refusal)?)
 }
 
-impl Prepared {
+impl PreparedHttp {
     pub(super) fn start(self, flock: &Flock) -> Result<(), StartError> {
-        let (Self { site, listener }, flock) = (self, flock.without_keeper());
+        let (Self { site, listener }, flock) = (self, flock.without_shutdown_guard());
         Inspector { flock: flock.clone(), state: site.inspector.clone() }.listen();
         listener.map_or(Ok(()), |listener| {
             server::start(flock, site, listener).map_err(StartError::Thread)

@@ -14,7 +14,8 @@ const MAX_DRAIN_DAYS: u64 = 365;
 /// losing side may be this much slower to notice the partition.
 const NOTICED_WITHIN: Duration = Duration::from_secs(8);
 
-/// Changes that nobody waits for take nearly half of this on a sound nest.
+/// The lower limit of [`Builder::shed_after`]. Even on a healthy nest, a change that no caller waits for takes
+/// nearly half of this time to commit.
 const MIN_SHED_AFTER: Duration = Duration::from_millis(50);
 
 impl Builder {
@@ -59,9 +60,9 @@ impl Builder {
         self
     }
 
-    /// Sheds a rush. Once the durable birds of any nest wait longer than this for the store or for their
-    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail
-    /// at once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
+    /// Turns on load shedding. Once the durable birds of any nest wait longer than this for the store or for their
+    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail at
+    /// once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
     ///
     /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
     /// Zero, the default, turns shedding off.
@@ -71,10 +72,10 @@ impl Builder {
     /// Neither are casts, waits for an outcome, or the repeats that Flock makes of a keyed call. A task
     /// that a job spawns counts as a new caller.
     ///
-    /// The calls that arrive before a rush is noticed are all accepted. So some answers of its first
-    /// seconds are late.
+    /// The calls that arrive before an overload is noticed are all accepted. So some answers in its first seconds
+    /// are late.
     ///
-    /// These troubles aren't a rush:
+    /// These cases aren't treated as a general overload:
     ///
     /// - **A slow `hatch` or handler** that awaits something refuses no call.
     /// - **One hot bird** can't crowd out the others. If calls must be refused, those to birds that
@@ -126,30 +127,30 @@ impl Builder {
         plane.app_version =
             chosen.app_version.as_ref().map(|version| version.chars().take(255).collect());
 
-        settle(&mut chosen.form_after, &mut core.form_after);
-        settle(&mut chosen.wait_for_name, &mut core.wait_for_name);
-        settle(&mut chosen.rebalancing, &mut core.rebalancing);
-        settle(&mut chosen.cool_down, &mut core.cool_down);
-        settle(&mut chosen.policy, &mut core.policy);
-        settle(&mut chosen.expect, &mut core.expected_nests);
-        settle(&mut chosen.stable_after, &mut core.stable_after);
-        settle(&mut chosen.clock_skew, &mut core.clock_skew);
-        settle(&mut chosen.standby_bytes, &mut core.standby_bytes);
-        settle(&mut chosen.leave_timeout, &mut core.leave_for);
-        settle(&mut chosen.leave_timeout, &mut plane.leave_timeout);
-        settle(&mut chosen.drain_timeout, &mut plane.drain_timeout);
-        settle(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
-        settle(&mut chosen.restarts, &mut plane.restarts);
-        settle(&mut chosen.restart_window, &mut plane.restart_window);
+        apply_or_default(&mut chosen.form_after, &mut core.form_after);
+        apply_or_default(&mut chosen.wait_for_name, &mut core.wait_for_name);
+        apply_or_default(&mut chosen.rebalancing, &mut core.rebalancing);
+        apply_or_default(&mut chosen.cool_down, &mut core.cool_down);
+        apply_or_default(&mut chosen.policy, &mut core.policy);
+        apply_or_default(&mut chosen.expect, &mut core.expected_nests);
+        apply_or_default(&mut chosen.stable_after, &mut core.stable_after);
+        apply_or_default(&mut chosen.clock_skew, &mut core.clock_skew);
+        apply_or_default(&mut chosen.standby_bytes, &mut core.standby_bytes);
+        apply_or_default(&mut chosen.leave_timeout, &mut core.leave_for);
+        apply_or_default(&mut chosen.leave_timeout, &mut plane.leave_timeout);
+        apply_or_default(&mut chosen.drain_timeout, &mut plane.drain_timeout);
+        apply_or_default(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
+        apply_or_default(&mut chosen.restarts, &mut plane.restarts);
+        apply_or_default(&mut chosen.restart_window, &mut plane.restart_window);
         plane.default_budget.take_if(|_| chosen.memory_bytes.is_some());
-        settle(&mut chosen.memory_bytes, &mut plane.memory_bytes);
-        settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
-        settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
-        settle(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);
-        settle(&mut chosen.keep_copies_for, &mut plane.keep_copies_for);
-        settle(&mut chosen.deliver_within, &mut plane.deliver_within);
+        apply_or_default(&mut chosen.memory_bytes, &mut plane.memory_bytes);
+        apply_or_default(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
+        apply_or_default(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
+        apply_or_default(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);
+        apply_or_default(&mut chosen.keep_copies_for, &mut plane.keep_copies_for);
+        apply_or_default(&mut chosen.deliver_within, &mut plane.deliver_within);
 
-        core.leave_for -= plane.time_to_dismiss();
+        core.leave_for -= plane.time_to_evict();
         core.take_over_after = core.stable_after.saturating_add(NOTICED_WITHIN);
     }
 }
@@ -159,6 +160,6 @@ fn limit(time: &mut Option<Duration>, days: u64) {
 }
 
 /// Overwrites `default` with `chosen` if that is set, and otherwise fills `chosen` from `default`.
-fn settle<T: Copy>(chosen: &mut Option<T>, default: &mut T) {
+fn apply_or_default<T: Copy>(chosen: &mut Option<T>, default: &mut T) {
     *default = *chosen.get_or_insert(*default);
 }

@@ -13,7 +13,7 @@ use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::pauses;
 use crate::durable::storage::work_pause::is_work_paused;
-use crate::durable::unique_values::bird::Claim;
+use crate::durable::unique_values::bird::ClaimBird;
 use crate::durable::views::widening;
 use crate::monitor::health::Problem;
 use crate::runtime::threads::Executors;
@@ -21,8 +21,8 @@ use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
 use crate::{Builder, StartError};
 
-/// How long a starting nest tries to reach a store that is away. A database that starts together
-/// with the service needs a few seconds.
+/// How long a starting nest tries to reach a store that is unavailable. A database that starts together with the
+/// service needs a few seconds.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 const OPEN_EVERY: Duration = Duration::from_millis(250);
@@ -37,9 +37,9 @@ impl Builder {
     /// | `sqlite:hotel.db` | `sqlite` | the nests of one machine |
     /// | `postgres://user:password@host/database?sslmode=verify-full` | `postgres` | nests on several machines |
     ///
-    /// The first nest creates the tables. If the store is away, [`join`](Self::join) tries for
-    /// 10 s, and then fails with [`StartError::Store`]. For a database that takes longer to wake,
-    /// add `connect_timeout=30` to the URL.
+    /// The first nest creates the tables. If the store is unavailable, [`join`](Self::join) tries for 10 s, and
+    /// then fails with [`StartError::Store`]. For a database that takes longer to wake, add `connect_timeout=30` to
+    /// the URL.
     pub fn store(mut self, store: impl Into<StoreSource>) -> Self {
         self.chosen.store = Some(store.into());
         self
@@ -83,7 +83,7 @@ impl Builder {
     /// ```
     ///
     /// # Errors
-    /// The check fails if the store doesn't exist, or is away for 10 s.
+    /// The check fails if the store doesn't exist, or is unavailable for 10 s.
     pub fn check(mut self) -> Check {
         self.apply_settings();
         let readers = self.readers();
@@ -129,7 +129,8 @@ impl Builder {
         let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
         let none = || StartError::Store(StoreError::new(StoreErrorKind::Misconfigured, none));
         let store = self.chosen.store.ok_or_else(none)?;
-        // A database that has no tables yet can't be opened. The script's own reads report any other cause.
+        // Errors are ignored here, because a database that has no tables yet can't be opened. If the cause is
+        // another one, `pending_ddl` below reports it.
         if !views.is_empty()
             && let Ok(opened) = store.clone().into_store()
             && opened.open_for_reading().await.is_ok()
@@ -137,14 +138,14 @@ impl Builder {
         {
             views = fitted;
         }
-        let views = views.iter().map(|view| view.kept.declaration.clone()).collect();
+        let views = views.iter().map(|view| view.maintained.declaration.clone()).collect();
         let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 
     pub(super) fn readers(&self) -> Vec<Reader> {
         let own = self.readers.iter().map(|of| of(&self.settings.allow_renames));
-        own.chain([Reader::of_built_in::<Claim>()]).collect()
+        own.chain([Reader::of_built_in::<ClaimBird>()]).collect()
     }
 
     /// Sets the store if the nest needs one and has none.
@@ -189,12 +190,12 @@ impl Builder {
         let opened = executors.at(None).spawn(async move {
             let why = "the store has no inbox; implement `Store::inbox`, or pass it on to the store that you wrap";
             let inbox = store.inbox().ok_or_else(|| StartError::StoreLacks { species, why: why.into() })?;
-            with_patience(|| inbox.open(&flock)).await
+            with_retries(|| inbox.open(&flock)).await
         });
         opened.await.unwrap_or(Err(StartError::Closed))
     }
 
-    /// Reads whether all work is paused. A nest that can't tell doesn't start.
+    /// Reads whether all work is paused. If that can't be read, the nest doesn't start.
     pub(super) async fn read_work_pause(
         &self,
         store: Option<Arc<dyn Store>>,
@@ -202,7 +203,7 @@ impl Builder {
     ) -> Result<bool, StartError> {
         let Some(store) = store else { return Ok(false) };
         let flock = self.flock.clone();
-        let read = async move { with_patience(|| is_work_paused(&*store, &flock)).await };
+        let read = async move { with_retries(|| is_work_paused(&*store, &flock)).await };
         let is_paused = executors.at(None).spawn(read).await.unwrap_or(Err(StartError::Closed))?;
         if is_paused {
             tracing::warn!("{}", Problem::WorkPaused);
@@ -210,8 +211,8 @@ impl Builder {
         Ok(is_paused)
     }
 
-    /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, the nest
-    /// learns that a few seconds later.
+    /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, this returns
+    /// none, and the nest learns of the pauses a few seconds later.
     pub(super) async fn read_pauses(
         &self,
         store: Option<Arc<dyn Store>>,
@@ -242,18 +243,18 @@ impl Builder {
         };
         let directory = Arc::new(Directory::new(store, self.flock.clone(), row));
         (self.directory, self.config.has_store) = (Some(directory.clone()), true);
-        let entered = async move { with_patience(|| directory.enter()).await };
+        let entered = async move { with_retries(|| directory.enter()).await };
         executors.at(None).spawn(entered).await.unwrap_or(Err(StartError::Closed))
     }
 }
 
 /// Opens the store. Must run on a tokio runtime.
 pub(super) async fn open(store: Arc<dyn Store>) -> Result<(), StartError> {
-    with_patience(|| store.open()).await
+    with_retries(|| store.open()).await
 }
 
-/// Repeats an operation while the store is away, for up to [`OPEN_WITHIN`].
-pub(super) async fn with_patience<T, F>(operation: impl Fn() -> F) -> Result<T, StartError>
+/// Repeats an operation while the store is unavailable, for up to [`OPEN_WITHIN`].
+pub(super) async fn with_retries<T, F>(operation: impl Fn() -> F) -> Result<T, StartError>
 where
     F: Future<Output = Result<T, StoreError>>,
 {
@@ -263,7 +264,7 @@ where
             Ok(value) => return Ok(value),
             Err(error) => error,
         };
-        if !error.may_pass() || begun.elapsed() >= OPEN_WITHIN {
+        if !error.is_transient() || begun.elapsed() >= OPEN_WITHIN {
             return Err(StartError::Store(error));
         }
         if logged.as_ref() != Some(&error) {

@@ -22,15 +22,16 @@ const MAX_LOAD: usize = 2048 * OVERHEAD;
 /// The size of the batches in which requests are sent to the nest's core, in bytes.
 const BATCH_LOAD: usize = 512 * OVERHEAD;
 
+/// How one request has ended.
 #[derive(Clone)]
-pub(super) struct End {
+pub(super) struct Completion {
     /// The id of the request, or 0 if it wasn't answered.
     pub(super) req: ReqId,
     pub(super) outcome: Result<(), RequestError>,
 }
 
-impl End {
-    /// The end of a request that can't be undone, and so needs no id.
+impl Completion {
+    /// For a request that will never be rolled back, and so needs no id.
     pub(super) const fn of(outcome: Result<(), RequestError>) -> Self {
         Self { req: ReqId(0), outcome }
     }
@@ -46,8 +47,8 @@ pub(super) async fn ask_all<Q: Send + 'static>(
     size: impl Fn(&Q) -> usize,
     make: impl Fn(ReqId, Time, Q) -> Input + Copy + Send + 'static,
     all_or_nothing: bool,
-) -> Vec<End> {
-    let mut ends = vec![End::of(Err(RequestError::Closed)); requests.len()];
+) -> Vec<Completion> {
+    let mut completions = vec![Completion::of(Err(RequestError::Closed)); requests.len()];
     let core = flock.core();
     let deadline = flock.plane().now() + within;
     let loads: Vec<usize> = requests.iter().map(|request| OVERHEAD + size(request)).collect();
@@ -74,19 +75,19 @@ pub(super) async fn ask_all<Q: Send + 'static>(
             });
         }
         if load == 0 {
-            ends[sent..].fill(End::of(Err(RequestError::RolledBack)));
-            return ends;
+            completions[sent..].fill(Completion::of(Err(RequestError::RolledBack)));
+            return completions;
         }
         let batch = tokio::select! {
             biased;
             batch = answered.recv() => batch.unwrap_or_default(),
-            () = core.closed() => return ends,
+            () = core.closed() => return completions,
         };
         for (at, req, answer) in batch {
             let outcome = flock.outcome(answer);
             stopped |= all_or_nothing && outcome.is_err();
             load -= loads[at];
-            ends[at] = End { req, outcome };
+            completions[at] = Completion { req, outcome };
         }
     }
 }

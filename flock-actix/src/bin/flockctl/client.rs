@@ -34,11 +34,13 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(url: String, token: Option<String>) -> Self {
-        // A connection that the nest has closed meanwhile would make an outcome unknown.
+        // No connection is reused. If the nest had closed it meanwhile, the outcome of the next request would be
+        // unknown.
         Self::with_idle_connections(url, token, 0)
     }
 
-    /// For requests that are safe to repeat. With a connection for each, a long run would use up the ports.
+    /// Keeps up to `most` connections open, because a long run with a connection for each request would use up the
+    /// local ports. Use it only for requests that are safe to repeat.
     pub(crate) fn reusing_connections(self, most: usize) -> Self {
         Self::with_idle_connections(self.url, self.token, most)
     }
@@ -91,13 +93,13 @@ impl Client {
         let body =
             self.accepted(request.call().map_err(|why| self.unreachable(&why))?)?.into_body();
         if body.mime_type() != Some("text/event-stream") {
-            return Err(self.foreign("it isn't a stream of events"));
+            return Err(self.not_a_nest("it isn't a stream of events"));
         }
         Ok(BufReader::new(body.into_reader()))
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self, answer: &Value) -> Result<T> {
-        T::deserialize(answer).map_err(|why| self.foreign(why))
+        T::deserialize(answer).map_err(|why| self.not_a_nest(why))
     }
 
     pub(crate) fn read_each<T: DeserializeOwned>(&self, parts: &[Value]) -> Result<Vec<T>> {
@@ -119,10 +121,10 @@ impl Client {
         let bytes = response.body_mut().with_config().limit(MAX_ANSWER).read_to_vec();
         let bytes = bytes.map_err(|why| self.unreachable(&why))?;
         let json = str::from_utf8(&bytes).ok().and_then(|text| exact_json(text).ok());
-        json.ok_or_else(|| self.foreign("it isn't JSON"))
+        json.ok_or_else(|| self.not_a_nest("it isn't JSON"))
     }
 
-    /// Turns a refusal into a failure.
+    /// Returns a successful response, and turns any other into a failure with an exit code and a hint.
     fn accepted(&self, response: Response<Body>) -> Result<Response<Body>> {
         let status = response.status();
         if status.is_success() {
@@ -139,9 +141,9 @@ impl Client {
             (StatusCode::GATEWAY_TIMEOUT, text) => {
                 Code::Unknown.because(text.unwrap_or_else(|| format!("a proxy answers {status}")))
             }
-            (_, None) => self.foreign(format_args!("its status is {status}")),
+            (_, None) => self.not_a_nest(format_args!("its status is {status}")),
             (StatusCode::NOT_FOUND, _) if kind == Kind::UnknownPath => {
-                self.foreign("nothing is at this path")
+                self.not_a_nest("nothing is at this path")
             }
             (StatusCode::NOT_FOUND, _) if kind == Kind::UnknownAction => {
                 let hint = "set --url to a nest with a newer version of Flock";
@@ -172,7 +174,7 @@ impl Client {
         Code::Unreachable.because(text).hint(if is_untrusted { trust } else { CHECK_URL })
     }
 
-    fn foreign(&self, why: impl std::fmt::Display) -> Failure {
+    fn not_a_nest(&self, why: impl std::fmt::Display) -> Failure {
         let text = format!("the answer of {} isn't that of a nest: {why}", self.url);
         Code::Unreachable.because(text).hint(CHECK_URL)
     }

@@ -8,7 +8,7 @@
 //! - `jobs`: lists and pauses the types of job, and restarts attempts and birds.
 //! - `inbox`: counts the rows of the inbox, and calls an inbox method.
 //! - `patch`: corrects a bird. `each`: does one thing to many birds.
-//! - `flags`: lists and lowers the flags of birds.
+//! - `flags`: lists and clears the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store, and prints its pending migrations.

@@ -12,7 +12,7 @@ use crate::failure::{Code, Result};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:9101";
 
-/// Reads only these variables, so that a mistake in another doesn't keep anybody from looking.
+/// Reads only these variables, so that a mistake in another doesn't make the command fail.
 fn settings(names: &[&str]) -> Result<Settings> {
     let set = names.iter().filter_map(|name| Some((name, env::var_os(name)?)));
     Settings::from_vars(set).map_err(|error| Code::Usage.because(error))

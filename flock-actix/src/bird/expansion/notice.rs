@@ -1,4 +1,5 @@
-//! The messages that Flock itself sends to a method: reminders, returns, and the reports and results of jobs.
+//! The messages that Flock itself sends to a method: reminders, undelivered outbox messages, and the reports and
+//! results of jobs.
 
 use std::marker::PhantomData;
 

@@ -1,8 +1,8 @@
-//! The *short form* of a message, which lacks each field that has its default. Two builds that differ only
-//! in such fields give a message the same short form.
+//! Removes each field that has its default value from an encoded message. Two builds that differ only in such fields
+//! get the same result, which `docs/internals/formats.md` calls the short form.
 //!
-//! serde doesn't tell a field's default, so a *trial* finds it: the message is decoded without the field,
-//! and encoded again. Each thread remembers what its trials have found.
+//! serde doesn't expose a field's default, so a trial decoding finds it: the message is decoded without the field,
+//! and encoded again. Each thread caches the results.
 
 use std::any::TypeId;
 use std::cell::RefCell;
@@ -10,16 +10,16 @@ use std::ops::Range;
 
 use crate::codec::digest::{Digest, digest};
 use crate::codec::format::{ESCAPE, EXTENDED, NIL};
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::collections::{SortedMap, SortedSet};
 
-/// One message gets at most this many trials, which decode at most this many bytes together. A field that
-/// gets no trial stays in the short form.
+/// One message gets at most this many trial decodings, which read at most this many bytes together. A field that
+/// isn't tried stays in the message.
 const MAX_TRIALS: usize = 1024;
 const MAX_TRIAL_BYTES: usize = 32 << 20;
 
-/// A thread that has this many findings forgets them all.
-const MAX_FINDINGS: usize = 16_384;
+/// A thread's cache is cleared when it has this many results.
+const MAX_TRIAL_RESULTS: usize = 16_384;
 
 const UNIT: [u8; 3] = [ESCAPE, EXTENDED, NIL];
 
@@ -28,7 +28,7 @@ const MAP: u8 = 0xdf;
 
 thread_local! {
     /// By the type of message, and a hash of the position in that type.
-    static FINDINGS: RefCell<SortedMap<(TypeId, u64), Finding>> = RefCell::default();
+    static TRIAL_RESULTS: RefCell<SortedMap<(TypeId, u64), TrialResult>> = RefCell::default();
 }
 
 /// The type of a message in this build.
@@ -40,7 +40,7 @@ pub(crate) struct MessageType {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Finding {
+enum TrialResult {
     /// The map's keys are data, such as those of a `HashMap`.
     Collection,
     Struct,
@@ -53,7 +53,7 @@ enum Finding {
 #[derive(Clone, Copy)]
 enum Step<'a> {
     Element(usize),
-    Entry(Raw<'a>),
+    Entry(RawValue<'a>),
 }
 
 /// Bytes of a payload, and what replaces them.
@@ -65,24 +65,26 @@ struct Search<'a> {
     /// Leads to the value that is being visited.
     route: Vec<Step<'a>>,
     trials_left: usize,
-    /// The positions whose trial has proved nothing. The other items of a list would fare no better.
+    /// The positions whose trial decoding was inconclusive. They aren't tried again, because the other items of a
+    /// list would give the same result.
     undecided: SortedSet<u64>,
     edits: Vec<Edit>,
 }
 
 impl MessageType {
-    /// The short form also lacks the fields that this build doesn't know. `None` if it can't read the message.
-    pub(crate) fn short_form(self, payload: &[u8]) -> Option<Vec<u8>> {
+    /// Returns the message without the fields that have their defaults, and without those that this build doesn't
+    /// know. `None` if it can't read the message.
+    pub(crate) fn without_defaults(self, payload: &[u8]) -> Option<Vec<u8>> {
         let payload = (self.rewrite)(payload)?;
         let short = self.shorten(&payload).or_else(|| {
-            FINDINGS.with_borrow_mut(|all| all.retain(|(id, _), _| *id != self.id));
+            TRIAL_RESULTS.with_borrow_mut(|all| all.retain(|(id, _), _| *id != self.id));
             self.shorten(&payload)
         });
         Some(short.unwrap_or(payload))
     }
 
-    /// `None` if the result would be another message. Two structs with the same names of fields, such as variants
-    /// of a tagged enum, share their findings although their defaults may differ.
+    /// `None` if the result would be another message. Two structs with the same names of fields, such as variants of
+    /// a tagged enum, share their cached results although their defaults may differ.
     fn shorten(self, payload: &[u8]) -> Option<Vec<u8>> {
         let trials_left = MAX_TRIALS.min(MAX_TRIAL_BYTES / payload.len());
         let mut search = Search {
@@ -93,7 +95,7 @@ impl MessageType {
             undecided: SortedSet::new(),
             edits: Vec::new(),
         };
-        search.visit(Raw::root(payload), Digest::NIL);
+        search.visit(RawValue::root(payload), Digest::NIL);
         let is_shortened = !search.edits.is_empty();
         let short = edited(payload, search.edits);
         if is_shortened && digest(&(self.rewrite)(&short)?) != digest(payload) {
@@ -101,7 +103,7 @@ impl MessageType {
         }
         // A message without fields is nil, unless nil is another value of its type.
         let is_unit = is_shortened
-            && Raw::root(&short).is_empty()
+            && RawValue::root(&short).is_empty()
             && (self.rewrite)(&UNIT).is_none_or(|rewritten| rewritten != UNIT);
         Some(if is_unit { UNIT.into() } else { short })
     }
@@ -109,7 +111,7 @@ impl MessageType {
 
 impl<'a> Search<'a> {
     /// All items of a list or a collection have the same `position`.
-    fn visit(&mut self, value: Raw<'a>, position: Digest) {
+    fn visit(&mut self, value: RawValue<'a>, position: Digest) {
         let of_items = position.then(Digest::NIL);
         for (index, element) in value.elements().enumerate() {
             self.enter(Step::Element(index), element, of_items);
@@ -118,28 +120,28 @@ impl<'a> Search<'a> {
             return;
         }
         match self.find(position, |search| Some(search.try_without_entries(value))) {
-            Some(Finding::Struct) => self.visit_struct(value, position),
+            Some(TrialResult::Struct) => self.visit_struct(value, position),
             _ => {
                 value.entries().for_each(|(key, item)| self.enter(Step::Entry(key), item, of_items))
             }
         }
     }
 
-    fn enter(&mut self, step: Step<'a>, value: Raw<'a>, position: Digest) {
+    fn enter(&mut self, step: Step<'a>, value: RawValue<'a>, position: Digest) {
         self.route.push(step);
         self.visit(value, position);
         self.route.pop();
     }
 
-    fn visit_struct(&mut self, map: Raw<'a>, position: Digest) {
-        let name = |key: Raw<'_>| Digest::of(b's', key.bytes());
+    fn visit_struct(&mut self, map: RawValue<'a>, position: Digest) {
+        let name = |key: RawValue<'_>| Digest::of(b's', key.bytes());
         // The names tell apart the structs that share a position, as in a tuple or a tagged enum.
         let position = position.then(Digest::of_map(map.entries().map(|(key, _)| name(key))));
         let mut at_default = Vec::new();
         for (key, value) in map.entries() {
             let position = position.then(name(key));
             match self.find(position, |search| search.try_without(map, (key, value))) {
-                Some(Finding::Default(length, default))
+                Some(TrialResult::Default(length, default))
                     if length == value.bytes().len() && default == digest_of(value) =>
                 {
                     at_default.push((key, value));
@@ -155,79 +157,87 @@ impl<'a> Search<'a> {
     fn find(
         &mut self,
         position: Digest,
-        trial: impl FnOnce(&Self) -> Option<Finding>,
-    ) -> Option<Finding> {
+        trial: impl FnOnce(&Self) -> Option<TrialResult>,
+    ) -> Option<TrialResult> {
         let key = (self.message.id, position.0);
-        if let Some(known) = FINDINGS.with_borrow(|findings| findings.get(&key).copied()) {
+        if let Some(known) = TRIAL_RESULTS.with_borrow(|results| results.get(&key).copied()) {
             return Some(known);
         }
         if self.undecided.contains(&position.0) {
             return None;
         }
         self.trials_left = self.trials_left.checked_sub(1)?;
-        let Some(finding) = trial(self) else {
+        let Some(result) = trial(self) else {
             self.undecided.insert(position.0);
             return None;
         };
-        FINDINGS.with_borrow_mut(|findings| {
-            if findings.len() >= MAX_FINDINGS {
-                findings.clear();
+        TRIAL_RESULTS.with_borrow_mut(|results| {
+            if results.len() >= MAX_TRIAL_RESULTS {
+                results.clear();
             }
-            findings.insert(key, finding);
+            results.insert(key, result);
         });
-        Some(finding)
+        Some(result)
     }
 
-    fn try_without_entries(&self, map: Raw<'_>) -> Finding {
+    fn try_without_entries(&self, map: RawValue<'_>) -> TrialResult {
         let entries: Vec<_> = map.entries().collect();
         let Some(rewritten) = self.rewrite_without(self.payload, map, &entries) else {
-            return Finding::Struct;
+            return TrialResult::Struct;
         };
-        let stays_empty = self.follow_route(&rewritten).is_none_or(Raw::is_empty);
-        if stays_empty { Finding::Collection } else { Finding::Struct }
+        let stays_empty = self.follow_route(&rewritten).is_none_or(RawValue::is_empty);
+        if stays_empty { TrialResult::Collection } else { TrialResult::Struct }
     }
 
-    /// `None` if the trial proves nothing.
-    fn try_without(&self, map: Raw<'_>, field: (Raw<'_>, Raw<'_>)) -> Option<Finding> {
+    /// `None` if the trial decoding is inconclusive.
+    fn try_without(
+        &self,
+        map: RawValue<'_>,
+        field: (RawValue<'_>, RawValue<'_>),
+    ) -> Option<TrialResult> {
         let Some(rewritten) = self.rewrite_without(self.payload, map, &[field]) else {
-            return Some(Finding::NoDefault);
+            return Some(TrialResult::NoDefault);
         };
         let map = self.follow_route(&rewritten)?;
-        let Some((key, value)) = entry(map, field.0) else { return Some(Finding::NoDefault) };
+        let Some((key, value)) = entry(map, field.0) else { return Some(TrialResult::NoDefault) };
         // In a set, the route may now lead to another item. And a default may be random.
         let again = self.rewrite_without(&rewritten, map, &[(key, value)])?;
         (digest(&again) == digest(&rewritten))
-            .then(|| Finding::Default(value.bytes().len(), digest_of(value)))
+            .then(|| TrialResult::Default(value.bytes().len(), digest_of(value)))
     }
 
     fn rewrite_without(
         &self,
         payload: &[u8],
-        map: Raw<'_>,
-        entries: &[(Raw<'_>, Raw<'_>)],
+        map: RawValue<'_>,
+        entries: &[(RawValue<'_>, RawValue<'_>)],
     ) -> Option<Vec<u8>> {
         (self.message.rewrite)(&edited(payload, removal(payload, map, entries)))
     }
 
-    fn follow_route<'p>(&self, payload: &'p [u8]) -> Option<Raw<'p>> {
-        self.route.iter().try_fold(Raw::root(payload), |value, step| match *step {
+    fn follow_route<'p>(&self, payload: &'p [u8]) -> Option<RawValue<'p>> {
+        self.route.iter().try_fold(RawValue::root(payload), |value, step| match *step {
             Step::Element(index) => value.elements().nth(index),
             Step::Entry(key) => entry(value, key).map(|(_, value)| value),
         })
     }
 }
 
-fn entry<'p>(map: Raw<'p>, key: Raw<'_>) -> Option<(Raw<'p>, Raw<'p>)> {
+fn entry<'p>(map: RawValue<'p>, key: RawValue<'_>) -> Option<(RawValue<'p>, RawValue<'p>)> {
     map.entries().find(|(own_key, _)| own_key.bytes() == key.bytes())
 }
 
-fn digest_of(value: Raw<'_>) -> u64 {
+fn digest_of(value: RawValue<'_>) -> u64 {
     digest(&[&[ESCAPE, EXTENDED], value.bytes()].concat())
 }
 
 /// The edits that take these entries out of a map.
-fn removal(payload: &[u8], map: Raw<'_>, entries: &[(Raw<'_>, Raw<'_>)]) -> Vec<Edit> {
-    let start = |value: Raw<'_>| payload.len() - value.place();
+fn removal(
+    payload: &[u8],
+    map: RawValue<'_>,
+    entries: &[(RawValue<'_>, RawValue<'_>)],
+) -> Vec<Edit> {
+    let start = |value: RawValue<'_>| payload.len() - value.offset_from_end();
     let Some((first, _)) = map.entries().next() else { return Vec::new() };
     let left = (map.entries().count() - entries.len()) as u32;
     let head = (start(map)..start(first), [&[MAP][..], &left.to_be_bytes()].concat());
@@ -265,7 +275,7 @@ mod tests {
             codec::encode(Format::Extended, &codec::decode::<M>(payload).ok()?).ok()
         };
         let payload = codec::encode(Format::Extended, &message).unwrap();
-        let short = MessageType { id: TypeId::of::<M>(), rewrite }.short_form(&payload);
+        let short = MessageType { id: TypeId::of::<M>(), rewrite }.without_defaults(&payload);
         codec::decode(&short.unwrap()).unwrap()
     }
 

@@ -1,7 +1,8 @@
 //! The digests that a message had in builds that lacked some of its fields.
 //!
-//! A stored digest can't be taken apart, so the only way to recognise such a message is to try. A field
-//! may be new if it is nil, or if it is one of the message's own and has an empty value, such as 0.
+//! A stored digest can't be taken apart, so the only way to recognise such a message is to leave out fields that may
+//! be new, and compare the digests. A field may be new if it is nil, or if it is one of the message's own and has an
+//! empty value, such as 0.
 
 use std::fmt;
 
@@ -13,8 +14,8 @@ use crate::codec::read::decode;
 /// A larger message is compared only as it is, because each try hashes it again.
 const MAX_BYTES: usize = 256 << 10;
 
-/// With up to this many fields that may be new, each set of them is tried. With more, each one alone
-/// and each run at the end.
+/// With up to this many fields that may be new, each set of them is tried. With more, only each single field and each
+/// suffix of their list is tried.
 const EACH_SET_UP_TO: usize = 6;
 const MAX_FIELDS: usize = 64;
 
@@ -52,7 +53,7 @@ pub(crate) fn had_digest(
 /// The depth of a field, and the digest of its name. It stands for that field in all items of a list.
 type Field = (u8, Digest);
 
-/// A value, in which all that has no map is reduced to its digest.
+/// A decoded value, in which each part that contains no map is reduced to its digest.
 enum Node {
     Leaf(Digest),
     /// A list or a `Some`: its kind, and its items.

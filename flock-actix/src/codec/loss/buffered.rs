@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::codec::loss::trial::{Payload, Swap, Trial};
+use crate::codec::loss::trial::{Payload, Replacement, TrialDecoding};
 use crate::codec::loss::{Search, add_name};
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::collections::{SortedMap, SortedSet};
 
 /// The entries of some maps that have the same key.
 #[derive(Default)]
 struct Field<'p> {
-    keys: Vec<Raw<'p>>,
-    values: Vec<Raw<'p>>,
+    keys: Vec<RawValue<'p>>,
+    values: Vec<RawValue<'p>>,
 }
 
 /// By the encoded key.
@@ -23,16 +23,16 @@ type Fields<'p> = SortedMap<&'p [u8], Field<'p>>;
 struct Comparison<'c, 'a> {
     search: &'c mut Search<'a>,
     payload: &'c Payload,
-    /// That of the payload when it is encoded again.
+    /// The fingerprint of the payload after it was decoded and encoded again.
     fingerprint: u64,
     /// Whether two decodings give the same value, which a default such as the time prevents. `None` until
     /// that matters.
     is_repeatable: Option<bool>,
 }
 
-pub(super) fn search(search: &mut Search<'_>, first: &Trial) {
+pub(super) fn search(search: &mut Search<'_>, first: &TrialDecoding) {
     for (payload, encoded) in first.payloads.iter().zip(search.trials.encoded(first)) {
-        let (old, new) = (Raw::root(&payload.bytes), Raw::root(&encoded));
+        let (old, new) = (RawValue::root(&payload.bytes), RawValue::root(&encoded));
         let fingerprint = new.fingerprint();
         if fingerprint != old.fingerprint() {
             Comparison { search, payload, fingerprint, is_repeatable: None }.visit(&[old], &[new]);
@@ -41,7 +41,7 @@ pub(super) fn search(search: &mut Search<'_>, first: &Trial) {
 }
 
 impl Comparison<'_, '_> {
-    fn visit(&mut self, old: &[Raw<'_>], new: &[Raw<'_>]) {
+    fn visit(&mut self, old: &[RawValue<'_>], new: &[RawValue<'_>]) {
         let has_columns = matches!(old, [map] if self.search.has_columns(self.payload, *map));
         let (old, new) = (fields_of(old), fields_of(new));
         let count =
@@ -77,19 +77,21 @@ impl Comparison<'_, '_> {
     fn is_dropped(
         &mut self,
         field: &Field<'_>,
-        kept: &[Raw<'_>],
+        kept: &[RawValue<'_>],
         added: &SortedSet<&[u8]>,
     ) -> bool {
         let notes = &self.payload.notes;
         // A zero may be left out by `skip_serializing_if`, and an alias has the same value.
-        let is_filled = |value: &Raw<'_>| !value.is_zero() && !added.contains(value.bytes());
-        let is_at_risk = |value: &Raw<'_>| match value.place() {
+        let is_filled = |value: &RawValue<'_>| !value.is_zero() && !added.contains(value.bytes());
+        let is_at_risk = |value: &RawValue<'_>| match value.offset_from_end() {
             // `ignored` has found it, but knows the fields only of some structs.
-            place if notes.is_ignored(place) => !value.is_empty() && !added.is_empty(),
-            place => notes.is_buffered(place) && is_filled(value),
+            offset_from_end if notes.is_ignored(offset_from_end) => {
+                !value.is_empty() && !added.is_empty()
+            }
+            offset_from_end => notes.is_buffered(offset_from_end) && is_filled(value),
         };
         let at_risk = field.values.iter().filter(|value| is_at_risk(value)).count();
-        // If some variants of an enum keep the field, a trial without it would tell nothing.
+        // If some variants of an enum keep the field, a trial decoding without it would tell nothing.
         if at_risk == 0 || !kept.is_empty() {
             return at_risk > kept.iter().filter(|value| is_filled(value)).count();
         }
@@ -104,26 +106,27 @@ impl Comparison<'_, '_> {
         *self.is_repeatable.insert(known != Some(false))
     }
 
-    /// Whether the value comes out the same if these keys are unknown. `None` if no trial is left.
-    fn is_same_without(&mut self, keys: &[Raw<'_>]) -> Option<bool> {
+    /// Whether the value comes out the same if these keys are unknown. `None` if the limit of trial decodings is
+    /// reached.
+    fn is_same_without(&mut self, keys: &[RawValue<'_>]) -> Option<bool> {
         let Payload { index, bytes, .. } = self.payload;
         let trial = self.search.trials.run(|| {
             let mut copy = bytes.clone();
-            keys.iter().for_each(|key| key.blot_out(&mut copy));
-            Swap(*index, copy)
+            keys.iter().for_each(|key| key.mask(&mut copy));
+            Replacement(*index, copy)
         })?;
         let encoded = trial.map(|trial| self.search.trials.encoded(&trial)).unwrap_or_default();
         Some(
             encoded
                 .get(*index)
-                .is_some_and(|bytes| Raw::root(bytes).fingerprint() == self.fingerprint),
+                .is_some_and(|bytes| RawValue::root(bytes).fingerprint() == self.fingerprint),
         )
     }
 }
 
 /// Collects the entries of these maps, and of the maps in these lists.
-fn fields_of<'p>(values: &[Raw<'p>]) -> Fields<'p> {
-    fn collect<'p>(value: Raw<'p>, fields: &mut Fields<'p>) {
+fn fields_of<'p>(values: &[RawValue<'p>]) -> Fields<'p> {
+    fn collect<'p>(value: RawValue<'p>, fields: &mut Fields<'p>) {
         value.elements().for_each(|element| collect(element, fields));
         for (key, value) in value.entries() {
             let field = fields.entry(key.bytes()).or_default();

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, HashSet};
 
 use crate::codec::format::NIL;
-use crate::codec::loss::trial::{Payload, Swap};
+use crate::codec::loss::trial::{Payload, Replacement};
 use crate::codec::loss::{MAX_NAMES, Search, add_name};
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 
 struct Walk<'w, 'a> {
     search: &'w mut Search<'a>,
@@ -15,16 +15,16 @@ struct Walk<'w, 'a> {
 }
 
 pub(super) fn search(search: &mut Search<'_>, payload: &Payload) {
-    Walk { search, payload, tried: HashSet::new() }.visit(Raw::root(&payload.bytes));
+    Walk { search, payload, tried: HashSet::new() }.visit(RawValue::root(&payload.bytes));
 }
 
 impl Walk<'_, '_> {
-    fn visit(&mut self, value: Raw<'_>) {
+    fn visit(&mut self, value: RawValue<'_>) {
         value.elements().for_each(|element| self.visit(element));
-        let fields = self.payload.notes.fields(value.place()).unwrap_or_default();
+        let fields = self.payload.notes.fields(value.offset_from_end()).unwrap_or_default();
         let mut dropped = BTreeSet::new();
         for (key, value) in value.entries() {
-            if !self.payload.notes.is_ignored(value.place()) {
+            if !self.payload.notes.is_ignored(value.offset_from_end()) {
                 self.visit(value);
             } else if key.text().is_some_and(|name| fields.contains(&name)) {
                 // The struct has the field, with the type `IgnoredAny`.
@@ -42,7 +42,11 @@ impl Walk<'_, '_> {
         }
     }
 
-    fn defaulted(&mut self, map: Raw<'_>, fields: &'static [&'static str]) -> BTreeSet<String> {
+    fn defaulted(
+        &mut self,
+        map: RawValue<'_>,
+        fields: &'static [&'static str],
+    ) -> BTreeSet<String> {
         let mut absent = fields.to_vec();
         map.entries().for_each(|(key, _)| absent.retain(|name| Some(*name) != key.text()));
         let mut names = BTreeSet::new();
@@ -55,9 +59,10 @@ impl Walk<'_, '_> {
 
     /// Whether this is another name of a field that the map has. serde lists names and aliases alike, but
     /// refuses a field that comes twice.
-    fn is_alias(&mut self, map: Raw<'_>, name: &str) -> bool {
+    fn is_alias(&mut self, map: RawValue<'_>, name: &str) -> bool {
         let Payload { index, bytes, .. } = self.payload;
-        let trial = self.search.trials.run(|| Swap(*index, map.with_entry(bytes, name, &[NIL])));
+        let trial =
+            self.search.trials.run(|| Replacement(*index, map.with_entry(bytes, name, &[NIL])));
         matches!(trial, Some(Err(why)) if why.contains("duplicate field"))
     }
 }

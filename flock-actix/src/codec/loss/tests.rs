@@ -5,14 +5,15 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::codec::{Doubted, Format, Loss, Watch, decode, encode};
+use crate::codec::{Format, HintCollector, Loss, SuspectPayload, decode, encode};
 
 fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -> Loss {
     let [plain, extended] = [Format::Plain, Format::Extended].map(|format| {
-        let (bytes, watch) = (&encode(format, stored).unwrap(), Watch::begin());
+        let (bytes, collector) = (&encode(format, stored).unwrap(), HintCollector::begin());
         let value = decode::<T>(bytes).unwrap();
-        let doubted = watch.end().map(|doubts| Doubted { bytes, doubts, declared, is_row: false });
-        doubted.map(|payload| payload.loss(&value)).unwrap_or_default()
+        let suspect =
+            collector.end().map(|hints| SuspectPayload { bytes, hints, declared, is_row: false });
+        suspect.map(|payload| payload.loss(&value)).unwrap_or_default()
     });
     let [plain, extended] = [plain, extended].map(|loss| Loss { may_have_unknown: false, ..loss });
     assert_eq!(plain, extended);

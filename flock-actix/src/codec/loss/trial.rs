@@ -1,10 +1,10 @@
-//! Decodes a payload with notes, together with the payloads that are embedded in it.
+//! Decodes a payload, together with the payloads that are embedded in it, and records how each value was read.
 
 use std::cell::RefCell;
 
 use serde::de::DeserializeOwned;
 
-use crate::codec::read::notes::Notes;
+use crate::codec::read::notes::DecodeNotes;
 use crate::codec::read::slot::{Slot, filled};
 use crate::codec::read::{decode_into, decode_noting};
 use crate::error::CallError;
@@ -18,10 +18,10 @@ thread_local! {
 
 struct Running {
     payloads: Vec<Payload>,
-    swap: Option<Swap>,
+    replacement: Option<Replacement>,
 }
 
-pub(super) struct Trial {
+pub(super) struct TrialDecoding {
     /// The whole payload, and then the embedded ones.
     pub(super) payloads: Vec<Payload>,
     /// The decoded value, encoded again.
@@ -30,17 +30,17 @@ pub(super) struct Trial {
 
 #[derive(Default)]
 pub(super) struct Payload {
-    /// The position in [`Trial::payloads`].
+    /// The position in [`TrialDecoding::payloads`].
     pub(super) index: usize,
     pub(super) bytes: Vec<u8>,
-    pub(super) notes: Notes,
+    pub(super) notes: DecodeNotes,
 }
 
 /// Bytes that are decoded in place of the payload with this index.
-pub(super) struct Swap(pub(super) usize, pub(super) Vec<u8>);
+pub(super) struct Replacement(pub(super) usize, pub(super) Vec<u8>);
 
 /// [`run`] for one type.
-pub(super) type Run<'a> = &'a dyn Fn(&[u8], Option<Swap>) -> Result<Trial, String>;
+pub(super) type Run<'a> = &'a dyn Fn(&[u8], Option<Replacement>) -> Result<TrialDecoding, String>;
 
 /// Decodes changed copies of one payload.
 pub(super) struct Trials<'a> {
@@ -54,14 +54,17 @@ impl<'a> Trials<'a> {
         Self { bytes, run, left: MAX_TRIALS }
     }
 
-    /// Returns `None` once the trials are used up.
-    pub(super) fn run(&mut self, swap: impl FnOnce() -> Swap) -> Option<Result<Trial, String>> {
+    /// Returns `None` after [`MAX_TRIALS`] decodings.
+    pub(super) fn run(
+        &mut self,
+        replacement: impl FnOnce() -> Replacement,
+    ) -> Option<Result<TrialDecoding, String>> {
         self.left = self.left.checked_sub(1)?;
-        Some((self.run)(self.bytes, Some(swap())))
+        Some((self.run)(self.bytes, Some(replacement())))
     }
 
-    /// What each payload of the trial has become when its value was encoded again.
-    pub(super) fn encoded(&self, trial: &Trial) -> Vec<Vec<u8>> {
+    /// What each payload of this decoding has become when its value was encoded again.
+    pub(super) fn encoded(&self, trial: &TrialDecoding) -> Vec<Vec<u8>> {
         match &trial.encoded {
             Some(whole) if trial.payloads.len() > 1 => {
                 let again = (self.run)(whole, None).map(|trial| trial.payloads).unwrap_or_default();
@@ -72,13 +75,17 @@ impl<'a> Trials<'a> {
     }
 }
 
-/// Decodes a payload into `slot`, and leaves [`Trial::encoded`] empty.
-pub(super) fn run(bytes: &[u8], swap: Option<Swap>, slot: &mut dyn Slot) -> Result<Trial, String> {
-    let outer = RUNNING.replace(Some(Running { payloads: Vec::new(), swap }));
+/// Decodes a payload into `slot`, and leaves [`TrialDecoding::encoded`] empty.
+pub(super) fn run(
+    bytes: &[u8],
+    replacement: Option<Replacement>,
+    slot: &mut dyn Slot,
+) -> Result<TrialDecoding, String> {
+    let outer = RUNNING.replace(Some(Running { payloads: Vec::new(), replacement }));
     let decoded = decode_payload(bytes, slot);
     let payloads = RUNNING.replace(outer).map(|running| running.payloads).unwrap_or_default();
     decoded.map_err(|error| error.text().to_owned())?;
-    Ok(Trial { payloads, encoded: None })
+    Ok(TrialDecoding { payloads, encoded: None })
 }
 
 /// Decodes a value that another one carries as bytes, so that its dropped fields are found with those
@@ -110,7 +117,9 @@ impl Running {
         self.payloads.push(Payload::default());
         (
             index,
-            self.swap.take_if(|swap| swap.0 == index).map_or_else(|| bytes.to_vec(), |swap| swap.1),
+            self.replacement
+                .take_if(|replacement| replacement.0 == index)
+                .map_or_else(|| bytes.to_vec(), |replacement| replacement.1),
         )
     }
 }

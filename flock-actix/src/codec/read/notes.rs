@@ -5,24 +5,24 @@ use std::cell::Cell;
 use crate::codec::read::element_sizes::ElementSizes;
 
 thread_local! {
-    /// Of the thread, so that the values embedded in a message count, too.
-    static DOUBTS: Cell<u8> = const { Cell::new(0) };
+    /// Thread-local, so that the decoding of the values embedded in a message counts, too.
+    static LOSS_HINTS: Cell<u8> = const { Cell::new(0) };
 }
 
 const IGNORED: u8 = 1;
 const BUFFERED: u8 = 2;
 
-/// Signs that a type may have dropped a value. Without one, it hasn't.
+/// Signs that a type may have dropped a value. If there is none, it has dropped nothing.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Doubts(u8);
+pub(crate) struct LossHints(u8);
 
-/// Collects the doubts about all that this thread decodes.
-pub(crate) struct Watch(u8);
+/// Collects the hints from all that this thread decodes between `begin` and `end`.
+pub(crate) struct HintCollector(u8);
 
-/// How the values of one payload were read, by their [places](super::raw::Raw::place). Each list is in
-/// the payload's order.
+/// How the values of one payload were read, by their [offsets](super::raw::RawValue::offset_from_end). Each list is
+/// in the payload's order.
 #[derive(Default)]
-pub(in crate::codec) struct Notes {
+pub(in crate::codec) struct DecodeNotes {
     pub(super) ignored: Vec<usize>,
     /// Values that were read without a type. serde buffers them for `flatten`, `tag` and `untagged`, and
     /// drops them unseen.
@@ -32,27 +32,27 @@ pub(in crate::codec) struct Notes {
     pub(in crate::codec) elements: ElementSizes,
 }
 
-impl Watch {
+impl HintCollector {
     #[inline]
     pub(crate) fn begin() -> Self {
-        Self(DOUBTS.replace(0))
+        Self(LOSS_HINTS.replace(0))
     }
 
     #[inline]
-    pub(crate) fn end(self) -> Option<Doubts> {
-        Some(Doubts(DOUBTS.replace(self.0))).filter(|doubts| doubts.0 != 0)
+    pub(crate) fn end(self) -> Option<LossHints> {
+        Some(LossHints(LOSS_HINTS.replace(self.0))).filter(|hints| hints.0 != 0)
     }
 }
 
-impl Doubts {
+impl LossHints {
     #[inline]
     pub(super) fn raise_ignored() {
-        DOUBTS.set(DOUBTS.get() | IGNORED);
+        LOSS_HINTS.set(LOSS_HINTS.get() | IGNORED);
     }
 
     #[inline]
     pub(super) fn raise_buffered() {
-        DOUBTS.set(DOUBTS.get() | BUFFERED);
+        LOSS_HINTS.set(LOSS_HINTS.get() | BUFFERED);
     }
 
     pub(crate) const fn has_ignored(self) -> bool {
@@ -64,17 +64,20 @@ impl Doubts {
     }
 }
 
-impl Notes {
-    pub(in crate::codec) fn is_ignored(&self, place: usize) -> bool {
-        self.ignored.binary_search_by(|noted| place.cmp(noted)).is_ok()
+impl DecodeNotes {
+    pub(in crate::codec) fn is_ignored(&self, offset_from_end: usize) -> bool {
+        self.ignored.binary_search_by(|noted| offset_from_end.cmp(noted)).is_ok()
     }
 
-    pub(in crate::codec) fn is_buffered(&self, place: usize) -> bool {
-        self.buffered.binary_search_by(|noted| place.cmp(noted)).is_ok()
+    pub(in crate::codec) fn is_buffered(&self, offset_from_end: usize) -> bool {
+        self.buffered.binary_search_by(|noted| offset_from_end.cmp(noted)).is_ok()
     }
 
-    pub(in crate::codec) fn fields(&self, place: usize) -> Option<&'static [&'static str]> {
-        let found = self.structs.binary_search_by(|noted| place.cmp(&noted.0));
+    pub(in crate::codec) fn fields(
+        &self,
+        offset_from_end: usize,
+    ) -> Option<&'static [&'static str]> {
+        let found = self.structs.binary_search_by(|noted| offset_from_end.cmp(&noted.0));
         found.ok().map(|at| self.structs[at].1)
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Parts<'r, 'de> {
     /// The nesting depth of the values inside this list or map.
     depth: Depth,
     /// How many values the enclosing lists and maps still expect after this list or map.
-    owed: u32,
+    expected_after: u32,
     /// How many values of the list or map have not been decoded yet.
     left: u32,
     /// The rest of a byte list, whose `left` is 0.
@@ -36,7 +36,7 @@ impl<'r, 'de> Parts<'r, 'de> {
     /// Begins the list or map with this head. A byte list keeps an input of its own in `spare`.
     #[inline]
     pub(super) fn begin(
-        Reader { input, depth, owed }: Reader<'r, 'de>,
+        Reader { input, depth, expected_after }: Reader<'r, 'de>,
         head: &Head<'de>,
         spare: &'r mut Option<Input<'de>>,
     ) -> Result<Self, Error> {
@@ -45,14 +45,14 @@ impl<'r, 'de> Parts<'r, 'de> {
             Head::List(len) => len,
             Head::ByteList(bytes) => {
                 let input = spare.insert(Input { rest: &[], format: input.format, notes: None });
-                return Ok(Self { input, depth, owed: 0, left: 0, bytes });
+                return Ok(Self { input, depth, expected_after: 0, left: 0, bytes });
             }
             _ => 0,
         };
-        if owed.saturating_add(left) as usize > input.rest.len() {
+        if expected_after.saturating_add(left) as usize > input.rest.len() {
             return Err(Error::new("it claims to have more values than bytes"));
         }
-        Ok(Self { input, depth: depth.in_list()?, owed, left, bytes: &[] })
+        Ok(Self { input, depth: depth.in_list()?, expected_after, left, bytes: &[] })
     }
 
     #[inline]
@@ -88,7 +88,11 @@ impl<'r, 'de> Parts<'r, 'de> {
     #[inline]
     fn next(&mut self) -> Option<Reader<'_, 'de>> {
         self.left = self.left.checked_sub(1)?;
-        Some(Reader { input: self.input, depth: self.depth, owed: self.owed + self.left })
+        Some(Reader {
+            input: self.input,
+            depth: self.depth,
+            expected_after: self.expected_after + self.left,
+        })
     }
 
     #[inline]

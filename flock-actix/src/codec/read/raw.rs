@@ -8,20 +8,20 @@ use crate::codec::read::{Head, Input};
 /// A value in a payload that has been decoded once, so that its depth is bounded. Holds the bytes from
 /// the value's start to the payload's end.
 #[derive(Clone, Copy)]
-pub(in crate::codec) struct Raw<'a>(&'a [u8]);
+pub(in crate::codec) struct RawValue<'a>(&'a [u8]);
 
-impl<'a> Raw<'a> {
+impl<'a> RawValue<'a> {
     pub(in crate::codec) fn root(payload: &'a [u8]) -> Self {
         Self(payload.strip_prefix(&[ESCAPE, EXTENDED]).unwrap_or(payload))
     }
 
     /// The distance from the value's start to the payload's end.
-    pub(in crate::codec) const fn place(self) -> usize {
+    pub(in crate::codec) const fn offset_from_end(self) -> usize {
         self.0.len()
     }
 
     pub(in crate::codec) fn bytes(self) -> &'a [u8] {
-        &self.0[..self.place() - self.following().place()]
+        &self.0[..self.offset_from_end() - self.following().offset_from_end()]
     }
 
     pub(in crate::codec) fn text(self) -> Option<&'a str> {
@@ -34,7 +34,7 @@ impl<'a> Raw<'a> {
 
     /// The first token, such as the length of a list.
     pub(in crate::codec) fn head(self) -> &'a [u8] {
-        &self.0[..self.place() - self.open().1.place()]
+        &self.0[..self.offset_from_end() - self.open().1.offset_from_end()]
     }
 
     pub(in crate::codec) fn is_map(self) -> bool {
@@ -82,13 +82,16 @@ impl<'a> Raw<'a> {
             xxh3_64_with_seed(&value.fingerprint().to_le_bytes(), key.fingerprint())
         };
         let parts = self.elements().map(Self::fingerprint).chain(self.entries().map(entry));
-        xxh3_64_with_seed(&self.0[..self.place() - first.place()], parts.fold(0, u64::wrapping_add))
+        xxh3_64_with_seed(
+            &self.0[..self.offset_from_end() - first.offset_from_end()],
+            parts.fold(0, u64::wrapping_add),
+        )
     }
 
     /// Returns `payload` with one more entry at the end of this map.
     pub(in crate::codec) fn with_entry(self, payload: &[u8], key: &str, value: &[u8]) -> Vec<u8> {
         let (head, first) = self.open();
-        let at = |value: Self| payload.len() - value.place();
+        let at = |value: Self| payload.len() - value.offset_from_end();
         let (start, end) = (at(self), at(self.following()));
         let mut longer = payload[..start].to_vec();
         longer.push(0xdf);
@@ -102,8 +105,8 @@ impl<'a> Raw<'a> {
     }
 
     /// Overwrites this text in a copy of its payload.
-    pub(in crate::codec) fn blot_out(self, copy: &mut [u8]) {
-        let end = copy.len() - self.following().place();
+    pub(in crate::codec) fn mask(self, copy: &mut [u8]) {
+        let end = copy.len() - self.following().offset_from_end();
         copy[end - self.text().map_or(0, str::len)..end].fill(b'?');
     }
 

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::format::Error;
 use crate::codec::read::Input;
 
-/// The place for a value that is being decoded: an `Option` of its type.
+/// The destination of a value that is being decoded: an `Option` of its type.
 pub(crate) trait Slot {
     fn fill(&mut self, input: &mut Input<'_>) -> Result<(), Error>;
     fn type_name(&self) -> &'static str;

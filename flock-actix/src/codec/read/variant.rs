@@ -29,9 +29,9 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
 
     #[inline]
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
-        let Reader { input, depth, owed } = self.reader;
-        let name = seed.deserialize(Reader { input: &mut *input, depth, owed })?;
-        Ok((name, Self { reader: Reader { input, depth, owed }, ..self }))
+        let Reader { input, depth, expected_after } = self.reader;
+        let name = seed.deserialize(Reader { input: &mut *input, depth, expected_after })?;
+        Ok((name, Self { reader: Reader { input, depth, expected_after }, ..self }))
     }
 }
 

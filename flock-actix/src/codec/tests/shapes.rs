@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 /// A small random number generator (xorshift).
-pub(super) struct Dice(pub(super) u64);
+pub(super) struct TestRng(pub(super) u64);
 
-impl Dice {
+impl TestRng {
     pub(super) fn below(&mut self, end: usize) -> usize {
         for (left, by) in [(true, 13), (false, 7), (true, 17)] {
             self.0 ^= if left { self.0 << by } else { self.0 >> by };
@@ -94,60 +94,60 @@ struct More {
 }
 
 impl Shape {
-    pub(super) fn random(dice: &mut Dice, deep: usize) -> Self {
+    pub(super) fn random(rng: &mut TestRng, deep: usize) -> Self {
         // Cases 15 and above are recursive, so exclude them once `deep` reaches 0.
-        match dice.below(if deep == 0 { 15 } else { 21 }) {
+        match rng.below(if deep == 0 { 15 } else { 21 }) {
             0 => Self::Unit,
             1 => Self::UnitStruct(Nothing),
             2 => Self::Options(
-                [None, Some(None), Some(Some(None)), Some(Some(Some(9)))][dice.below(4)],
+                [None, Some(None), Some(Some(None)), Some(Some(Some(9)))][rng.below(4)],
             ),
-            3 => Self::Units(dice.some(|dice| (dice.below(2) == 0).then_some(()))),
+            3 => Self::Units(rng.some(|rng| (rng.below(2) == 0).then_some(()))),
             4 => Self::Numbers(
-                (dice.number() as i64).wrapping_neg(),
-                dice.number(),
-                dice.number() as i8,
-                dice.number() as f64 / 7.0,
+                (rng.number() as i64).wrapping_neg(),
+                rng.number(),
+                rng.number() as i8,
+                rng.number() as f64 / 7.0,
             ),
             5 => {
-                let wide = u128::from(dice.number()) * u128::from(dice.number());
+                let wide = u128::from(rng.number()) * u128::from(rng.number());
                 Self::Wide { signed: -(wide as i128 / 2), unsigned: wide }
             }
-            6 => Self::Text("ö".repeat(dice.below(200)), ['a', 'ß', '🐦'][dice.below(3)]),
-            7 => Self::Bytes(dice.some(|dice| dice.below(256) as u8)),
-            8 => Self::Blob(dice.some(|dice| dice.below(256) as u8)),
-            9 => Self::Digest([dice.below(256) as u8; 20]),
-            10 => Self::Keys(BTreeMap::from_iter(dice.some(|dice| {
-                ((dice.below(9) as u8, dice.below(2) == 0), (dice.below(2) == 0).then(String::new))
+            6 => Self::Text("ö".repeat(rng.below(200)), ['a', 'ß', '🐦'][rng.below(3)]),
+            7 => Self::Bytes(rng.some(|rng| rng.below(256) as u8)),
+            8 => Self::Blob(rng.some(|rng| rng.below(256) as u8)),
+            9 => Self::Digest([rng.below(256) as u8; 20]),
+            10 => Self::Keys(BTreeMap::from_iter(rng.some(|rng| {
+                ((rng.below(9) as u8, rng.below(2) == 0), (rng.below(2) == 0).then(String::new))
             }))),
-            11 => Self::Ip([1, 2, 3, dice.below(256) as u8].into()),
-            12 => Self::Untagged(match dice.below(3) {
-                0 => Untagged::Ip(IpAddr::from([dice.below(256) as u8; 16])),
-                1 => Untagged::Number(dice.number() as i64),
-                _ => Untagged::Pair("x".into(), (dice.below(2) == 0).then_some(())),
+            11 => Self::Ip([1, 2, 3, rng.below(256) as u8].into()),
+            12 => Self::Untagged(match rng.below(3) {
+                0 => Untagged::Ip(IpAddr::from([rng.below(256) as u8; 16])),
+                1 => Untagged::Number(rng.number() as i64),
+                _ => Untagged::Pair("x".into(), (rng.below(2) == 0).then_some(())),
             }),
-            13 => Self::Internal(match dice.below(3) {
+            13 => Self::Internal(match rng.below(3) {
                 0 => Internal::Nothing,
                 1 => Internal::Named {
-                    id: [None, Some(None), Some(Some(dice.number()))][dice.below(3)],
-                    bytes: dice.some(|dice| dice.below(256) as u8),
+                    id: [None, Some(None), Some(Some(rng.number()))][rng.below(3)],
+                    bytes: rng.some(|rng| rng.below(256) as u8),
                 },
-                _ => Internal::Flat(Flat::random(dice)),
+                _ => Internal::Flat(Flat::random(rng)),
             }),
-            14 => Self::Flat(Flat::random(dice)),
-            15 => Self::List((0..dice.below(4)).map(|_| Self::random(dice, deep - 1)).collect()),
-            16 => Self::Maybe((dice.below(3) > 0).then(|| Self::random(dice, deep - 1).into())),
+            14 => Self::Flat(Flat::random(rng)),
+            15 => Self::List((0..rng.below(4)).map(|_| Self::random(rng, deep - 1)).collect()),
+            16 => Self::Maybe((rng.below(3) > 0).then(|| Self::random(rng, deep - 1).into())),
             17 => Self::Fields {
-                one: Self::random(dice, deep - 1).into(),
-                two: (dice.below(2) == 0).then(|| Self::random(dice, deep - 1).into()),
+                one: Self::random(rng, deep - 1).into(),
+                two: (rng.below(2) == 0).then(|| Self::random(rng, deep - 1).into()),
             },
-            18 => Self::Adjacent(match dice.below(3) {
+            18 => Self::Adjacent(match rng.below(3) {
                 0 => Adjacent::Nothing,
-                1 => Adjacent::One(Self::random(dice, deep - 1).into()),
-                _ => Adjacent::Two((dice.below(2) == 0).then_some(()), 'x'),
+                1 => Adjacent::One(Self::random(rng, deep - 1).into()),
+                _ => Adjacent::Two((rng.below(2) == 0).then_some(()), 'x'),
             }),
             _ => {
-                let shape = Self::random(dice, deep - 1);
+                let shape = Self::random(rng, deep - 1);
                 // Don't put 128-bit numbers in an untagged enum. serde decodes such enums through a
                 // buffer that doesn't support these numbers.
                 if format!("{shape:?}").contains("Wide") {
@@ -161,9 +161,9 @@ impl Shape {
 }
 
 impl Flat {
-    fn random(dice: &mut Dice) -> Self {
-        let note = [None, Some(None), Some(Some(String::new()))][dice.below(3)].clone();
-        let more = More { at: [9; 4].into(), bits: dice.some(|dice| dice.below(2) == 0) };
+    fn random(rng: &mut TestRng) -> Self {
+        let note = [None, Some(None), Some(Some(String::new()))][rng.below(3)].clone();
+        let more = More { at: [9; 4].into(), bits: rng.some(|rng| rng.below(2) == 0) };
         Self { note, more }
     }
 }

@@ -1,8 +1,8 @@
 //! Carries the unknown fields of a payload into the next encoding of its value.
 //!
-//! A field stays at its path: in the same field of a struct, the same entry of a map, and the same variant. It
-//! goes with the value that holds it. In a list, a position proves nothing, because an element may have been
-//! removed and another added. So only an element that is unchanged and has no equal keeps its fields.
+//! A field stays at its path: in the same field of a struct, the same entry of a map, and the same variant. It is
+//! removed together with the value that holds it. In a list, a position proves nothing, because an element may have
+//! been removed and another added. So only an element that is unchanged and has no duplicate keeps its fields.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::codec::digest::digest;
 use crate::codec::format::Format;
-use crate::codec::read::raw::Raw;
+use crate::codec::read::raw::RawValue;
 use crate::codec::unknown::{Unknown, VariantBy, digest_of_keys, names_of, write_map_head};
 use crate::codec::write::value::Writable;
 use crate::codec::write::write_value;
@@ -18,7 +18,7 @@ use crate::codec::write::write_value;
 pub(crate) struct Merged {
     /// The next encoding with the fields that have stayed. `None` if none has.
     pub(crate) kept: Option<Unknown>,
-    /// The fields with a value whose place is lost, although their holder may still be there.
+    /// The non-empty fields that couldn't be carried over, although the value that held them may still be there.
     pub(crate) lost: BTreeSet<String>,
 }
 
@@ -33,7 +33,7 @@ struct Merge<'a> {
 /// The elements of the old and the new list that are equal without their unknown fields.
 #[derive(Default)]
 struct Equals<'a> {
-    old: Vec<Raw<'a>>,
+    old: Vec<RawValue<'a>>,
     new: usize,
 }
 
@@ -51,15 +51,15 @@ impl Unknown {
             }
             _ => return self.all_lost(),
         };
-        let root = Raw::root(encoded);
+        let root = RawValue::root(encoded);
         let mut merge = Merge {
             old: self,
-            out: encoded[..encoded.len() - root.place()].to_vec(),
+            out: encoded[..encoded.len() - root.offset_from_end()].to_vec(),
             fields: Vec::new(),
             variants: Vec::new(),
             lost: BTreeSet::new(),
         };
-        merge.write(Raw::root(&self.payload), root);
+        merge.write(RawValue::root(&self.payload), root);
         let Merge { out, fields, variants, lost, .. } = merge;
         let kept = Self { payload: Bytes::from(out), fields, variants };
         Merged { kept: Some(kept).filter(|kept| !kept.fields.is_empty()), lost }
@@ -71,7 +71,7 @@ impl Unknown {
 }
 
 impl<'a> Merge<'a> {
-    fn write(&mut self, old: Raw<'a>, new: Raw<'_>) {
+    fn write(&mut self, old: RawValue<'a>, new: RawValue<'_>) {
         match (old.is_map(), new.is_map()) {
             _ if !self.old.has_field_in(old) => self.copy(new),
             (true, true) => self.write_map(old, new),
@@ -80,7 +80,7 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn write_map(&mut self, old: Raw<'a>, new: Raw<'_>) {
+    fn write_map(&mut self, old: RawValue<'a>, new: RawValue<'_>) {
         let position = self.old.position(old);
         if let Ok(at) = self.old.variants.binary_search_by_key(&position, |(map, _)| *map) {
             let by = self.old.variants[at].1;
@@ -114,8 +114,8 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn is_same_variant(&self, by: VariantBy, old: Raw<'_>, new: Raw<'_>) -> bool {
-        let tag = |map: Raw<'_>| map.entries().next().map(|(_, tag)| tag.fingerprint());
+    fn is_same_variant(&self, by: VariantBy, old: RawValue<'_>, new: RawValue<'_>) -> bool {
+        let tag = |map: RawValue<'_>| map.entries().next().map(|(_, tag)| tag.fingerprint());
         match by {
             VariantBy::Tag => tag(old) == tag(new),
             VariantBy::Keys => {
@@ -124,7 +124,7 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn write_list(&mut self, old: Raw<'a>, new: Raw<'_>) {
+    fn write_list(&mut self, old: RawValue<'a>, new: RawValue<'_>) {
         let mut equals = HashMap::<u64, Equals<'a>>::new();
         for element in old.elements() {
             let mut known = Vec::new();
@@ -154,11 +154,11 @@ impl<'a> Merge<'a> {
         }
     }
 
-    fn copy(&mut self, value: Raw<'_>) {
+    fn copy(&mut self, value: RawValue<'_>) {
         self.out.extend_from_slice(value.bytes());
     }
 
-    fn lose(&mut self, holder: Raw<'a>) {
+    fn lose(&mut self, holder: RawValue<'a>) {
         self.lost.append(&mut names_of(self.old.fields_in(holder)));
     }
 }

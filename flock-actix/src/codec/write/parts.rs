@@ -91,8 +91,8 @@ pub(crate) struct Parts<'w> {
     /// Offsets in the output: the start of the header (marker and length), and of the contents.
     start: usize,
     body: usize,
-    /// `said` is the length in the header. `count` is the number of elements or entries so far.
-    said: usize,
+    /// `declared_len` is the length in the header. `count` is the number of elements or entries so far.
+    declared_len: usize,
     count: usize,
 }
 
@@ -103,14 +103,15 @@ impl<'w> Parts<'w> {
         output: &'w mut Output,
         depth: Depth,
         kind: Kind,
-        said: usize,
+        declared_len: usize,
     ) -> Result<Self, Error> {
-        let is_long = kind == Kind::List && said >= MANY && output.format == Format::Extended;
+        let is_long =
+            kind == Kind::List && declared_len >= MANY && output.format == Format::Extended;
         let kind = if is_long { Kind::ByteList } else { kind };
         let start = output.bytes.len();
-        write_head(&mut output.bytes, kind, said)?;
+        write_head(&mut output.bytes, kind, declared_len)?;
         let body = output.bytes.len();
-        Ok(Self { output, depth, kind, start, body, said, count: 0 })
+        Ok(Self { output, depth, kind, start, body, declared_len, count: 0 })
     }
 
     #[inline]
@@ -143,7 +144,7 @@ impl<'w> Parts<'w> {
         let bytes = self.output.bytes.get(self.body..end).unwrap_or_default();
         let mut list = Vec::new();
         self.kind = Kind::List;
-        write_head(&mut list, self.kind, self.said)?;
+        write_head(&mut list, self.kind, self.declared_len)?;
         self.body = self.start + list.len();
         bytes.iter().try_for_each(|&byte| write_number(&mut list, byte.into()))?;
         self.output.bytes.splice(self.start..end, list);
@@ -162,7 +163,7 @@ impl<'w> Parts<'w> {
 
     #[inline]
     fn finish(mut self) -> Result<(), Error> {
-        if self.count != self.said {
+        if self.count != self.declared_len {
             self.correct()?;
         }
         if self.kind == Kind::JsonNumber { self.output.simplify_number(self.start) } else { Ok(()) }

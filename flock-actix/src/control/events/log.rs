@@ -26,10 +26,10 @@ const LAST_PAUSE: Duration = Duration::from_secs(600);
 
 /// Writes events to the log, with a limit for each kind of event.
 #[derive(Debug, Default)]
-pub(super) struct EventLog(Mutex<HashMap<Discriminant<Event>, Kind>>);
+pub(super) struct EventLog(Mutex<HashMap<Discriminant<Event>, KindLimit>>);
 
 #[derive(Debug)]
-struct Kind {
+struct KindLimit {
     lines: u32,
     /// The last suppressed event, and how many were suppressed since the last summary line.
     counted: Option<(Event, u64)>,
@@ -48,11 +48,11 @@ impl EventLog {
 
     /// Returns whether the rate limit allows logging the event. If not, counts it as suppressed.
     fn passes(&self, now: Time, event: &Event) -> bool {
-        if let (_, Rate::Unlimited) = treatment(event) {
+        if let (_, Rate::Unlimited) = level_and_rate(event) {
             return true;
         }
         let mut kinds = lock(&self.0);
-        let kind = kinds.entry(mem::discriminant(event)).or_insert_with(|| Kind {
+        let kind = kinds.entry(mem::discriminant(event)).or_insert_with(|| KindLimit {
             lines: 0,
             counted: None,
             last_seen: now,
@@ -103,7 +103,7 @@ fn write(event: &Event, more: &str) {
 }
 
 pub(super) const fn level(event: &Event) -> Level {
-    treatment(event).0
+    level_and_rate(event).0
 }
 
 enum Rate {
@@ -113,7 +113,7 @@ enum Rate {
     Unlimited,
 }
 
-const fn treatment(event: &Event) -> (Level, Rate) {
+const fn level_and_rate(event: &Event) -> (Level, Rate) {
     match event {
         Event::Started(_) | Event::Ended(..) | Event::Hatching { .. } | Event::Moved { .. } => {
             (Level::DEBUG, Rate::Unlimited)

@@ -1,7 +1,7 @@
 //! Finds out whether another nest can use the store, for a nest that can't.
 //!
-//! A nest of version 0.1.2 that waits for a rebalance would run no name, so its answer stays
-//! unknown.
+//! A nest of version 0.1.2 is probed with a bird name that it would run. While it waits for a rebalance there is no
+//! such name, so the answer stays unknown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Needs, NestId, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::service::{HAS_STORE, LATELY};
+use crate::delivery::service::{HAS_STORE, RECENT_WRITE};
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
@@ -42,11 +42,11 @@ async fn ask_older(
     species: SpeciesId,
 ) -> Option<bool> {
     let view = plane.view();
-    // That shows only that the peer can read. If this nest can, too, the store may refuse all writes, and
-    // the peer's row tells.
+    // Such a probe only shows that the peer can read. If this nest can read too, the store may be refusing
+    // everybody's writes. In that case, check whether the peer has renewed its row.
     let listing = storage.directory.as_ref()?.listing();
     if listing.is_within(ANSWER_WITHIN) {
-        return Some(listing.has_written(&view.member(peer)?.name, LATELY));
+        return Some(listing.has_written(&view.member(peer)?.name, RECENT_WRITE));
     }
     let random = storage.random();
     let needs = Needs::new(species, &[]);

@@ -25,7 +25,7 @@ static EXECUTABLE: LazyLock<u64> = LazyLock::new(|| {
     })
 });
 
-/// The type tells apart two builds within one test program.
+/// The id includes the species' Rust type, so that one test program can contain two builds of a species.
 pub(crate) fn of(species: TypeId, messages: &[&str]) -> BuildId {
     let mut hasher = DefaultHasher::new();
     (executable(), species, messages).hash(&mut hasher);

@@ -5,29 +5,34 @@ use std::sync::OnceLock;
 
 use flock_proto::MessageId;
 
-/// A name that finds no free place within a few steps isn't noted.
-const PLACES: usize = 2048;
-const STEPS: usize = 8;
+/// The size of the open-addressed hash table. A name that finds no free slot within `MAX_PROBES` isn't recorded.
+const SLOTS: usize = 2048;
+const MAX_PROBES: usize = 8;
 
-/// Without a lock, because all threads look here when they send.
-static NAMES: [OnceLock<(MessageId, &str)>; PLACES] = [const { OnceLock::new() }; PLACES];
+/// The table has no lock, because every thread reads it when it sends a message.
+static NAMES: [OnceLock<(MessageId, &str)>; SLOTS] = [const { OnceLock::new() }; SLOTS];
 
 #[inline]
 pub(crate) fn note(id: MessageId, name: &'static str) {
-    if NAMES[id.0 as usize % PLACES].get().is_none_or(|(first, _)| *first != id) {
+    if NAMES[id.0 as usize % SLOTS].get().is_none_or(|(first, _)| *first != id) {
         add(id, name);
     }
 }
 
 #[cold]
 fn add(id: MessageId, name: &'static str) {
-    places(id).any(|place| place.get_or_init(|| (id, name)).0 == id);
+    probe_sequence(id).any(|slot| slot.get_or_init(|| (id, name)).0 == id);
 }
 
 pub(in crate::delivery) fn of(id: MessageId) -> Option<&'static str> {
-    places(id).map_while(OnceLock::get).find(|(other, _)| *other == id).map(|(_, name)| *name)
+    probe_sequence(id)
+        .map_while(OnceLock::get)
+        .find(|(other, _)| *other == id)
+        .map(|(_, name)| *name)
 }
 
-fn places(id: MessageId) -> impl Iterator<Item = &'static OnceLock<(MessageId, &'static str)>> {
-    (0..STEPS).map(move |step| &NAMES[(id.0 as usize % PLACES + step) % PLACES])
+fn probe_sequence(
+    id: MessageId,
+) -> impl Iterator<Item = &'static OnceLock<(MessageId, &'static str)>> {
+    (0..MAX_PROBES).map(move |step| &NAMES[(id.0 as usize % SLOTS + step) % SLOTS])
 }

@@ -1,4 +1,5 @@
-//! A message or a stored value that one build can't read whole, and what another build makes of it.
+//! A message or a stored value that one build can't decode completely, and the check whether another build does
+//! better.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,18 +11,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Loss, Value, filled};
 use crate::delivery::DataPlane;
-use crate::delivery::builds::Verdict;
-use crate::delivery::builds::types::Part;
-use crate::delivery::decode::Task;
+use crate::delivery::builds::BuildVerdict;
+use crate::delivery::builds::types::PayloadKind;
+use crate::delivery::decode::BindingPurpose;
 use crate::delivery::species::Species;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 
-/// Nests send this to each other.
+/// A payload that the sending nest can't decode completely. Nests send this to each other.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Sample {
+pub(super) struct PayloadSample {
     pub(super) species: SpeciesId,
-    pub(super) part: Part,
+    pub(super) part: PayloadKind,
     whole: Bytes,
     /// The fields with a value that the sender doesn't know, or why it can't read the payload at all.
     pub(super) lacks: Result<BTreeSet<String>, String>,
@@ -32,20 +33,20 @@ pub(super) struct Sample {
     pub(super) digest: u64,
 }
 
-/// What this build makes of a payload.
-enum Reading<T> {
+/// The result of decoding a payload with this build's types.
+enum ReadOutcome<T> {
     Read(T),
     Unreadable(String),
-    /// Only its bird could tell, for example by an upgrade.
+    /// The payload can't be checked without its bird, for example because it needs an upgrade first.
     Untyped,
 }
 
-impl Sample {
-    /// `None` if this build reads the payload whole, as far as can be told without its bird.
+impl PayloadSample {
+    /// Returns `None` if this build decodes the payload completely, as far as can be told without its bird.
     pub(super) fn take(
         plane: &Arc<DataPlane>,
         species: &Species,
-        part: &Part,
+        part: &PayloadKind,
         whole: &[u8],
     ) -> Option<Self> {
         let (version, payload) = codec::split_version(whole);
@@ -56,9 +57,9 @@ impl Sample {
             has_unknown.then(|| (lacks, unknown.filter(|_| loss.fields.is_empty())))
         });
         let (lacks, unknown) = match reading {
-            Reading::Read(found) => found.map(|(lacks, unknown)| (Ok(lacks), unknown))?,
-            Reading::Unreadable(why) => (Err(why), None),
-            Reading::Untyped => return None,
+            ReadOutcome::Read(found) => found.map(|(lacks, unknown)| (Ok(lacks), unknown))?,
+            ReadOutcome::Unreadable(why) => (Err(why), None),
+            ReadOutcome::Untyped => return None,
         };
         let mut hasher = DefaultHasher::new();
         match &unknown {
@@ -75,80 +76,83 @@ impl Sample {
         })
     }
 
-    /// Compares this build with that of the sample's sender. In doubt, it reads more.
-    pub(super) fn judge(&self, plane: &Arc<DataPlane>) -> Verdict {
-        let Some(species) = plane.species(self.species) else { return Verdict::NoBetter };
+    /// Compares this build with that of the sample's sender. If the result is unclear, this build counts as reading
+    /// more.
+    pub(super) fn compare_builds(&self, plane: &Arc<DataPlane>) -> BuildVerdict {
+        let Some(species) = plane.species(self.species) else { return BuildVerdict::NoBetter };
         let read = |payload: &[u8]| {
             read(plane, species, &self.part, payload, |value, loss| {
                 (codec::fingerprint(value), loss.fields)
             })
         };
         let (fingerprint, own_lacks) = match read(&self.whole) {
-            Reading::Read(read) => read,
-            Reading::Unreadable(_) => return Verdict::NoBetter,
-            Reading::Untyped => return Verdict::ReadsMore,
+            ReadOutcome::Read(read) => read,
+            ReadOutcome::Unreadable(_) => return BuildVerdict::NoBetter,
+            ReadOutcome::Untyped => return BuildVerdict::ReadsMore,
         };
-        let Ok(lacks) = &self.lacks else { return Verdict::ReadsMore };
+        let Ok(lacks) = &self.lacks else { return BuildVerdict::ReadsMore };
         let reads_more = match self.known.as_deref().map(read) {
-            Some(Reading::Read((without, _))) => without != fingerprint || fingerprint.is_none(),
+            Some(ReadOutcome::Read((without, _))) => {
+                without != fingerprint || fingerprint.is_none()
+            }
             Some(_) => true,
             None => own_lacks != *lacks,
         };
         match (reads_more, own_lacks.is_empty()) {
-            (true, _) if own_lacks.is_subset(lacks) => Verdict::ReadsMore,
-            (false, true) => Verdict::OnlyDefaults,
-            _ => Verdict::NoBetter,
+            (true, _) if own_lacks.is_subset(lacks) => BuildVerdict::ReadsMore,
+            (false, true) => BuildVerdict::OnlyDefaults,
+            _ => BuildVerdict::NoBetter,
         }
     }
 }
 
-/// Whether this build reads a stored message whole.
+/// Whether this build decodes a stored message without an error and without unknown fields.
 pub(crate) fn is_read_whole(
     plane: &Arc<DataPlane>,
     species: &Species,
-    part: &Part,
+    part: &PayloadKind,
     payload: &[u8],
 ) -> bool {
-    Sample::take(plane, species, part, payload).is_none()
+    PayloadSample::take(plane, species, part, payload).is_none()
 }
 
-/// Decodes a payload, which may begin with its version, and shows the value to `look`.
+/// Decodes a payload, which may begin with its version, and passes the value to `look`.
 fn read<T>(
     plane: &Arc<DataPlane>,
     species: &Species,
-    part: &Part,
+    part: &PayloadKind,
     payload: &[u8],
     look: impl Fn(&dyn Value, Loss) -> T,
-) -> Reading<T> {
+) -> ReadOutcome<T> {
     let types = &species.types;
     let value_type = match part {
-        Part::Json => {
+        PayloadKind::Json => {
             return (types.read_json)(payload)
-                .map_or_else(Reading::Unreadable, |()| Reading::Untyped);
+                .map_or_else(ReadOutcome::Unreadable, |()| ReadOutcome::Untyped);
         }
-        Part::Message(id) => match (types.message)(MessageId(*id)) {
-            None => return Reading::Unreadable("the species has no method for it".into()),
+        PayloadKind::Message(id) => match (types.message)(MessageId(*id)) {
+            None => return ReadOutcome::Unreadable("the species has no method for it".into()),
             found => found.filter(|_| !payload.is_empty()),
         },
-        Part::Args => Some(types.args),
-        Part::State | Part::Entries(_) => lock(&types.stored).get(part).copied(),
+        PayloadKind::Args => Some(types.args),
+        PayloadKind::State | PayloadKind::Entries(_) => lock(&types.stored).get(part).copied(),
     };
     let (version, payload) = codec::split_version(payload);
     let Some(value_type) = value_type.filter(|own| own.version <= version) else {
-        return Reading::Untyped;
+        return ReadOutcome::Untyped;
     };
     if version > value_type.version {
         let own = value_type.version;
-        return Reading::Unreadable(format!("it has version {version}, and this build {own}"));
+        return ReadOutcome::Unreadable(format!("it has version {version}, and this build {own}"));
     }
-    // A recipient in the value needs its nest also to be encoded again.
+    // The value is encoded again for comparisons. If it contains a `Recipient`, that needs a binding to this nest.
     let with_value = |slot: &mut dyn codec::ValueSlot| {
         let loss = plane.decoder(species.fields).read_into(payload, slot);
         loss.map(|loss| look(filled(slot.value()), loss))
     };
-    match plane.bound(Task::Encoding, || caught(|| value_type.with_slot(with_value))) {
-        Ok(Ok(seen)) => Reading::Read(seen),
-        Ok(Err(unfit)) => Reading::Unreadable(unfit.to_string()),
-        Err(panic) => Reading::Unreadable(format!("reading it {panic}")),
+    match plane.bound(BindingPurpose::Encoding, || caught(|| value_type.with_slot(with_value))) {
+        Ok(Ok(seen)) => ReadOutcome::Read(seen),
+        Ok(Err(rejected)) => ReadOutcome::Unreadable(rejected.to_string()),
+        Err(panic) => ReadOutcome::Unreadable(format!("reading it {panic}")),
     }
 }

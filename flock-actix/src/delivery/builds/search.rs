@@ -1,4 +1,4 @@
-//! Holds a bird back while its nest looks for a build that reads more of a message or a stored value.
+//! Pauses a bird while its nest looks for a build that reads more of a message or a stored value.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,10 +13,10 @@ use crate::codec::{self, Format, Unknown};
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, State};
-use crate::delivery::builds::sample::Sample;
-use crate::delivery::builds::types::Part;
-use crate::delivery::builds::wait::{BuildWait, Progress};
-use crate::delivery::builds::{Generation, Verdict};
+use crate::delivery::builds::sample::PayloadSample;
+use crate::delivery::builds::types::PayloadKind;
+use crate::delivery::builds::wait::{BuildWait, SearchProgress};
+use crate::delivery::builds::{BuildVerdict, Generation};
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::{self, READS};
 use crate::runtime::bugs::{Bug, planted};
@@ -26,7 +26,7 @@ use crate::runtime::lock;
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// One search of one instance.
-struct Search {
+struct BuildSearch {
     entry: Arc<BirdEntry>,
     /// The instance's fencing token, whose address also tells it from later instances.
     fence: Arc<AtomicU64>,
@@ -34,11 +34,12 @@ struct Search {
 }
 
 impl BirdEntry {
-    /// Notes a stored value that the hatching bird may not read whole, with its `unknown` fields if it has found any.
+    /// Notes a stored value that the hatching bird may be unable to decode completely, with its `unknown` fields if
+    /// it has found any.
     #[cold]
     pub(crate) fn note_unread(
         &self,
-        part: &Part,
+        part: &PayloadKind,
         stored: impl FnOnce() -> Bytes,
         unknown: Option<&Unknown>,
     ) {
@@ -60,27 +61,27 @@ impl BirdEntry {
     /// Whether the bird may go on in this build, and take this message if there is one. If not, its task is
     /// woken when it may, unless the core moves it. Call this only while builds differ.
     #[cold]
-    pub(crate) fn suits_build(self: &Arc<Self>, message: Option<(Part, &[u8])>) -> bool {
+    pub(crate) fn suits_build(self: &Arc<Self>, message: Option<(PayloadKind, &[u8])>) -> bool {
         let plane = &self.home;
         let Some(species) = self.species() else { return true };
         let generation = plane.builds.generation();
         let stored = match lock(&self.state).build_wait_if_any() {
             None => Vec::new(),
-            Some(BuildWait { progress: Progress::Waiting(_), .. }) => return false,
-            Some(wait) if wait.progress == Progress::Stays(generation) => return true,
-            Some(wait) if wait.progress == Progress::StoredChecked(generation) => Vec::new(),
+            Some(BuildWait { progress: SearchProgress::Waiting(_), .. }) => return false,
+            Some(wait) if wait.progress == SearchProgress::Stays(generation) => return true,
+            Some(wait) if wait.progress == SearchProgress::StoredChecked(generation) => Vec::new(),
             Some(wait) => wait.stored.clone(),
         };
         let payloads = stored.iter().map(|value| (value.part.clone(), &value.bytes[..]));
         let samples: Vec<_> = payloads
             .chain(message)
-            .filter_map(|(part, payload)| Sample::take(plane, species, &part, payload))
+            .filter_map(|(part, payload)| PayloadSample::take(plane, species, &part, payload))
             .filter(|sample| sample.lacks.is_err() || !planted(Bug::IgnoredFields))
             .filter(|sample| plane.builds.verdict(sample.digest).is_none())
             .collect();
         if samples.is_empty() {
             if !stored.is_empty() {
-                lock(&self.state).build_wait().progress = Progress::StoredChecked(generation);
+                lock(&self.state).build_wait().progress = SearchProgress::StoredChecked(generation);
             }
             return true;
         }
@@ -88,18 +89,22 @@ impl BirdEntry {
         let Some(fence) = state.instance.as_ref().map(|instance| instance.fence.clone()) else {
             return true;
         };
-        state.build_wait().progress = Progress::Waiting(generation);
+        state.build_wait().progress = SearchProgress::Waiting(generation);
         drop(state);
-        plane.spawn(Search { entry: self.clone(), fence, generation }.run(samples));
+        plane.spawn(BuildSearch { entry: self.clone(), fence, generation }.run(samples));
         false
     }
 
-    /// Ends the wait of the instance that `is_meant`.
-    fn resume(&self, is_meant: impl Fn(&Arc<AtomicU64>) -> bool, next: fn(Generation) -> Progress) {
+    /// Ends the wait of the entry's instance, if `is_meant` returns `true` for its fencing token.
+    fn resume(
+        &self,
+        is_meant: impl Fn(&Arc<AtomicU64>) -> bool,
+        next: fn(Generation) -> SearchProgress,
+    ) {
         let mut state = lock(&self.state);
         if state.instance.as_ref().is_some_and(|instance| is_meant(&instance.fence))
             && let Some(wait) = state.build_wait_if_any()
-            && let Progress::Waiting(generation) = wait.progress
+            && let SearchProgress::Waiting(generation) = wait.progress
         {
             wait.progress = next(generation);
             state.waker.iter().for_each(Waker::wake_by_ref);
@@ -117,40 +122,45 @@ impl State {
     }
 }
 
-impl Search {
-    async fn run(self, samples: Vec<Sample>) {
+impl BuildSearch {
+    async fn run(self, samples: Vec<PayloadSample>) {
         let plane = &self.entry.home;
         let mut to = Vec::new();
         for sample in samples {
-            let mut best = Verdict::NoBetter;
+            let mut best = BuildVerdict::NoBetter;
             for (build, nest) in plane.nest_of_each_other_build(sample.species, self.entry.hash) {
                 let verdict = ask(plane, nest, &sample).await;
                 best = best.max(verdict);
-                if verdict == Verdict::ReadsMore {
+                if verdict == BuildVerdict::ReadsMore {
                     to.push(build);
                     self.report_if_stranded(&sample, build);
                 }
             }
-            if best != Verdict::ReadsMore {
+            if best != BuildVerdict::ReadsMore {
                 plane.builds.remember(self.generation, sample.digest, best);
             }
         }
         let is_own = |fence: &Arc<AtomicU64>| Arc::ptr_eq(fence, &self.fence);
         if to.is_empty() {
-            return self.entry.resume(is_own, |_| Progress::Unchecked);
+            return self.entry.resume(is_own, |_| SearchProgress::Unchecked);
         }
         let fence = Fence(self.fence.load(Ordering::Acquire));
         plane.nest.submit(Input::Divert { name: self.entry.name.clone(), fence, to });
     }
 
-    /// A build that has come last will probably stay. If it leaves its unreadable birds to the others in
-    /// silence, a faulty canary looks well until they are gone.
-    fn report_if_stranded(&self, sample: &Sample, other: BuildId) {
+    /// Reports a bird whose stored values only a build that was started earlier can decode.
+    ///
+    /// The build that was started last will probably replace the others. Without this report, a faulty canary would
+    /// look healthy until the other builds are gone.
+    fn report_if_stranded(&self, sample: &PayloadSample, other: BuildId) {
         let plane = &self.entry.home;
         let view = plane.view();
         let mut others = view.other_builds(sample.species).filter(|(_, build)| *build == other);
         if let Err(why) = &sample.lacks
-            && matches!(sample.part, Part::Args | Part::State | Part::Entries(_))
+            && matches!(
+                sample.part,
+                PayloadKind::Args | PayloadKind::State | PayloadKind::Entries(_)
+            )
             && others.all(|(member, _)| member.id < view.me())
             && let Some(species) = plane.species(sample.species)
         {
@@ -159,11 +169,11 @@ impl Search {
     }
 }
 
-async fn ask(plane: &Arc<DataPlane>, nest: NestId, sample: &Sample) -> Verdict {
+async fn ask(plane: &Arc<DataPlane>, nest: NestId, sample: &PayloadSample) -> BuildVerdict {
     let Ok(body) = codec::encode_for("", Format::Plain, sample).map(|body| body.0.clone()) else {
-        return Verdict::ReadsMore;
+        return BuildVerdict::ReadsMore;
     };
-    plane.call_service(nest, READS, &body, ANSWER_WITHIN).await.unwrap_or(Verdict::ReadsMore)
+    plane.call_service(nest, READS, &body, ANSWER_WITHIN).await.unwrap_or(BuildVerdict::ReadsMore)
 }
 
 impl DataPlane {
@@ -185,8 +195,8 @@ impl DataPlane {
     }
 
     pub(in crate::delivery) fn on_sample(self: &Arc<Self>, body: &[u8], reply: ReplyTo) {
-        match codec::decode::<Sample>(body) {
-            Ok(sample) => service::answer(reply, &sample.judge(self)),
+        match codec::decode::<PayloadSample>(body) {
+            Ok(sample) => service::answer(reply, &sample.compare_builds(self)),
             Err(error) => reply.fail(error),
         }
     }
@@ -195,7 +205,7 @@ impl DataPlane {
     pub(crate) fn let_stay(&self, name: &BirdName, fence: Fence) {
         let is_meant = |own: &Arc<AtomicU64>| own.load(Ordering::Acquire) == fence.0;
         if let Some(entry) = self.table.find(name.as_str(), name.hash64()) {
-            entry.resume(is_meant, Progress::Stays);
+            entry.resume(is_meant, SearchProgress::Stays);
         }
     }
 }

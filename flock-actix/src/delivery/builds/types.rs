@@ -10,10 +10,11 @@ use crate::codec::ValueType;
 use crate::collections::SortedMap;
 use crate::runtime::lock;
 
-/// What a payload is to its bird. Nests send this to each other.
+/// Which of a bird's values a payload is. Nests send this to each other.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) enum Part {
-    /// A message with this id. An empty payload stands for any.
+pub(crate) enum PayloadKind {
+    /// A message with this id. With an empty payload, the only question is whether the species has a method for the
+    /// message.
     Message(u64),
     /// The name and the arguments of a method, from the inbox or from an operator.
     Json,
@@ -30,11 +31,11 @@ pub(crate) struct Types {
     pub(crate) message: fn(MessageId) -> Option<ValueType>,
     pub(crate) read_json: fn(&[u8]) -> Result<(), String>,
     /// Only `hatch` names the types of states and entries, so they are unknown until a bird has hatched here.
-    pub(crate) stored: Mutex<SortedMap<Part, ValueType>>,
+    pub(crate) stored: Mutex<SortedMap<PayloadKind, ValueType>>,
 }
 
 impl Types {
-    pub(crate) fn note(&self, part: &Part, value_type: ValueType) {
+    pub(crate) fn note(&self, part: &PayloadKind, value_type: ValueType) {
         let mut stored = lock(&self.stored);
         if !stored.contains_key(part) {
             stored.insert(part.clone(), value_type);

@@ -1,19 +1,19 @@
-//! Decodes a bird's messages, and remembers for health what this build couldn't read.
+//! Decodes a bird's messages, and remembers for health checks what this build couldn't read.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_proto::{BirdName, MessageId, NestId, Shown, SpeciesId, Time};
 
-use crate::codec::{Doubted, Doubts, Value, ValueSlot, Watch};
+use crate::codec::{HintCollector, LossHints, SuspectPayload, Value, ValueSlot};
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
-use crate::delivery::builds::Verdict;
+use crate::delivery::builds::BuildVerdict;
 use crate::delivery::builds::names;
-use crate::delivery::builds::sample::Sample;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::sample::PayloadSample;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::call_info::CallInfo;
-use crate::delivery::decode::Task;
+use crate::delivery::decode::BindingPurpose;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::service::NAME_OF;
 use crate::delivery::species::shown;
@@ -23,7 +23,7 @@ use crate::runtime::lock;
 /// A finding is a problem for this long after it has last occurred.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 
-/// Further findings aren't reported until one of these is over.
+/// Further findings aren't reported until an earlier one has expired.
 const MAX_FINDINGS: usize = 64;
 
 /// The longest text that a finding keeps from another nest or from an error, in bytes.
@@ -46,14 +46,14 @@ type Key = (&'static str, Option<(u64, Option<String>)>);
 pub(crate) struct Finding {
     /// The name that the species has now.
     pub(crate) species: &'static str,
-    pub(crate) what: What,
+    pub(crate) kind: FindingKind,
 }
 
 #[derive(Clone)]
-pub(crate) enum What {
+pub(crate) enum FindingKind {
     Message {
         method: String,
-        gap: Gap,
+        mismatch: Mismatch,
     },
     /// A bird that runs on an earlier build, and why this one can't read what it has stored.
     Bird {
@@ -62,9 +62,9 @@ pub(crate) enum What {
     },
 }
 
-/// What a build lacks to read a message.
+/// How a message differs from what this build expects.
 #[derive(Clone)]
-pub(crate) enum Gap {
+pub(crate) enum Mismatch {
     Method,
     /// The message was handled without this field.
     Field(String),
@@ -80,8 +80,8 @@ impl Unread {
     }
 
     pub(super) fn note_bird(&self, species: &'static str, bird: &BirdName, why: &str, now: Time) {
-        let what = What::Bird { last: bird.clone(), error: cut(why) };
-        self.note((species, None), Some(what), now);
+        let kind = FindingKind::Bird { last: bird.clone(), error: cut(why) };
+        self.note((species, None), Some(kind), now);
     }
 
     fn forget(&self, key: &Key) {
@@ -89,8 +89,8 @@ impl Unread {
     }
 
     /// Returns whether the key is new. `None` keeps what is known about it.
-    fn note(&self, key: Key, what: Option<What>, now: Time) -> bool {
-        let finding = what.map(|what| Finding { species: key.0, what });
+    fn note(&self, key: Key, kind: Option<FindingKind>, now: Time) -> bool {
+        let finding = kind.map(|kind| Finding { species: key.0, kind });
         let mut all = lock(&self.0);
         all.retain(|_, (at, _)| now < *at + KEPT_FOR);
         let known = all.remove(&key).map(|(_, known)| known);
@@ -116,33 +116,36 @@ impl Unread {
 impl Finding {
     fn advice(&self) -> String {
         let species = self.species;
-        match &self.what {
-            What::Message { method, gap } => describe_gap(species, method, gap),
-            What::Bird { last, .. } => describe_stranded(species, last),
+        match &self.kind {
+            FindingKind::Message { method, mismatch } => {
+                describe_mismatch(species, method, mismatch)
+            }
+            FindingKind::Bird { last, .. } => describe_stranded(species, last),
         }
     }
 
     const fn error(&self) -> Option<&String> {
-        match &self.what {
-            What::Message { gap: Gap::Type(error), .. } | What::Bird { error, .. } => Some(error),
-            What::Message { .. } => None,
+        match &self.kind {
+            FindingKind::Message { mismatch: Mismatch::Type(error), .. }
+            | FindingKind::Bird { error, .. } => Some(error),
+            FindingKind::Message { .. } => None,
         }
     }
 }
 
-pub(crate) fn describe_gap(species: &str, method: &str, gap: &Gap) -> String {
+pub(crate) fn describe_mismatch(species: &str, method: &str, mismatch: &Mismatch) -> String {
     let method = Shown(method);
-    match gap {
-        Gap::Method => format!(
+    match mismatch {
+        Mismatch::Method => format!(
             "birds of species {species} have refused the message `{method}`, because their build has no \
              method for it. Deploy a build that has one, or stop its senders"
         ),
-        Gap::Field(field) => format!(
+        Mismatch::Field(field) => format!(
             "birds of species {species} have handled the message `{method}` without its field `{field}`, \
              because their build doesn't know it. Deploy a build that has the field, or add {field:?} to \
              the species' `DROPPED_FIELDS`"
         ),
-        Gap::Type(_) => format!(
+        Mismatch::Type(_) => format!(
             "birds of species {species} have refused the message `{method}`, because their build can't \
              read it. Deploy a build that can, or stop its senders."
         ),
@@ -167,20 +170,20 @@ impl DataPlane {
         call: Option<&CallInfo>,
         slot: &mut dyn ValueSlot,
     ) -> Result<(), CallError> {
-        let watch = Watch::begin();
+        let collector = HintCollector::begin();
         let mut decoded = self.decode_into(bytes, slot);
-        if let Some(doubts) = watch.end()
+        if let Some(hints) = collector.end()
             && let Some(value) = slot.value()
         {
-            decoded = self.examine(method, bytes, call, doubts, value);
+            decoded = self.examine(method, bytes, call, hints, value);
         }
         if let Err(error @ CallError::NotDecodable(_)) = &decoded {
-            self.note_gap(method, Gap::Type(cut(error.text())));
+            self.note_mismatch(method, Mismatch::Type(cut(error.text())));
         }
         decoded
     }
 
-    /// Refuses a message with a renamed field, and reports the fields that it has in vain.
+    /// Refuses a message with a renamed field, and reports the fields that this build ignores.
     #[cold]
     #[inline(never)]
     fn examine(
@@ -188,17 +191,18 @@ impl DataPlane {
         method: &Method,
         bytes: &[u8],
         call: Option<&CallInfo>,
-        doubts: Doubts,
+        hints: LossHints,
         value: &dyn Value,
     ) -> Result<(), CallError> {
         let rules = method.rules.allowing(&self.settings.allow_renames);
         // Otherwise each message with a tagged enum would be encoded again, only for a report.
-        if !rules.refuses_renames && !doubts.has_ignored() {
+        if !rules.refuses_renames && !hints.has_ignored() {
             return Ok(());
         }
-        let doubted = Doubted { bytes, doubts, declared: rules.dropped, is_row: false };
-        let loss =
-            rules.judge(self.bound(Task::Encoding, || doubted.loss(value))).map_err(|why| {
+        let suspect = SuspectPayload { bytes, hints, declared: rules.dropped, is_row: false };
+        let loss = rules
+            .check_rename(self.bound(BindingPurpose::Encoding, || suspect.loss(value)))
+            .map_err(|why| {
                 CallError::NotDecodable(format!(
                     "the message is refused, and wasn't handled: {why}"
                 ))
@@ -206,34 +210,40 @@ impl DataPlane {
         if loss.fields.is_empty() || self.has_only_defaults(method, bytes) {
             return Ok(());
         }
-        // The caller's build may only be cut off. Its repeat must not get the answer to a part of the message.
+        // The caller's nest isn't a member, so a build that knows these fields may exist behind a partition. Don't
+        // handle the call without them, or a retry could get the answer to the incomplete message.
         if call.is_some_and(|call| call.is_call && self.view().member(call.origin).is_none()) {
             return Err(CallError::OutcomeUnknown);
         }
-        loss.fields.into_iter().for_each(|field| self.note_gap(method, Gap::Field(field)));
+        loss.fields
+            .into_iter()
+            .for_each(|field| self.note_mismatch(method, Mismatch::Field(field)));
         Ok(())
     }
 
     fn has_only_defaults(self: &Arc<Self>, method: &Method, bytes: &[u8]) -> bool {
         let species = self.species(SpeciesId::of(method.rules.species));
-        let sample = species
-            .filter(|_| self.builds.differ())
-            .and_then(|species| Sample::take(self, species, &Part::Message(method.id.0), bytes));
-        sample.and_then(|sample| self.builds.verdict(sample.digest)) == Some(Verdict::OnlyDefaults)
+        let sample = species.filter(|_| self.builds.differ()).and_then(|species| {
+            PayloadSample::take(self, species, &PayloadKind::Message(method.id.0), bytes)
+        });
+        sample.and_then(|sample| self.builds.verdict(sample.digest))
+            == Some(BuildVerdict::OnlyDefaults)
     }
 
     #[cold]
-    fn note_gap(&self, method: &Method, gap: Gap) {
-        let field = if let Gap::Field(field) = &gap { Some(field.clone()) } else { None };
+    fn note_mismatch(&self, method: &Method, mismatch: Mismatch) {
+        let field = if let Mismatch::Field(field) = &mismatch { Some(field.clone()) } else { None };
         let key = (shown(self, method.rules.species), Some((method.id.0, field)));
-        let what = What::Message { method: method.name.into(), gap };
-        self.builds.unread.note(key, Some(what), self.now());
+        let kind = FindingKind::Message { method: method.name.into(), mismatch };
+        self.builds.unread.note(key, Some(kind), self.now());
     }
 
-    /// Reports a message for which the species has no method, once its sender has told its name. Flock's own
-    /// messages have none, and stalled outboxes have a problem of their own.
+    /// Reports a message for which the species has no method, after asking its sender for the message's name.
+    ///
+    /// Flock's own messages have no recorded name, so they aren't reported. If such a message stalls an outbox, the
+    /// health check reports that separately.
     #[cold]
-    pub(crate) fn note_unheard(
+    pub(crate) fn note_unknown_message(
         self: &Arc<Self>,
         species: &'static str,
         id: MessageId,
@@ -254,8 +264,11 @@ impl DataPlane {
                 let Ok(name) = asked else { return plane.builds.unread.forget(&key) };
                 name
             };
-            let what = name.map(|name| What::Message { method: cut(&name), gap: Gap::Method });
-            plane.builds.unread.note(key, what, plane.now());
+            let kind = name.map(|name| FindingKind::Message {
+                method: cut(&name),
+                mismatch: Mismatch::Method,
+            });
+            plane.builds.unread.note(key, kind, plane.now());
         });
     }
 }

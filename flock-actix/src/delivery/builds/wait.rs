@@ -3,31 +3,31 @@
 use bytes::Bytes;
 
 use crate::delivery::builds::Generation;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 
-/// A bird keeps this many stored values as samples, and this many of them with the same unknown fields. Two that
-/// differ can't both have only defaults.
+/// A bird keeps up to `MAX_STORED` stored values as samples, and up to `MAX_ALIKE` of them with the same unknown
+/// fields. A few are enough: if the unknown fields of two values differ, they can't both be the defaults.
 const MAX_STORED: usize = 32;
 const MAX_ALIKE: usize = 4;
 
 #[derive(Default)]
 pub(in crate::delivery) struct BuildWait {
-    /// What the bird couldn't read whole when it hatched. Kept while it is awake, because another build may
+    /// What the bird couldn't decode completely when it hatched. Kept while it is awake, because another build may
     /// come later.
     pub(super) stored: Vec<StoredValue>,
-    pub(super) progress: Progress,
+    pub(super) progress: SearchProgress,
 }
 
 #[derive(Clone)]
 pub(super) struct StoredValue {
-    pub(super) part: Part,
+    pub(super) part: PayloadKind,
     pub(super) bytes: Bytes,
     /// The digests of its unknown fields, without and with their values.
     digests: (u64, u64),
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum SearchProgress {
     #[default]
     Unchecked,
     /// None of these builds reads more of the stored values.
@@ -39,7 +39,12 @@ pub(super) enum Progress {
 }
 
 impl BuildWait {
-    pub(super) fn add(&mut self, part: &Part, digests: (u64, u64), bytes: impl FnOnce() -> Bytes) {
+    pub(super) fn add(
+        &mut self,
+        part: &PayloadKind,
+        digests: (u64, u64),
+        bytes: impl FnOnce() -> Bytes,
+    ) {
         let is_alike = |value: &&StoredValue| value.part == *part && value.digests.0 == digests.0;
         let mut alike = self.stored.iter().filter(is_alike);
         let has_room = self.stored.len() < MAX_STORED && alike.clone().count() < MAX_ALIKE;
@@ -51,8 +56,8 @@ impl BuildWait {
     /// Call this before each hatch.
     pub(super) fn forget_stored(&mut self) {
         self.stored.clear();
-        if matches!(self.progress, Progress::StoredChecked(_)) {
-            self.progress = Progress::Unchecked;
+        if matches!(self.progress, SearchProgress::StoredChecked(_)) {
+            self.progress = SearchProgress::Unchecked;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tells the nests that have ended from those that may only be frozen or cut off.
 //!
-//! A former member has ended if it has left in order, if its port refuses connections, or if another member has its
-//! address. The core dials such nests every second anyway, so this module only watches the results.
+//! A former member has ended if it has left gracefully, if its port refuses connections, or if another member has
+//! its address. The core dials such nests every second anyway, so this module only watches the results.
 
 use std::sync::{Arc, Mutex};
 
@@ -56,7 +56,8 @@ impl Departures {
         }
     }
 
-    /// A later process of the name has a greater id. Its recipients may come before it is a member here.
+    /// Whether this process of the nest has ended. The name alone isn't enough, because the recipients of a later
+    /// process may arrive before that process is a member here. A later process has a greater id.
     pub(super) fn has_ended(&self, nest: &NestName, process: NestId) -> bool {
         lock(&self.0).get(nest).is_some_and(|gone| gone.has_ended && process <= gone.id)
     }

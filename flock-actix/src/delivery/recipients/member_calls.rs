@@ -10,7 +10,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::recipients::wire::{Failure, Question, Target};
 use crate::runtime::lock;
 
-/// A nest that has left can't refuse a call. So it stays until its callers have turned to other members for this long.
+/// A nest that has left can't refuse a call. So it stays until no call to a member has arrived for this long.
 const QUIET_FOR: Duration = Duration::from_millis(250);
 
 const LOOK_AGAIN: Duration = Duration::from_millis(10);

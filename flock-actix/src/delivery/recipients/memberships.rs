@@ -35,7 +35,8 @@ struct Table {
     by_id: BTreeMap<Id, Membership>,
     by_group: HashMap<GroupName, SortedSet<Id>>,
     by_mailbox: HashMap<(GroupName, MailboxKey), Id>,
-    /// Where the next sweep goes on. Sweeps go downwards, so that new ids can't keep a round from ending.
+    /// The id below which the next sweep continues. Sweeps go from high ids to low ones, so that a pass over the
+    /// table ends even if ids are added all the time.
     swept: Option<Id>,
 }
 
@@ -82,7 +83,7 @@ impl Memberships {
         lock(&self.0).members(group).map(|(id, member)| Listed(*id, member.bird.clone())).collect()
     }
 
-    /// Looks at the next members, and removes those that have ended.
+    /// Checks the next batch of members, and removes those that have ended.
     pub(super) fn sweep(&self) {
         let table = &mut *lock(&self.0);
         let before = table.swept.take().map_or(Bound::Unbounded, Bound::Excluded);

@@ -11,14 +11,14 @@ use crate::delivery::recipients::GIVE_UP_AFTER;
 use crate::delivery::recipients::endpoints::Caller;
 use crate::delivery::recipients::wire::{Id, Item, MAX_ITEMS, Question, Target};
 
-/// A queue of this weight takes no further message or answer.
-const MAX_WEIGHT: usize = 64 << 20;
+/// A queue of this size takes no further message or answer. Sizes are estimates from `Item::size`.
+const MAX_QUEUE_BYTES: usize = 64 << 20;
 
-/// A peer is given up if the small items, which are never refused, fill its queue to this weight.
-const FATAL_WEIGHT: usize = 4 * MAX_WEIGHT;
+/// A peer is given up if the small items, which are never refused, fill its queue to this size.
+const GIVE_UP_AT_BYTES: usize = 4 * MAX_QUEUE_BYTES;
 
-/// Only a batch with a single item is heavier.
-const BATCH_WEIGHT: usize = 1 << 20;
+/// Only a batch with a single item is larger.
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// The receiver handles a batch without a pause, and each broadcast may have thousands of members there.
 const BATCH_BROADCASTS: usize = 64;
@@ -32,7 +32,7 @@ pub(super) struct Peer {
     pub(super) has_items: Arc<Notify>,
     pub(super) calls: SortedMap<Id, Box<dyn Caller>>,
     queue: VecDeque<Item>,
-    weight: usize,
+    size: usize,
     /// How many items were ever queued, how many were taken for a batch, and how many were acknowledged.
     pub(super) queued: u64,
     taken: u64,
@@ -54,7 +54,7 @@ impl Peer {
             has_items: Arc::default(),
             calls: SortedMap::new(),
             queue: VecDeque::new(),
-            weight: 0,
+            size: 0,
             queued: 0,
             taken: 0,
             acknowledged: 0,
@@ -67,7 +67,7 @@ impl Peer {
     }
 
     pub(super) fn push(&mut self, item: Item) -> Result<(), Full> {
-        if self.weight >= MAX_WEIGHT && item.payload().is_some() {
+        if self.size >= MAX_QUEUE_BYTES && item.payload().is_some() {
             return Err(Full);
         }
         if self.queue.is_empty() {
@@ -76,7 +76,7 @@ impl Peer {
         if let Item::Watch(actor) = item {
             self.note_process(actor);
         }
-        self.weight += item.weight();
+        self.size += item.size();
         self.queued += 1;
         self.casts += usize::from(matches!(item, Item::Cast(..)));
         self.queue.push_back(item);
@@ -94,23 +94,22 @@ impl Peer {
     /// Takes the items for the next batch, without the calls for which nobody waits any more.
     pub(super) fn take_batch(&mut self) -> Vec<Item> {
         let mut batch = Vec::new();
-        let mut weight = 0;
+        let mut size = 0;
         let mut broadcasts = 0;
         while batch.len() < MAX_ITEMS
             && broadcasts < BATCH_BROADCASTS
-            && let Some(item) = self
-                .queue
-                .pop_front_if(|item| weight == 0 || weight + item.weight() <= BATCH_WEIGHT)
+            && let Some(item) =
+                self.queue.pop_front_if(|item| size == 0 || size + item.size() <= MAX_BATCH_BYTES)
         {
             self.taken += 1;
             broadcasts += usize::from(matches!(item, Item::Cast(Target::Group(_), _)));
-            weight += item.weight();
+            size += item.size();
             let is_awaited = |call| self.calls.get(call).is_some_and(|caller| caller.is_waiting());
             if !matches!(&item, Item::Call(call, _) if !is_awaited(call)) {
                 batch.push(item);
             }
         }
-        self.weight -= weight;
+        self.size -= size;
         if self.queue.is_empty() {
             self.queue.shrink_to(MAX_ITEMS);
         }
@@ -145,7 +144,7 @@ impl Peer {
     }
 
     pub(super) fn is_unresponsive(&self, now: Time) -> bool {
-        now >= self.last_ack + GIVE_UP_AFTER || self.weight >= FATAL_WEIGHT
+        now >= self.last_ack + GIVE_UP_AFTER || self.size >= GIVE_UP_AT_BYTES
     }
 }
 

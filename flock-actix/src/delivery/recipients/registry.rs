@@ -1,4 +1,4 @@
-//! The recipients that have left this nest, and the proxies of those that have come to it.
+//! The recipients that this nest has sent to others, and the proxies for those that it has received.
 //!
 //! Nests count no references. An entry keeps its actor or proxy alive until the actor has ended. It then stays for as
 //! long as the program holds the recipient, so that a late `Unsubscribe(recipient)` still finds its equal.
@@ -58,7 +58,8 @@ pub(crate) struct Registry(Mutex<Entries>);
 struct Entries {
     by_id: BTreeMap<Id, Entry>,
     by_mailbox: HashMap<MailboxKey, Id>,
-    /// Where the next sweep goes on. Sweeps go downwards, so that new ids can't keep a round from ending.
+    /// The id below which the next sweep continues. Sweeps go from high ids to low ones, so that a pass over the
+    /// table ends even if ids are added all the time.
     swept: Option<Id>,
 }
 
@@ -79,7 +80,8 @@ enum State {
     },
     /// The actor's own nest knows that it has ended.
     Ended,
-    /// Its nest was taken for ended. If that was wrong, the recipient gets a new proxy when it arrives again.
+    /// The actor's nest is assumed to have ended. If that was wrong, the recipient gets a new proxy when it arrives
+    /// again.
     GivenUp,
 }
 
@@ -177,7 +179,7 @@ impl Registry {
         }
     }
 
-    /// Looks at the next entries. Returns the actors that have ended, once for each nest that watches them.
+    /// Checks the next batch of entries. Returns the actors that have ended, once for each nest that watches them.
     pub(super) fn sweep(&self) -> Vec<(NestName, Id)> {
         let entries = &mut *lock(&self.0);
         let before = entries.swept.take().map_or(Bound::Unbounded, Bound::Excluded);

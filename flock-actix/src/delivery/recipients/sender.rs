@@ -18,7 +18,8 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 
 const ACK_WITHIN: Duration = Duration::from_secs(5);
 
-/// Bytes a second. A large batch gets the time that it needs at this rate, or each repeat would be late, too.
+/// The lowest expected throughput, in bytes per second. A large batch gets the time that it needs at this rate, or
+/// each repeat would be late, too.
 const SLOWEST_LINK: u64 = 128 << 10;
 
 const RETRY_AFTER: Duration = Duration::from_millis(50);

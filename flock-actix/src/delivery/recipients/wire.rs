@@ -28,7 +28,7 @@ pub(crate) type GroupName = BirdName;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Id(pub(super) NestId, pub(super) u64);
 
-/// A recipient within a user's value. The flag says whether the writer took it for connected.
+/// A recipient within a user's value. The flag says whether it was connected when it was encoded.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Address(pub(crate) NestName, pub(crate) Id, pub(crate) bool);
 
@@ -109,7 +109,7 @@ impl Item {
         }
     }
 
-    pub(super) fn weight(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         match self {
             Self::Answer(_, Err(Failure::Error(_, text))) => OVERHEAD + text.len(),
             _ => OVERHEAD + self.payload().unwrap_or(0),
@@ -124,7 +124,7 @@ pub(super) fn encode(value: &impl Serialize) -> Bytes {
 }
 
 pub(super) fn encode_batch(head: &Head, items: &[Item]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(OVERHEAD + items.iter().map(Item::weight).sum::<usize>());
+    let mut bytes = Vec::with_capacity(OVERHEAD + items.iter().map(Item::size).sum::<usize>());
     append(&mut bytes, head);
     items.iter().for_each(|item| append(&mut bytes, item));
     bytes

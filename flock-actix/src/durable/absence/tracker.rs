@@ -19,7 +19,7 @@ use crate::durable::turns::machine::End;
 use crate::durable::warnings;
 use crate::feeds::Feeds;
 use crate::feeds::publisher::Publisher;
-use crate::feeds::publisher::attendance::Attendance;
+use crate::feeds::publisher::watcher::UserPresence;
 use crate::runtime::bugs::{Bug, planted};
 
 /// If a bird gets to a reminder later than this, it probably couldn't take followers either.
@@ -123,20 +123,20 @@ impl AbsenceTracker {
         stored: &StoredReminder,
         review: &Review<'_>,
     ) -> Option<Expectation> {
-        let attendance = self.publisher.attendance(old.user());
+        let presence = self.publisher.presence_of(old.user());
         let is_missing = matches!(old.phase, Phase::Missing { .. });
-        if is_missing && attendance == Attendance::Connected && planted(Bug::UnseenArrivals) {
+        if is_missing && presence == UserPresence::Connected && planted(Bug::UnseenArrivals) {
             return None;
         }
         let has_failed = stored.retry.is_some_and(|retry| retry.at <= review.now);
         let is_overdue = is_missing && stored.fires_at() <= review.now;
         let facts = Facts {
-            attendance,
+            presence,
             patience: span(old.patience),
             is_first_review: review.is_first,
             renews: review.renews,
             hears_returns: self.hears_returns,
-            notice_has_failed: has_failed && !stored.is_marked(),
+            notice_has_failed: has_failed && !stored.has_crash_marker(),
             overdue: is_overdue.then(|| review.why_overdue(stored)),
         };
         match transition(old.phase, facts) {
@@ -165,7 +165,7 @@ impl Review<'_> {
     }
 
     fn why_overdue(&self, stored: &StoredReminder) -> Overdue {
-        if stored.is_marked() {
+        if stored.has_crash_marker() {
             Overdue::SuspectedOfCrash
         } else if self.gate.storage().client.problem().is_some() {
             Overdue::StoreIsDown

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::durable::absence::expectation::Phase;
-use crate::feeds::publisher::attendance::Attendance;
+use crate::feeds::publisher::watcher::UserPresence;
 
 /// The time for a user who couldn't reach the bird. A browser pauses for up to 10 s between two attempts.
 pub(super) const GRACE: Duration = Duration::from_secs(15);
@@ -14,7 +14,7 @@ const MAX_EXTENSIONS: u8 = 3;
 /// What is known about one user, apart from the phase.
 #[derive(Clone, Copy)]
 pub(super) struct Facts {
-    pub(super) attendance: Attendance,
+    pub(super) presence: UserPresence,
     /// How long the bird lets this user stay away.
     pub(super) patience: Duration,
     /// Whether the instance is new, so that its users may still be connecting again.
@@ -59,8 +59,8 @@ pub(super) enum NextDue {
 const BE_PRESENT: Transition = Transition::Enter(Phase::Present, NextDue::AtNextCheck);
 
 pub(super) fn transition(phase: Phase, facts: Facts) -> Transition {
-    use Attendance::{Connected, Gone, MayReturn};
-    match (phase, facts.attendance) {
+    use UserPresence::{Connected, Gone, MayReturn};
+    match (phase, facts.presence) {
         (Phase::Present, Gone) => on_departure(facts),
         (Phase::Present, Connected | MayReturn) => {
             if facts.renews {
@@ -102,7 +102,7 @@ fn while_missing(was_absent: bool, extensions: u8, facts: Facts) -> Transition {
         Some(Overdue::StoreIsDown) => return extend(extensions),
         Some(Overdue::SuspectedOfCrash) => false,
         Some(Overdue::BirdWasUnreachable) => true,
-        Some(Overdue::Unexplained) => facts.attendance == Attendance::MayReturn,
+        Some(Overdue::Unexplained) => facts.presence == UserPresence::MayReturn,
     };
     if may_still_come && extensions < MAX_EXTENSIONS {
         extend(extensions + 1)
@@ -115,7 +115,7 @@ fn after_return(facts: Facts) -> Transition {
     if !facts.hears_returns {
         // An earlier build had the method.
         BE_PRESENT
-    } else if facts.attendance == Attendance::Gone && facts.notice_has_failed {
+    } else if facts.presence == UserPresence::Gone && facts.notice_has_failed {
         // The bird has never learned that this user was back.
         Transition::Enter(Phase::Absent, NextDue::Never)
     } else {
@@ -132,7 +132,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(5);
 
     const GONE: Facts = Facts {
-        attendance: Attendance::Gone,
+        presence: UserPresence::Gone,
         patience: PATIENCE,
         is_first_review: false,
         renews: false,
@@ -140,8 +140,8 @@ mod tests {
         notice_has_failed: false,
         overdue: None,
     };
-    const CONNECTED: Facts = Facts { attendance: Attendance::Connected, ..GONE };
-    const MAY_RETURN: Facts = Facts { attendance: Attendance::MayReturn, ..GONE };
+    const CONNECTED: Facts = Facts { presence: UserPresence::Connected, ..GONE };
+    const MAY_RETURN: Facts = Facts { presence: UserPresence::MayReturn, ..GONE };
 
     const fn missing(extensions: u8) -> Phase {
         Phase::Missing { was_absent: false, extensions }

@@ -1,9 +1,10 @@
 //! Decides when a durable bird may take its next message, or fire a reminder.
 //!
-//! It may not while too much waits for the store, or while another instance may have superseded it.
-//! In the second case it reads its row first. That check covers the messages that had arrived when
-//! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
-//! receipt, unless the bird knows that it has none. The receipts of all messages in the mailbox are looked up together.
+//! - The bird waits while too many of its changes or answers wait for a commit.
+//! - If another instance may have superseded it, it first reads its row. That check covers the messages that had
+//!   arrived when it began. A fresh read always waits for such a check.
+//! - A keyed call or an outbox message waits until its receipt is read, unless the bird knows that there is none. The
+//!   receipts of all messages in the mailbox are looked up together.
 //!
 //! For a reminder, a check counts only in the poll in which it ends, and a poll fires at most one.
 //! So the next reminder needs another check.
@@ -23,39 +24,40 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::repeats;
 use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::format::receipts::ShortForms;
+use crate::durable::format::receipts::ShortFormsReceipt;
 use crate::durable::signals::rewrite::{self, PAUSE};
 use crate::durable::signals::wake::CHECK;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::outage::Operation;
-use crate::durable::storage::spot_checks::Enrolment;
-use crate::durable::storage::trust::Epoch;
+use crate::durable::storage::read_lease::Epoch;
+use crate::durable::storage::spot_checks::SpotCheckRegistration;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::store::StoreError;
 
-/// How often a waiting bird looks whether its store has been failing for too long, and whether a
-/// guard of its state was dropped.
+/// How often a waiting bird checks whether its store has been failing for too long, and whether a guard of its state
+/// was dropped.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 pub(crate) struct Admission {
-    /// The epoch of trust in which the instance last saw its row.
+    /// The epoch of the read lease in which the instance last saw its row.
     epoch: Option<Epoch>,
-    spot_checks: Enrolment,
+    spot_checks: SpotCheckRegistration,
     /// How many more messages the last check covers.
     covered: usize,
-    /// The mailbox's count of withdrawals when that check began. After another, `covered` is too large.
+    /// How often messages had been taken back out of the mailbox when that check began. If that happens again,
+    /// `covered` is too large, and would cover messages that arrived after the check.
     withdrawals: u32,
     /// Whether a check has succeeded in this poll.
     is_fresh: bool,
-    check: Option<(Need, Check)>,
+    check: Option<(RequiredRead, Check)>,
     has_receipts: bool,
-    look: Option<Pin<Box<Sleep>>>,
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
 /// What the bird must read from the store before it goes on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum RequiredRead {
     /// No message may be handled without it.
     Row,
     /// Only fresh reads need it.
@@ -63,9 +65,9 @@ pub(crate) enum Need {
     Receipts,
 }
 
-type Check = Pin<Box<dyn Future<Output = Result<Finding, StoreError>>>>;
+type Check = Pin<Box<dyn Future<Output = Result<ReadResult, StoreError>>>>;
 
-enum Finding {
+enum ReadResult {
     /// The row is this instance's, as of this epoch and for this many messages.
     OwnRow(Option<Epoch>, usize),
     /// The instance is superseded.
@@ -77,13 +79,13 @@ impl Admission {
     pub(crate) fn new(turns: &Turns, epoch: Option<Epoch>) -> Self {
         Self {
             epoch,
-            spot_checks: Enrolment::new(turns.gate(), epoch),
+            spot_checks: SpotCheckRegistration::new(turns.gate(), epoch),
             covered: 0,
             withdrawals: 0,
             is_fresh: false,
             check: None,
             has_receipts: false,
-            look: None,
+            timer: None,
         }
     }
 
@@ -104,21 +106,21 @@ impl Admission {
 
     fn poll(&mut self, turns: &Turns, inbox: &BirdEntry, task: &mut Context<'_>) -> bool {
         if let Some((need, check)) = &mut self.check
-            && let Poll::Ready(finding) = check.as_mut().poll(task)
+            && let Poll::Ready(result) = check.as_mut().poll(task)
         {
             let need = *need;
             self.check = None;
-            let goes_on = matches!(finding, Ok(Finding::OwnRow(..) | Finding::Receipts(..)));
-            match finding {
-                Ok(Finding::OwnRow(epoch, messages)) => {
+            let goes_on = matches!(result, Ok(ReadResult::OwnRow(..) | ReadResult::Receipts(..)));
+            match result {
+                Ok(ReadResult::OwnRow(epoch, messages)) => {
                     if std::mem::replace(&mut self.epoch, epoch) != epoch {
                         self.spot_checks.on_row_seen(epoch);
                     }
                     self.covered = messages;
                     self.is_fresh = true;
                 }
-                Ok(Finding::OtherRow) => {}
-                Ok(Finding::Receipts(keys, values)) => {
+                Ok(ReadResult::OtherRow) => {}
+                Ok(ReadResult::Receipts(keys, values)) => {
                     turns.parts().receipts.learn(keys, values, turns.gate())
                 }
                 Err(error) => fail_calls(inbox, need, &error),
@@ -133,20 +135,20 @@ impl Admission {
             && let Some(error) = storage.client.lasting_error(Operation::Read)
         {
             fail_calls(inbox, *need, &error);
-            self.check.take_if(|(need, _)| *need != Need::Row);
+            self.check.take_if(|(need, _)| *need != RequiredRead::Row);
         }
         let is_full = !turns.is_committed() && turns.gate().is_full();
         if self.check.is_none() && !is_full && !turns.machine().is_guarded() {
-            self.look = None;
+            self.timer = None;
             return true;
         }
         if is_full && let Some(error) = turns.gate().lasting_error() {
-            fail_calls(inbox, Need::Row, &error);
+            fail_calls(inbox, RequiredRead::Row, &error);
         }
-        let look = self.look.take().filter(|look| !look.is_elapsed());
+        let timer = self.timer.take().filter(|timer| !timer.is_elapsed());
         if self
-            .look
-            .insert(look.unwrap_or_else(|| Box::pin(sleep(LOOK_EVERY))))
+            .timer
+            .insert(timer.unwrap_or_else(|| Box::pin(sleep(LOOK_EVERY))))
             .as_mut()
             .poll(task)
             .is_ready()
@@ -187,26 +189,28 @@ impl Admission {
         turns: &Turns,
         inbox: &BirdEntry,
         now: Time,
-    ) -> Option<Need> {
-        // Flock's own messages are always encoded, so typed ones need no look at their ids.
+    ) -> Option<RequiredRead> {
+        // Flock's own messages are always encoded, so the ids of typed ones needn't be compared.
         let demands_check =
             matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
         let wrapped = Wrapped::of(envelope);
         if wrapped.is_some_and(|wrapped| !self.knows_receipts(&wrapped, turns)) {
-            return Some(Need::Receipts);
+            return Some(RequiredRead::Receipts);
         }
         if self.covered > 0 && self.take_cover(inbox) {
             return None;
         }
-        if demands_check || !self.is_trusted(turns, now) {
-            return Some(Need::Row);
+        if demands_check || !self.is_covered_by_lease(turns, now) {
+            return Some(RequiredRead::Row);
         }
-        wrapped.is_some_and(|wrapped| wrapped.terms == Terms::Fresh).then_some(Need::FreshRow)
+        wrapped
+            .is_some_and(|wrapped| wrapped.terms == Terms::Fresh)
+            .then_some(RequiredRead::FreshRow)
     }
 
     fn knows_receipts(&mut self, wrapped: &Wrapped<'_>, turns: &Turns) -> bool {
         let terms = wrapped.terms;
-        // A round names its keys later.
+        // A round of transactions sends its keys after this message, and their receipts must be cleaned up, too.
         self.has_receipts |= matches!(terms, Terms::Hold { .. });
         let Some(key) = terms.receipt_key() else { return true };
         self.has_receipts = true;
@@ -221,7 +225,7 @@ impl Admission {
     /// Forgets the receipts that the bird needs no longer.
     #[inline]
     pub(crate) fn end_poll(&self, turns: &Turns, inbox: &BirdEntry) {
-        if self.has_receipts && self.check.is_none() && inbox.is_asleep() {
+        if self.has_receipts && self.check.is_none() && inbox.awaits_message() {
             turns.parts().receipts.forget_look_up();
         }
     }
@@ -235,33 +239,33 @@ impl Admission {
 
     /// Whether the bird may fire a reminder. Another instance may have handled or cancelled it.
     pub(crate) fn admits_reminder(&self, turns: &Turns, now: Time) -> bool {
-        self.is_fresh || self.is_trusted(turns, now)
+        self.is_fresh || self.is_covered_by_lease(turns, now)
     }
 
     #[inline]
-    fn is_trusted(&self, turns: &Turns, now: Time) -> bool {
-        self.epoch.is_some() && turns.gate().storage().client.trust.epoch(now) == self.epoch
+    fn is_covered_by_lease(&self, turns: &Turns, now: Time) -> bool {
+        self.epoch.is_some() && turns.gate().storage().client.read_lease.epoch(now) == self.epoch
     }
 
     /// Begins to read what the messages need that are in the mailbox now.
     #[cold]
     pub(crate) fn begin(
         &mut self,
-        need: Need,
+        need: RequiredRead,
         turns: &Rc<Turns>,
         inbox: &BirdEntry,
         task: &Context<'_>,
     ) {
         let read = match need {
-            Need::Row | Need::FreshRow => self.check_row(turns.clone(), inbox),
-            Need::Receipts => look_up_receipts(turns, inbox),
+            RequiredRead::Row | RequiredRead::FreshRow => self.check_row(turns.clone(), inbox),
+            RequiredRead::Receipts => look_up_receipts(turns, inbox),
         };
         let check = Box::pin(async {
-            let finding = read.await;
-            if finding.is_err() {
+            let result = read.await;
+            if result.is_err() {
                 sleep(READ_AGAIN_AFTER).await;
             }
-            finding
+            result
         });
         self.check = Some((need, check));
         task.waker().wake_by_ref();
@@ -270,15 +274,15 @@ impl Admission {
     /// Begins to read the row, unless another read is under way.
     pub(crate) fn ask_for_row(&mut self, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {
         if self.check.is_none() {
-            self.begin(Need::Row, turns, inbox, task);
+            self.begin(RequiredRead::Row, turns, inbox, task);
         }
     }
 
     /// Takes no message for this long, and then reads the row, which somebody else wants to write.
     #[cold]
     fn pause(&mut self, time: Duration, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {
-        self.begin(Need::Row, turns, inbox, task);
-        let delayed = |(need, check): (Need, Check)| -> (Need, Check) {
+        self.begin(RequiredRead::Row, turns, inbox, task);
+        let delayed = |(need, check): (RequiredRead, Check)| -> (RequiredRead, Check) {
             let check = async move {
                 sleep(time).await;
                 check.await
@@ -293,27 +297,28 @@ impl Admission {
         self.covered = 0;
         self.withdrawals = withdrawals;
         let storage = turns.gate().storage();
-        let epoch = storage.client.trust.epoch(storage.clocks.now());
+        let epoch = storage.client.read_lease.epoch(storage.clocks.now());
         Box::pin(async move {
             let inherits = || !turns.parts().row.exists();
             let Some(record) = turns.gate().check_row(|| turns.version(), inherits).await? else {
-                return Ok(Finding::OtherRow);
+                return Ok(ReadResult::OtherRow);
             };
             if inherits() {
                 turns.parts().outbox.follow_inherited(&record);
                 let now = turns.gate().storage().clocks.earliest_time();
-                turns.parts().row.follow_remains(record, now);
+                turns.parts().row.update_previous_row(record, now);
             }
-            Ok(Finding::OwnRow(epoch, messages))
+            Ok(ReadResult::OwnRow(epoch, messages))
         })
     }
 }
 
-/// The key of a call's [`ShortForms`], once its own receipt has shown that they are needed.
+/// The key of the call's second receipt, [`ShortFormsReceipt`]. That is needed only if the first receipt is known, and its
+/// digest differs from that of this message.
 fn second_receipt(wrapped: &Wrapped<'_>, key: &[u8], turns: &Turns) -> Option<Bytes> {
     let Terms::Once { .. } = wrapped.terms else { return None };
     let receipt = turns.parts().receipts.value(key)?;
-    (!repeats::is_exact(wrapped, &receipt)).then(|| ShortForms::key(key))
+    (!repeats::is_exact(wrapped, &receipt)).then(|| ShortFormsReceipt::key(key))
 }
 
 fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
@@ -331,17 +336,17 @@ fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
     Box::pin(async move {
         let storage = gate.storage();
         let values =
-            storage.client.patiently(|| storage.reads.receipts(gate.name(), &keys)).await?;
-        Ok(Finding::Receipts(keys, values))
+            storage.client.with_retries(|| storage.reads.receipts(gate.name(), &keys)).await?;
+        Ok(ReadResult::Receipts(keys, values))
     })
 }
 
-/// Fails all waiting calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as
-/// nobody would learn of their loss.
-pub(crate) fn fail_calls(inbox: &BirdEntry, need: Need, why: &dyn Display) {
+/// Fails the waiting calls that need this read. For [`RequiredRead::Row`] those are all calls, and otherwise the
+/// [wrapped](Wrapped) messages. Plain casts go on waiting, because nobody would learn of their loss.
+pub(crate) fn fail_calls(inbox: &BirdEntry, need: RequiredRead, why: &dyn Display) {
     let fails = |envelope: &Envelope| match need {
-        Need::Row => envelope.info().is_call,
-        Need::FreshRow | Need::Receipts => Wrapped::of(envelope).is_some(),
+        RequiredRead::Row => envelope.info().is_call,
+        RequiredRead::FreshRow | RequiredRead::Receipts => Wrapped::of(envelope).is_some(),
     };
     let calls = inbox.with(|state| state.withdraw(|inbox| inbox.take_if(fails)));
     inbox.home.losses.fail_all(calls, &CallError::NotStored { reason: why.to_string() });

@@ -14,10 +14,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::reply::AnswerTo;
-use crate::durable::calls::claims::{Claim, Claimed};
+use crate::durable::calls::deduplication::{PendingReceipt, RunningHandler};
 use crate::durable::calls::methods::note_stop;
-use crate::durable::calls::parked::Parked;
 use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::waiters::Waiters;
 use crate::durable::transactions::held_bird;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -35,22 +35,27 @@ pub(crate) struct Answers {
     /// The bird's version before the call.
     since: Cell<u64>,
     /// Set if the handler must leave a receipt.
-    claim: RefCell<Option<Claim>>,
-    pub(crate) parked: Rc<Parked>,
+    pending_receipt: RefCell<Option<PendingReceipt>>,
+    pub(crate) waiters: Rc<Waiters>,
 }
 
 /// A handler that has returned without its answer.
-pub(crate) struct Later<R> {
+pub(crate) struct DeferredAnswer<R> {
     pub(crate) message: MessageId,
     pub(crate) answer: oneshot::Receiver<R>,
     pub(crate) to: AnswerTo<R>,
-    pub(crate) undone: Option<Undone>,
+    pub(crate) undone: Option<UndoWatcher>,
     pub(crate) span: Option<tracing::Span>,
 }
 
 impl Answers {
     pub(crate) fn new(turns: Rc<Turns>) -> Self {
-        Self { turns, since: Cell::new(0), claim: RefCell::new(None), parked: Rc::default() }
+        Self {
+            turns,
+            since: Cell::new(0),
+            pending_receipt: RefCell::new(None),
+            waiters: Rc::default(),
+        }
     }
 
     #[inline]
@@ -59,15 +64,19 @@ impl Answers {
     }
 
     /// Runs a handler that must leave this receipt.
-    pub(super) fn with_claim(&self, claim: Option<Claim>, handle: impl FnOnce()) {
-        self.claim.replace(claim);
+    pub(super) fn with_pending_receipt(
+        &self,
+        pending_receipt: Option<PendingReceipt>,
+        handle: impl FnOnce(),
+    ) {
+        self.pending_receipt.replace(pending_receipt);
         handle();
-        // The claim is still here if the message was refused.
-        self.claim.take();
+        // The receipt is still here if the message was refused.
+        self.pending_receipt.take();
     }
 
     pub(crate) fn is_for_outbox(&self) -> bool {
-        matches!(*self.claim.borrow(), Some(Claim::Outbox { .. }))
+        matches!(*self.pending_receipt.borrow(), Some(PendingReceipt::Outbox { .. }))
     }
 
     /// Ends the turn of a handler that has answered at once. If the handler has called `ctx.stop()`,
@@ -83,11 +92,11 @@ impl Answers {
             return to.finish(outcome);
         }
         let turns = &self.turns;
-        if let Some(claimed) = self.take_claim(&mut to) {
-            return claimed.finish(turns, outcome.as_ref().ok().map(|answer| answer as _));
+        if let Some(running) = self.take_pending_receipt(&mut to) {
+            return running.finish(turns, outcome.as_ref().ok().map(|answer| answer as _));
         }
         let outcome = turns.end_call(End::Keep).and(outcome);
-        pass(turns, self.since.get(), to, outcome, is_stopping);
+        hold_or_send(turns, self.since.get(), to, outcome, is_stopping);
     }
 
     /// Like [`Self::finish`], for a method.
@@ -99,22 +108,23 @@ impl Answers {
         error: Option<String>,
         is_stopping: bool,
     ) {
-        if let Some(question) = self.parked.take_question()
+        if let Some(method) = self.waiters.take_running_method()
             && let AnswerTo::Nest(reply, _) = &mut to
         {
-            return self.parked.finish(&self.turns, question, reply.take(), &answer, is_stopping);
+            return self.waiters.finish(&self.turns, method, reply.take(), &answer, is_stopping);
         }
         if self.ends_as_read(is_stopping) {
             return to.finish(Ok(answer));
         }
         let turns = &self.turns;
-        let may_pass = turns.take_passing_refusal();
+        let is_transient = turns.take_transient_refusal();
         if turns.machine().is_held()
             && let AnswerTo::Nest(reply, _) = &mut to
         {
-            // A call that fails ends the transaction without a result, which its key would keep.
-            if let Some(why) = error.as_deref().filter(|_| may_pass && !is_stopping) {
-                return reply.take().fail(Refusal::for_now(why).into());
+            // A temporary error must not become the transaction's result, because its key would store that for good.
+            // So the call fails instead, which ends the transaction without a result.
+            if let Some(why) = error.as_deref().filter(|_| is_transient && !is_stopping) {
+                return reply.take().fail(Refusal::transient(why).into());
             }
             return held_bird::answer_method(
                 turns,
@@ -125,14 +135,16 @@ impl Answers {
             );
         }
         note_stop(turns, is_stopping);
-        let is_kept = if let Some(claimed) = self.take_claim(&mut to) {
-            claimed.finish_method(turns, &answer, error, may_pass)
+        let is_kept = if let Some(running) = self.take_pending_receipt(&mut to) {
+            running.finish_method(turns, &answer, error, is_transient)
         } else {
             let ended = turns.end_call(End::of_method(error.is_some()));
             let is_kept = error.is_none() && ended.is_ok();
             match ended {
                 Err(error) if !to.is_call() => warn_of_cast(turns, &error),
-                ended => pass(turns, self.since.get(), to, ended.and(Ok(answer)), is_stopping),
+                ended => {
+                    hold_or_send(turns, self.since.get(), to, ended.and(Ok(answer)), is_stopping)
+                }
             }
             is_kept
         };
@@ -141,73 +153,77 @@ impl Answers {
         }
     }
 
-    /// The short way for reads: ends the turn, if its answer may leave at once.
+    /// The fast path for reads: ends the turn, if its answer may leave at once.
     #[inline]
     fn ends_as_read(&self, is_stopping: bool) -> bool {
         let turns = &self.turns;
         let is_read = turns.machine().is_quiet()
             && turns.is_committed()
             && !is_stopping
-            && self.claim.borrow().is_none();
+            && self.pending_receipt.borrow().is_none();
         is_read && turns.end(End::Keep).is_none()
     }
 
-    /// If the message has made a claim, returns that. It takes over the duty to answer.
-    fn take_claim<R>(&self, to: &mut AnswerTo<R>) -> Option<Claimed> {
-        let claim = self.claim.take()?;
+    /// If the message needs a receipt, returns what writes it. That also takes over the reply from `to`.
+    fn take_pending_receipt<R>(&self, to: &mut AnswerTo<R>) -> Option<RunningHandler> {
+        let pending_receipt = self.pending_receipt.take()?;
         let AnswerTo::Nest(reply, _) = to else { return None };
-        Some(Claimed { claim, reply: reply.take(), since: self.since.get() })
+        Some(RunningHandler { pending_receipt, reply: reply.take(), since: self.since.get() })
     }
 
     /// Ends the turn of a handler whose answer comes later, and spawns a task that passes the answer on.
     /// The answer waits for the newest version at that time.
-    pub(crate) fn follow<R: Answer>(&self, in_flight: &Rc<InFlight>, later: Later<R>) {
-        let Later { message, mut answer, mut to, undone, span } = later;
+    pub(crate) fn finish_later<R: Answer>(
+        &self,
+        in_flight: &Rc<InFlight>,
+        later: DeferredAnswer<R>,
+    ) {
+        let DeferredAnswer { message, mut answer, mut to, undone, span } = later;
         let turns = self.turns.clone();
         let since = self.since.get();
-        let claimed = self.take_claim(&mut to).and_then(|claimed| claimed.begin(&turns));
+        let running = self.take_pending_receipt(&mut to).and_then(|running| running.begin(&turns));
         if let Err(error) = turns.end_call(End::Keep) {
             return to.finish(Err(error));
         }
-        let pass = move |turns: &Turns, outcome: Result<R, CallError>| match claimed {
-            Some(claimed) => claimed.finish(turns, outcome.as_ref().ok().map(|answer| answer as _)),
-            None => pass(turns, since, to, outcome, false),
+        let hold_or_send = move |turns: &Turns, outcome: Result<R, CallError>| match running {
+            Some(running) => running.finish(turns, outcome.as_ref().ok().map(|answer| answer as _)),
+            None => hold_or_send(turns, since, to, outcome, false),
         };
-        let news = Arc::new(News::default());
-        let appearance = TurnWaker::new(&turns, &Waker::from(news.clone()));
-        let waker = Waker::from(appearance.clone());
+        let notify = Arc::new(NotifyWaker::default());
+        let turn_waker = TurnWaker::new(&turns, &Waker::from(notify.clone()));
+        let waker = Waker::from(turn_waker.clone());
         // `unconstrained` makes the poll register the waker even if the task has used up its budget.
         let mut unconstrained = tokio::task::unconstrained(&mut answer);
         if let Poll::Ready(sent) =
             Pin::new(&mut unconstrained).poll(&mut Context::from_waker(&waker))
         {
-            return pass(&turns, sent.map_err(|_| CallError::Interrupted));
+            return hold_or_send(&turns, sent.map_err(|_| CallError::Interrupted));
         }
-        let flight = in_flight.begin_call(message);
-        let parked = self.parked.clone();
+        let guard = in_flight.begin_call(message);
+        let waiters = self.waiters.clone();
         spawn_local(async move {
             let _span = span;
             let sent = async {
-                news.0.notified().await;
+                notify.0.notified().await;
                 answer.try_recv().ok()
             };
-            let outcome = flight.answer(sent).await;
+            let outcome = guard.answer(sent).await;
             turns.released().await;
             let outcome = outcome.and_then(|answer| {
                 turns.end(End::Keep);
-                let is_undone = appearance.was_undone(&turns)
+                let is_undone = turn_waker.was_undone(&turns)
                     || undone.is_some_and(|undone| undone.0.has_happened.get());
                 if is_undone { Err(turns.machine().error_for_discarded(since)) } else { Ok(answer) }
             });
-            pass(&turns, outcome);
+            hold_or_send(&turns, outcome);
             turns.publish();
-            parked.release(&turns);
+            waiters.release(&turns);
         });
     }
 }
 
 /// Holds an answer, unless all that it could have seen is committed.
-fn pass<R: Answer>(
+fn hold_or_send<R: Answer>(
     turns: &Turns,
     since: u64,
     to: AnswerTo<R>,
@@ -227,10 +243,10 @@ fn warn_of_cast(turns: &Turns, error: &CallError) {
     tracing::warn!(bird = %turns.gate().name(), "a cast has failed: {error}");
 }
 
-/// Notices that a turn which was undone has woken the future of a handler. A long poll gets its answer
-/// through a channel from another turn, and must share that turn's fate.
+/// Notices that a turn which was undone has woken the future of a handler. A long poll gets its answer through a
+/// channel from another turn, and must fail if that turn is undone.
 #[derive(Clone)]
-pub(crate) struct Undone(Rc<Watch>);
+pub(crate) struct UndoWatcher(Rc<Watch>);
 
 struct Watch {
     turns: Rc<Turns>,
@@ -238,7 +254,7 @@ struct Watch {
     has_happened: Cell<bool>,
 }
 
-impl Undone {
+impl UndoWatcher {
     pub(crate) fn new(turns: &Rc<Turns>) -> Self {
         let turns = turns.clone();
         Self(Rc::new(Watch { turns, waker: RefCell::default(), has_happened: Cell::new(false) }))
@@ -293,9 +309,9 @@ impl Wake for TurnWaker {
 
 /// Passes a wake-up on to a task that doesn't exist yet.
 #[derive(Default)]
-struct News(Notify);
+struct NotifyWaker(Notify);
 
-impl Wake for News {
+impl Wake for NotifyWaker {
     fn wake(self: Arc<Self>) {
         self.0.notify_one();
     }

@@ -9,16 +9,16 @@ use crate::bird::any_actor::AnyActor;
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::builds::types::Part;
-use crate::delivery::call_info::{CHIRP, KNOCK, TRY, WAKE};
+use crate::delivery::builds::types::PayloadKind;
+use crate::delivery::call_info::{CHIRP, PING_EVEN_IF_HELD, TRY_HOLD, WAKE};
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::durable::calls::answers::Answers;
-use crate::durable::calls::claims::{self, KeyRules, Ruling};
-use crate::durable::calls::parked::{ONLY_READS, Question};
-use crate::durable::calls::terms::{IF_EXISTS, TERMS, Terms, Wrapped};
+use crate::durable::calls::deduplication::{self, Decision, KeyRules};
+use crate::durable::calls::terms::{IF_EXISTS, Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::waiters::{ONLY_READS, WaiterMethod};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json::{self, JSON};
-use crate::durable::life::loaded::Loaded;
+use crate::durable::life::loaded::LoadedInstance;
 use crate::durable::patches::turn as patches;
 use crate::durable::patches::wire::PATCH;
 use crate::durable::signals::deletions::{self, DELETING};
@@ -34,7 +34,7 @@ use crate::in_flight::InFlight;
 
 pub(crate) struct Dispatch<'a> {
     pub(crate) turns: &'a Rc<Turns>,
-    pub(crate) loaded: &'a Loaded,
+    pub(crate) loaded: &'a LoadedInstance,
     pub(crate) entry: &'a Arc<BirdEntry>,
     pub(crate) handlers: &'static Handlers,
     pub(crate) in_flight: &'a Rc<InFlight>,
@@ -51,10 +51,10 @@ impl Dispatch<'_> {
             return call.into_reply().fail(CallError::WrongSpecies { actual });
         }
         match call.info.message {
-            TERMS | TRY | IF_EXISTS => self.run_wrapped(call, actor),
-            // The row that is due belongs to an earlier bird, and the waker looks after it.
+            WRAPPED_CALL | TRY_HOLD | IF_EXISTS => self.run_wrapped(call, actor),
+            // The work that is due belongs to an earlier bird of this name. The sender of the wake-up deals with it.
             WAKE if !turns.parts().row.exists() => call.into_reply().fail(CallError::NoSuchBird),
-            WAKE | CHECK | KNOCK => {
+            WAKE | CHECK | PING_EVEN_IF_HELD => {
                 call.info.message = CHIRP;
                 actor.handle(Envelope::Encoded(call));
             }
@@ -67,7 +67,7 @@ impl Dispatch<'_> {
 
     fn run_wrapped(&self, mut call: BoxedCall, actor: &mut dyn AnyActor) {
         let Self { turns, handlers, in_flight, answers, .. } = *self;
-        // A call that is known by its receipt gets its answer, even if this build can't read it.
+        // A call that already has a receipt gets its answer, even if this build can't read it.
         let unreadable = json::translate(&mut call, handlers).err();
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
@@ -99,26 +99,32 @@ impl Dispatch<'_> {
         }
         let settings = &call.reply.plane.settings;
         let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
-        let claim = match claims::judge(&wrapped, handlers, rules, turns) {
+        let pending_receipt = match deduplication::decide(&wrapped, handlers, rules, turns) {
             // Another call may have started an instance that has stored nothing yet.
-            Ok(Ruling::Handle(_))
+            Ok(Decision::Handle(_))
                 if call.info.message == IF_EXISTS && !turns.parts().row.exists() =>
             {
                 return call.into_reply().fail(CallError::NoSuchBird);
             }
-            Ok(Ruling::Handle(_)) if let Some(error) = unreadable => {
+            Ok(Decision::Handle(_)) if let Some(error) = unreadable => {
                 return call.into_reply().fail(error);
             }
-            Ok(Ruling::Handle(claim)) => claim,
-            Ok(Ruling::Answer(outcome)) => {
-                return claims::answer(turns, turns.version(), call.into_reply(), outcome);
+            Ok(Decision::Handle(pending_receipt)) => pending_receipt,
+            Ok(Decision::Answer(outcome)) => {
+                return deduplication::answer(turns, turns.version(), call.into_reply(), outcome);
             }
             Err(error) => return call.into_reply().fail(error),
         };
         match wrapped.message {
             PATCH => {
                 let payload = wrapped.payload.to_vec();
-                return patches::run(&payload, claim, call.into_reply(), turns, self.entry);
+                return patches::run(
+                    &payload,
+                    pending_receipt,
+                    call.into_reply(),
+                    turns,
+                    self.entry,
+                );
             }
             json::DRY_RUN => {
                 let checked = json::check(wrapped.payload, handlers);
@@ -127,42 +133,48 @@ impl Dispatch<'_> {
             _ => {}
         }
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
-        let is_excused = match wrapped.terms {
+        let is_crash_exempt = match wrapped.terms {
             Terms::Outbox { .. } | Terms::Inbox(_) => true,
-            // A nest of version 0.1.3 doesn't flag each repeat of an ask.
+            // A nest of version 0.1.3 doesn't set `is_repeat` on each retry of an `ask`.
             Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
             Terms::Fresh | Terms::Reading(_) | Terms::Withdrawal { .. } | Terms::Hold { .. } => {
                 false
             }
         };
-        let _excuse = is_excused.then(|| in_flight.excuses.begin());
+        let _exemption = is_crash_exempt.then(|| in_flight.crash_exemptions.begin());
         let head = call.body.len() - wrapped.payload.len();
         call.info.message = wrapped.message;
         call.body.drain(..head);
         match pending {
-            Some(pending) => answers.parked.ask(Question::new(&call, pending), call, actor),
-            None => answers.with_claim(claim, || actor.handle(Envelope::Encoded(call))),
+            Some(pending) => {
+                answers.waiters.run_method(WaiterMethod::new(&call, pending), call, actor)
+            }
+            None => answers
+                .with_pending_receipt(pending_receipt, || actor.handle(Envelope::Encoded(call))),
         }
     }
 }
 
 /// The user's message within a call, if it has one.
-pub(crate) fn payload_in(call: &EncodedCall) -> Option<(Part, &[u8])> {
+pub(crate) fn payload_in(call: &EncodedCall) -> Option<(PayloadKind, &[u8])> {
     match call.info.message {
-        TERMS | TRY | IF_EXISTS => match Wrapped::read(&call.body)? {
+        WRAPPED_CALL | TRY_HOLD | IF_EXISTS => match Wrapped::read(&call.body)? {
             Wrapped { terms: Terms::Hold { .. } | Terms::Withdrawal { .. }, .. } => None,
             Wrapped { message: PATCH, .. } => None,
-            Wrapped { message: JSON | json::DRY_RUN, payload, .. } => Some((Part::Json, payload)),
-            Wrapped { message, payload, .. } => Some((Part::Message(message.0), payload)),
+            Wrapped { message: JSON | json::DRY_RUN, payload, .. } => {
+                Some((PayloadKind::Json, payload))
+            }
+            Wrapped { message, payload, .. } => Some((PayloadKind::Message(message.0), payload)),
         },
-        WAKE | CHECK | KNOCK | DELETING | RESTART | REMEDY | PAUSE => None,
-        message => Some((Part::Message(message.0), &call.body)),
+        WAKE | CHECK | PING_EVEN_IF_HELD | DELETING | RESTART | REMEDY | PAUSE => None,
+        message => Some((PayloadKind::Message(message.0), &call.body)),
     }
 }
 
-/// A withdrawal concerns the name, so a durable bird of any species takes it.
+/// Whether a sender withdraws an outbox message. That concerns the receiver's name, so a durable bird of any species
+/// takes it.
 fn is_withdrawal(call: &BoxedCall) -> bool {
-    call.info.message == TERMS
+    call.info.message == WRAPPED_CALL
         && Wrapped::read(&call.body)
             .is_some_and(|wrapped| matches!(wrapped.terms, Terms::Withdrawal { .. }))
 }

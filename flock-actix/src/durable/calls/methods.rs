@@ -4,7 +4,7 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 
 /// Ends the turn of a method that Flock itself has called. Returns why it was undone, if it was.
-pub(crate) fn end_notice(
+pub(crate) fn end_internal_call(
     turns: &Turns,
     error: Option<String>,
     is_stopping: bool,

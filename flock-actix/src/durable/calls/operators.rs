@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 
 use crate::collections::SortedSet;
-use crate::durable::format::receipts::{CallReceipt, FROM_BIRDS, PartReceipt};
+use crate::durable::format::receipts::{CallReceipt, ChangedBirdReceipt, FROM_BIRDS};
 use crate::durable::format::time::micros;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
@@ -21,10 +21,10 @@ const PAGE: usize = 2048;
 
 /// The time of a receipt comes from the store's clock, and that of a copy from a nest's. A call within
 /// this time before the copy counts as discarded, too.
-const DOUBT: Duration = Duration::from_secs(1);
+const CLOCK_MARGIN: Duration = Duration::from_secs(1);
 
 /// The calls whose effects are in the values that a restore puts back.
-pub(crate) enum Standing<'a> {
+pub(crate) enum KeptCalls<'a> {
     /// Those before this time, in microseconds since 1970.
     Before(i64),
     /// Those whose receipts have these keys.
@@ -34,12 +34,13 @@ pub(crate) enum Standing<'a> {
 /// Returns the changes to the receipts of the other calls. If it has [`AT_ONCE`] or more, further ones
 /// may be left.
 ///
-/// These receipts must not keep their answers, which would say that the effect stands. Nor may they go,
-/// because a repeat would double the jobs and messages that the restore leaves. So they get a final error.
+/// These receipts must not keep their answers, which would tell a repeat that the call's effect still exists. Nor may
+/// they be removed, because a repeat would then run again, and double the jobs and messages that the restore leaves.
+/// So they get a final error.
 pub(crate) async fn discard(
     storage: &Storage,
     name: &BirdName,
-    standing: &Standing<'_>,
+    kept_calls: &KeptCalls<'_>,
     key_life: Duration,
 ) -> Result<Changes, StoreError> {
     let (first, end) = CallReceipt::KEYS;
@@ -52,13 +53,13 @@ pub(crate) async fn discard(
         after = last.clone();
         for (key, receipt) in page {
             let age = key_life.saturating_sub(receipt.life);
-            let stands = match standing {
-                Standing::Before(time) => now - micros(age) < time - micros(DOUBT),
-                Standing::Listed(keys) => keys.contains(&key),
+            let is_kept = match kept_calls {
+                KeptCalls::Before(time) => now - micros(age) < time - micros(CLOCK_MARGIN),
+                KeptCalls::Listed(keys) => keys.contains(&key),
             };
             let outcome =
                 CallReceipt::decode(&receipt.value).ok().and_then(|receipt| receipt.outcome);
-            if !stands && !matches!(outcome, Some(Err(CallError::Erased | CallError::Discarded))) {
+            if !is_kept && !matches!(outcome, Some(Err(CallError::Erased | CallError::Discarded))) {
                 changes.receipts.insert(key, CallReceipt::DISCARDED.encode(receipt.life));
             }
         }
@@ -77,8 +78,9 @@ pub(crate) async fn erase_page(
     let Some((last, _)) = page.last().cloned() else { return Ok(None) };
     let mut changes = Changes::default();
     for (key, receipt) in page {
-        // It has no answer, and without it the transaction's repeat would report success.
-        if PartReceipt::has_key(&key) && PartReceipt::is_discarded(&receipt.value) {
+        // This receipt of a discarded transaction holds no answer to erase. It must stay, or a repeat of the
+        // transaction would report success.
+        if ChangedBirdReceipt::has_key(&key) && ChangedBirdReceipt::is_discarded(&receipt.value) {
             continue;
         }
         let erased = CallReceipt::ERASED.encode(receipt.life);

@@ -1,18 +1,18 @@
-//! Reads the outcome of a keyed call from the store, for a caller that the bird hasn't told.
+//! Reads the outcome of a keyed call from the store, for a caller that hasn't got it from the bird.
 
 use bytes::Bytes;
 
 use crate::delivery::send::Target;
 use crate::durable::calls::repeats::KeyedMessage;
-use crate::durable::format::receipts::{CallReceipt, ShortForms};
+use crate::durable::format::receipts::{CallReceipt, ShortFormsReceipt};
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::store::Status;
 
-/// Reads the receipt of a key that the bird has refused. The bird does so only after the receipt's commit, and
-/// not while the key's handler runs.
+/// Reads the first answer for a key that the bird has refused with `KeyReused`. The receipt is in the store by then:
+/// the bird refuses a key only after the receipt's commit, and not while the key's handler runs.
 pub(crate) async fn first_answer(bird: &Target, key: &[u8]) -> Result<Bytes, CallError> {
-    let storage = Storage::behind(bird).ok_or(CallError::OutcomeUnknown)?;
+    let storage = Storage::of_bird(bird).ok_or(CallError::OutcomeUnknown)?;
     let receipt = storage.reads.receipt(bird.name(), CallReceipt::key(key)).await;
     let receipt = receipt.ok().flatten().ok_or(CallError::OutcomeUnknown)?;
     CallReceipt::decode(&receipt)?.outcome.unwrap_or(Err(CallError::Unfinished))
@@ -25,7 +25,7 @@ pub(crate) async fn stored(
     key: &[u8],
     compared: Option<KeyedMessage<'_>>,
 ) -> Option<Result<Bytes, CallError>> {
-    let storage = Storage::behind(bird)?;
+    let storage = Storage::of_bird(bird)?;
     let name = bird.name();
     let key = CallReceipt::key(key);
     let (Ok(row), Ok(receipt)) =
@@ -38,7 +38,7 @@ pub(crate) async fn stored(
     let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
     let outcome = match (CallReceipt::decode(&receipt?), compared) {
         (Ok(first), Some(message)) => {
-            let Ok(forms) = storage.reads.receipt(name, ShortForms::key(&key)).await else {
+            let Ok(forms) = storage.reads.receipt(name, ShortFormsReceipt::key(&key)).await else {
                 return Some(Err(CallError::OutcomeUnknown));
             };
             message.outcome(first, forms.as_deref())

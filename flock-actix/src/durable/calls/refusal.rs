@@ -25,8 +25,8 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    /// The method has returned this error after Flock had refused it something for a reason that passes.
-    pub(crate) fn for_now(why: &str) -> Self {
+    /// The method has returned this error after Flock had refused it something for a temporary reason.
+    pub(crate) fn transient(why: &str) -> Self {
         Self::Other(CallError::try_later(cut(why)))
     }
 
@@ -68,7 +68,7 @@ mod tests {
             (Refusal::NotYet, 9, ""),
             (Refusal::Undone("no".into()), 12, "its method has returned an error: no"),
             (Refusal::Other(CallError::NotEncodable(quoted.into())), 12, quoted),
-            (Refusal::for_now("full"), 17, "its method has failed for now: full"),
+            (Refusal::transient("full"), 17, "its method has failed for now: full"),
             (Refusal::Other(CallError::Erased), 21, ""),
             (Refusal::Other(CallError::Discarded), 21, "discarded"),
         ] {

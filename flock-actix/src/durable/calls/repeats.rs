@@ -3,22 +3,22 @@
 
 use bytes::Bytes;
 
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::codec::{self, MessageType};
 use crate::durable::calls::terms::Wrapped;
-use crate::durable::format::receipts::{CallReceipt, ShortForms};
+use crate::durable::format::receipts::{CallReceipt, ShortFormsReceipt};
 use crate::error::CallError;
 
 /// The message of a keyed call, as this build sees it.
 pub(crate) struct KeyedMessage<'a> {
     payload: &'a [u8],
     handlers: &'a Handlers,
-    accepted: Option<&'static Accepted>,
-    /// What its receipt gets. All versions of Flock compare this.
+    accepted: Option<&'static AcceptedMessage>,
+    /// The digest that is stored in its receipt. All versions of Flock compare this.
     pub(super) digest: u64,
 }
 
-/// Whether the call is exactly the one in this receipt. If not, the comparison may need the [`ShortForms`].
+/// Whether the call is exactly the one in this receipt. If not, the comparison may need the [`ShortFormsReceipt`].
 pub(super) fn is_exact(call: &Wrapped<'_>, receipt: &Bytes) -> bool {
     CallReceipt::decode(receipt)
         .is_ok_and(|first| first.digest == codec::digest(call.payload) ^ call.message.0)
@@ -32,11 +32,12 @@ impl<'a> KeyedMessage<'a> {
         Self { payload: call.payload, handlers, accepted, digest }
     }
 
-    /// `None` if they would add nothing to the digest.
-    pub(super) fn short_forms(&self) -> Option<ShortForms> {
+    /// The digests of the message without the fields that have their defaults, one for each of its wire names. Other
+    /// builds recognise the message by them. `None` if they all equal `digest`.
+    pub(super) fn short_forms(&self) -> Option<ShortFormsReceipt> {
         let digests = self.short_digests(self.accepted?);
         let are_needed = digests.iter().any(|digest| *digest != self.digest);
-        are_needed.then_some(ShortForms { of: self.digest, digests })
+        are_needed.then_some(ShortFormsReceipt { of: self.digest, digests })
     }
 
     /// What this call gets, given the receipts of the first. `None` if the handler has begun, and not finished.
@@ -55,23 +56,33 @@ impl<'a> KeyedMessage<'a> {
         if is_repeat { first.outcome } else { Some(Err(CallError::KeyReused)) }
     }
 
-    fn shares_short_form(&self, own: &Accepted, stored: u64, short_forms: Option<&[u8]>) -> bool {
-        let forms = short_forms.and_then(ShortForms::decode).filter(|forms| forms.of == stored);
+    fn shares_short_form(
+        &self,
+        own: &AcceptedMessage,
+        stored: u64,
+        short_forms: Option<&[u8]>,
+    ) -> bool {
+        let forms =
+            short_forms.and_then(ShortFormsReceipt::decode).filter(|forms| forms.of == stored);
         let first = forms.map(|forms| forms.digests).unwrap_or_default();
         self.short_digests(own).iter().any(|digest| *digest == stored || first.contains(digest))
     }
 
-    fn short_digests(&self, own: &Accepted) -> Vec<u64> {
+    fn short_digests(&self, own: &AcceptedMessage) -> Vec<u64> {
         let message = MessageType { id: own.message_type, rewrite: own.rewrite };
-        let Some(short) = message.short_form(self.payload) else { return Vec::new() };
+        let Some(short) = message.without_defaults(self.payload) else { return Vec::new() };
         self.under_each_name(own, codec::digest_without(&short, own.not_compared)).collect()
     }
 
-    /// Whether a message with the `stored` digest was this one: before it had some of its fields, before some
-    /// were left out of the comparison, or as this build would write it. Version 0.1.4 stores no short forms,
-    /// so its receipts need this search.
+    /// Whether the `stored` digest belongs to another encoding of this message:
+    ///
+    /// - from before it had some of its fields,
+    /// - from before some fields were left out of the comparison,
+    /// - or as this build would write it.
+    ///
+    /// Version 0.1.4 stores no [`ShortFormsReceipt`], so its receipts need this search.
     #[cold]
-    fn was_sent_as(&self, own: &Accepted, stored: u64) -> bool {
+    fn was_sent_as(&self, own: &AcceptedMessage, stored: u64) -> bool {
         let is_stored =
             |digest: u64| self.under_each_name(own, digest).any(|named| named == stored);
         let had_it_without = |payload: &[u8], skipped| {
@@ -85,7 +96,7 @@ impl<'a> KeyedMessage<'a> {
             || (own.rewrite)(self.payload).is_some_and(|rewritten| had_it(&rewritten))
     }
 
-    fn under_each_name(&self, own: &Accepted, digest: u64) -> impl Iterator<Item = u64> {
+    fn under_each_name(&self, own: &AcceptedMessage, digest: u64) -> impl Iterator<Item = u64> {
         let names = self.handlers.all().filter(|handler| handler.message_type == own.message_type);
         names.map(move |handler| digest ^ handler.id.0)
     }

@@ -1,12 +1,12 @@
-//! The message `flock.terms`, which wraps a message to a durable bird and says on which terms the bird
-//! handles it. A nest that doesn't know this message answers `NotHeard`, so no nest can ignore the
-//! terms. `docs/internals/wire.md` specifies the format.
+//! The message `flock.terms`, which wraps a message to a durable bird together with the conditions for handling it,
+//! such as "only once for this key". A nest that doesn't know this message answers `NotHeard`, so no nest can ignore
+//! the terms. `docs/internals/wire.md` specifies the format.
 
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::delivery::call_info::{HOLD_KIND, TRY};
-pub(crate) use crate::delivery::call_info::{IF_EXISTS, TERMS};
+use crate::delivery::call_info::{HOLD_KIND, TRY_HOLD};
+pub(crate) use crate::delivery::call_info::{IF_EXISTS, WRAPPED_CALL};
 use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
 use crate::store::inbox::RowId;
@@ -68,7 +68,9 @@ impl<'a> Wrapped<'a> {
     #[inline]
     pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
         match envelope {
-            Envelope::Encoded(call) if matches!(call.info.message, TERMS | TRY | IF_EXISTS) => {
+            Envelope::Encoded(call)
+                if matches!(call.info.message, WRAPPED_CALL | TRY_HOLD | IF_EXISTS) =>
+            {
                 Self::read(&call.body)
             }
             _ => None,

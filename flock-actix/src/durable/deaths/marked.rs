@@ -1,19 +1,19 @@
-//! Work that waits for the commit of its mark.
+//! Work that waits for the commit of its crash marker.
 
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Turn;
 
-/// A reminder or a job as it was before the bird's record got its mark.
-pub(crate) struct Marked<T> {
+/// A reminder or a job as it was before it got a crash marker in the bird's record.
+pub(crate) struct MarkedWork<T> {
     pub(crate) original: T,
     version: u64,
-    /// A test's time stands still until the work has run.
+    /// Keeps the clock of a `TestFlock` from advancing until the work has run.
     #[cfg(feature = "testing")]
-    _work: Option<crate::runtime::test_time::Work>,
+    _work: Option<crate::runtime::test_time::WorkGuard>,
 }
 
-impl<T> Marked<T> {
-    /// `turn` is the one that writes the mark.
+impl<T> MarkedWork<T> {
+    /// `turn` is the one that writes the marker.
     pub(crate) fn new(original: T, turn: Turn<'_>) -> Self {
         #[cfg(feature = "testing")]
         let time = turn.gate.storage().clocks.test_time();

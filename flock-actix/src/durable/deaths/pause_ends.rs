@@ -1,6 +1,6 @@
 //! A timer queue for the birds that are paused because their `hatch` may have killed the process.
 //!
-//! Each pause has a random length, so that healthy birds don't hatch together with the deadly one.
+//! Each pause has a random length, so that healthy birds don't hatch together with the one that kills its process.
 //! The search for due rows can't keep them apart, because it retries all birds at the same times.
 //!
 //! Times are in microseconds since 1970.

@@ -3,11 +3,11 @@
 use crate::durable::flags::Flag;
 use crate::durable::flags::subject::Subject;
 use crate::durable::turns::Turns;
-use crate::versions::way_back::WayBack;
+use crate::versions::downgrade::Downgrader;
 
 #[derive(Default)]
 pub(crate) struct OwnFlags {
-    /// The version of the bird at the last look. `None` before the first.
+    /// The version of the bird when its flags were last computed. `None` before the first time.
     version: Option<u64>,
     /// `None` if the bird had no flag then.
     raised: Option<Box<Subjects>>,
@@ -53,8 +53,8 @@ impl OwnFlags {
 impl Subjects {
     fn of(turns: &Turns) -> Option<Box<Self>> {
         let parts = turns.parts();
-        let ways_back = parts.state.stranded().into_iter().chain(parts.maps.stranded());
-        let versions = ways_back.map(WayBack::version).chain(parts.logs.stranded());
+        let downgraders = parts.state.stranded().into_iter().chain(parts.maps.stranded());
+        let versions = downgraders.map(Downgrader::version).chain(parts.logs.stranded());
         let stranded: Vec<_> = versions.map(Subject::Version).collect();
         let leftovers: Vec<_> =
             parts.reminders.leftovers().cloned().map(Subject::Reminder).collect();

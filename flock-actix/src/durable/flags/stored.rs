@@ -1,6 +1,6 @@
 //! The flags in the store. `docs/internals/formats.md` specifies their format.
 //!
-//! They are `notes`. In a store that can't keep those, each nest has only its own flags.
+//! They are stored through `storage::metadata`. If the store doesn't support that, each nest knows only its own flags.
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -8,14 +8,14 @@ use flock_proto::BirdName;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, Known, MAX_KNOWN, Unwritten};
 use crate::durable::storage::Storage;
-use crate::durable::storage::notes::{self, Note};
+use crate::durable::storage::metadata::{self, MetadataEntry};
 use crate::runtime::lock;
 use crate::store::StoreError;
 
 /// The first byte of each value.
 const FORMAT: u8 = 1;
 
-/// The first byte of each key, and the byte after it.
+/// The first byte of each key, and the exclusive end of their range.
 const FIRST: u8 = b'f';
 const END: &[u8] = b"g";
 
@@ -33,7 +33,8 @@ impl Flag {
         }
     }
 
-    /// The result always has the same spelling, because lowering the flag must find its key.
+    /// Parses a subject. Formatting the result always gives `text` again, because lowering the flag must find its
+    /// key.
     fn read_subject(self, text: &str) -> Subject {
         let subject = match self {
             Self::LostChanges => Some(Subject::Bird),
@@ -54,7 +55,7 @@ pub(crate) async fn raise(
     species: &str,
 ) -> Result<(), StoreError> {
     storage.flags.change([(flagged, Some(species.into()))]);
-    storage.client.patiently(|| write(storage)).await
+    storage.client.with_retries(|| write(storage)).await
 }
 
 /// Lowers each flag in the store for which `is_meant` holds, and returns their number. It gets the flag
@@ -64,15 +65,16 @@ pub(crate) async fn lower(
     is_meant: impl Fn(&Flagged, &str) -> bool,
 ) -> Result<usize, StoreError> {
     let mut flags = storage.flags.known();
-    let mut after = Some(Bytes::from_static(&[FIRST])).filter(|_| notes::are_kept(&*storage.store));
+    let mut after =
+        Some(Bytes::from_static(&[FIRST])).filter(|_| metadata::are_kept(&*storage.store));
     let mut lowered = 0;
     while !flags.is_empty() || after.is_some() {
         flags.retain(|flagged, species| is_meant(flagged, species));
         lowered += flags.len();
         storage.flags.lower(std::mem::take(&mut flags).into_keys());
-        storage.client.patiently(|| write(storage)).await?;
+        storage.client.with_retries(|| write(storage)).await?;
         if let Some(key) = after {
-            (flags, after) = storage.client.patiently(|| page(storage, &key)).await?;
+            (flags, after) = storage.client.with_retries(|| page(storage, &key)).await?;
         }
     }
     Ok(lowered)
@@ -80,10 +82,10 @@ pub(crate) async fn lower(
 
 /// Reads the first flags of each kind.
 pub(crate) async fn read(storage: &Storage) -> Result<(), StoreError> {
-    if !notes::are_kept(&*storage.store) {
+    if !metadata::are_kept(&*storage.store) {
         return Ok(());
     }
-    let _turn = storage.flags.turn.lock().await;
+    let _guard = storage.flags.store_lock.lock().await;
     let mut known = Known::new();
     let mut after = Bytes::from_static(&[FIRST]);
     while let (flags, Some(last)) = page(storage, &after).await? {
@@ -99,7 +101,7 @@ pub(crate) async fn read(storage: &Storage) -> Result<(), StoreError> {
 
 /// Writes the changes that this nest has made.
 pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
-    let _turn = storage.flags.turn.lock().await;
+    let _guard = storage.flags.store_lock.lock().await;
     loop {
         let batch: Unwritten = {
             let state = lock(&storage.flags.state);
@@ -113,8 +115,8 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
         if batch.is_empty() {
             return Ok(());
         }
-        if notes::are_kept(&*storage.store) {
-            notes::commit(storage, batch.iter().map(note_of).collect()).await?;
+        if metadata::are_kept(&*storage.store) {
+            metadata::commit(storage, batch.iter().map(note_of).collect()).await?;
         }
         lock(&storage.flags.state).unwritten.retain(|flagged, to| batch.get(flagged) != Some(to));
     }
@@ -122,14 +124,14 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
 
 /// Returns the flags after this key, and the last key. That is `None` if there are no more.
 async fn page(storage: &Storage, after: &[u8]) -> Result<(Known, Option<Bytes>), StoreError> {
-    let page = notes::page(&*storage.store, &storage.flock, (after, END)).await?;
+    let page = metadata::page(&*storage.store, &storage.flock, (after, END)).await?;
     let flags = page.iter().filter_map(|(key, receipt)| decode(key, &receipt.value));
     Ok((flags.collect(), page.last().map(|(key, _)| key.clone())))
 }
 
-fn note_of((flagged, species): (&Flagged, &Option<String>)) -> Note {
+fn note_of((flagged, species): (&Flagged, &Option<String>)) -> MetadataEntry {
     let value = [&[FORMAT], species.as_deref().unwrap_or_default().as_bytes()].concat().into();
-    Note::new(key_of(flagged), value, species.is_some())
+    MetadataEntry::new(key_of(flagged), value, species.is_some())
 }
 
 fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {

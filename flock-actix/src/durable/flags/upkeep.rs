@@ -1,4 +1,4 @@
-//! The task that writes this nest's flags, reads those of the others, and lowers those that are over.
+//! The task that writes this nest's flags, reads those of the others, and lowers those that no longer apply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::durable::flags::{Flag, Flagged, operators, stored};
 use crate::durable::storage::Storage;
 use crate::durable::tasks::Tasks;
 use crate::store::{Status, StoreError};
-use crate::versions::way_back::WayBack;
+use crate::versions::downgrade::Downgrader;
 
 const READ_EVERY: Duration = Duration::from_secs(5);
 
@@ -55,7 +55,7 @@ async fn refresh(storage: &Storage, looked_up: &mut Option<Flagged>) -> Result<(
     let known = storage.flags.known();
     let is_given_up = |flagged: &&Flagged| {
         flagged.flag == Flag::Stranded
-            && matches!(&flagged.subject, Subject::Version(version) if WayBack::is_given_up(version))
+            && matches!(&flagged.subject, Subject::Version(version) if Downgrader::is_removed(version))
     };
     storage.flags.lower(known.keys().filter(is_given_up).cloned());
     let after = looked_up.take();

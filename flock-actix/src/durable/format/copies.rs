@@ -1,8 +1,8 @@
 //! The stored format of kept copies: the values of a bird that an upgrade, a dropped field, a patch or a restore has
 //! overwritten. `docs/internals/formats.md` specifies it.
 //!
-//! A copy consists of receipts: a head, and a part for each value. So it commits with the change, expires
-//! by the store's clock, is exported, and needs no table that an older nest would lack.
+//! A copy is stored as receipts: one [`Head`] with its metadata, and one [`Part`] for each value. So it commits with
+//! the change, expires by the store's clock, is exported, and needs no table that an older nest would lack.
 //!
 //! - `read`: reads copies for operators.
 
@@ -37,12 +37,13 @@ const PARTS_OUTLIVE: Duration = Duration::from_secs(120);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CopyId(u64);
 
+/// The metadata of a copy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Head {
     /// In microseconds since 1970.
     pub(crate) made_at: i64,
     pub(crate) reason: Reason,
-    /// Those of the bird when it had these values. `None` if its record was damaged.
+    /// The bird's effects at the time when it had these values. `None` if its record was damaged.
     pub(crate) effects: Option<Effects>,
     /// Set if a patch has made the copy. Its `reason` is then `Restore`, because version 0.1.6 can't list any
     /// copy of a bird if one has a reason that it doesn't know.
@@ -104,7 +105,7 @@ impl CopyId {
         changes.receipts.insert(self.key(HEAD, &[]), Receipt { value, life });
     }
 
-    /// `life` is what is left of the head's.
+    /// `life` is the remaining lifetime of the copy's head.
     pub(crate) fn write_part(self, part: Part, life: Duration, changes: &mut Changes) {
         let (key, value) = match part {
             Part::State(state) => (self.key(PART, &[b"s"]), encode(&state).into()),
@@ -127,7 +128,8 @@ fn encode(value: &impl Serialize) -> Vec<u8> {
 }
 
 impl Part {
-    /// The digest of the value that is now in this one's place. It is stored, so it must never change.
+    /// The digest of the value that has replaced this one in the bird. Digests are stored, so the algorithm must never
+    /// change.
     pub(crate) fn digest_of_successor<'a>(
         &self,
         state: Option<&State>,
@@ -144,8 +146,8 @@ impl Part {
 }
 
 impl Content {
-    /// Tells whether a bird has changed. It is stored, so it must never change itself. A state that is
-    /// written again with the same value keeps its digest, even if it has a `HashMap`.
+    /// A digest that tells whether a bird has changed. Digests are stored, so the algorithm must never change. A state
+    /// that is written again with the same value keeps its digest, even if it has a `HashMap`.
     pub(crate) fn digest(&self) -> u64 {
         let state =
             self.state.as_ref().map(|state| codec::digest(&state.value) ^ u64::from(state.version));

@@ -1,7 +1,8 @@
 //! Tells whether a bird's jobs or outbox messages have begun or ended between two versions of its record,
 //! or a transaction has changed it.
 //!
-//! A restore undoes no effect, so the state from before one could cause it again.
+//! A restore doesn't undo such a side effect. So if it puts back a state from before the effect, the bird could cause
+//! it a second time.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -46,7 +47,8 @@ impl Effects {
     #[cfg(feature = "http")]
     pub(crate) fn since(self, earlier: Self) -> Since {
         match self {
-            // A transaction also changes the mark, so a dropped `transaction` alone means nothing.
+            // Only `transaction` differs, so an older build has dropped that field. A real transaction would also have
+            // changed `mark`.
             _ if self == (Self { transaction: self.transaction, ..earlier }) => Since::None,
             Self { transaction: Some(last), .. } if earlier.transaction != Some(last) => {
                 Since::Transaction

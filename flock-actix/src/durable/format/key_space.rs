@@ -62,8 +62,9 @@ impl KeySpace {
         [&self.0[..], key].concat().into()
     }
 
-    /// Turns the changes of this map into those of the store, which leave the other maps alone.
-    pub(crate) fn confine(&self, own: Changes) -> Changes {
+    /// Turns the changes of this map into changes of the bird's entries. Keys get the map's prefix, and clearing the
+    /// map leaves the other maps alone.
+    pub(crate) fn to_store_changes(&self, own: Changes) -> Changes {
         let cleared_ranges = if own.clears_entries { self.ranges() } else { Vec::new() };
         let stored = |(key, value): (Bytes, _)| (self.stored_key(&key), value);
         let entries = btree_map(own.entries.into_iter().map(stored));

@@ -18,10 +18,11 @@ pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400
 /// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
 const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 
-/// Only a reader of the marker asks for its receipt. The margin is for a marker that is removed late.
+/// A tombstone's receipt is read only together with the tombstone. It lives twice as long, in case the tombstone is
+/// removed late.
 const MARKER_RECEIPT_LIFE: Duration = MARKER_LIFE.saturating_mul(2);
 
-/// How long the store remembers that a name has had its first bird: the longest life that it takes.
+/// How long the store remembers that a name has had its first bird. This is the longest lifetime that a store accepts.
 const TAKE_OVER_LIFE: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 const ANSWERED: u8 = 0;
@@ -50,29 +51,34 @@ pub(crate) struct CallReceipt {
     pub(crate) outcome: Option<Result<Bytes, CallError>>,
 }
 
-/// A second receipt of a keyed call, by which builds with other fields or wire names recognise its message.
+/// A second receipt of a keyed call, by which builds with other fields or wire names recognise a repeat. It has the
+/// digests of the message's short form, which is the message without the fields that have their default.
 ///
 /// To older versions it looks like the receipt of an erased call. So their erasures blank its digests, too,
 /// and their restores don't count it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ShortForms {
+pub(crate) struct ShortFormsReceipt {
     /// The digest in the call's own receipt.
     pub(crate) of: u64,
     /// The digest of the message's short form, under each of its wire names.
     pub(crate) digests: Vec<u64>,
 }
 
-/// The receipt of a bird that a transaction has changed, if another bird keeps the key.
+/// The receipt that a keyed transaction leaves on a bird that it has changed, if another bird stores the key's own
+/// receipt.
 ///
-/// It has the form of a [`CallReceipt`], so the restores of all versions discard it with the bird's changes.
-pub(crate) struct PartReceipt;
+/// It has the form of a [`CallReceipt`], so a restore by any version of Flock discards it with the bird's changes. A
+/// repeat of the transaction then learns that this part was lost.
+pub(crate) struct ChangedBirdReceipt;
 
-/// The birds that a transaction has changed without naming them. The key's bird has this in place of a [`PartReceipt`].
+/// Lists the birds that a keyed transaction has changed without naming them in advance, so that a repeat can check
+/// their receipts. The bird that stores the key has this in place of a [`ChangedBirdReceipt`].
 ///
-/// Like [`ShortForms`], it looks like the receipt of an erased call.
-pub(crate) struct FoundBirds(pub(crate) Vec<(BirdName, SpeciesId)>);
+/// Like [`ShortFormsReceipt`], it looks like the receipt of an erased call.
+pub(crate) struct UnnamedBirdsReceipt(pub(crate) Vec<(BirdName, SpeciesId)>);
 
-/// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
+/// The receipt for the messages from one outbox. It has the number of the last message that was handled or withdrawn.
+/// All earlier messages are finished, too.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OutboxReceipt {
     pub(crate) number: u64,
@@ -87,9 +93,9 @@ pub(crate) enum RequestReceipt {
     /// The start request with this key has created its bird. Written again when the bird ends.
     Start(u64),
     Deletion(u64),
-    /// The name's deletion marker is from a build that writes these receipts.
+    /// The name's tombstone was written by a build that writes these receipts.
     Marker,
-    /// The same for a marker that stays until its outbox is delivered.
+    /// The same for a tombstone that stays until its outbox is delivered.
     MarkerWithOutbox,
     /// The name has had a bird whose `hatch` could take its first state from elsewhere.
     TakeOver,
@@ -117,8 +123,8 @@ impl RequestReceipt {
     }
 }
 
-/// The receipt of a row of the inbox. The row goes in the same commit, so only a nest that has read it
-/// just before can repeat it.
+/// The receipt of a row of the inbox. The same commit deletes the row, so only a nest that has read the row just before
+/// can send it again.
 pub(crate) fn of_inbox_row(row: &RowId) -> (Bytes, Receipt) {
     let receipt = Receipt { value: Bytes::from_static(&[1]), life: REQUEST_RECEIPT_LIFE };
     ([&b"i"[..], &row.key].concat().into(), receipt)
@@ -160,7 +166,7 @@ impl CallReceipt {
     }
 }
 
-impl ShortForms {
+impl ShortFormsReceipt {
     const PREFIX: &[u8] = b"k\xff\0short";
 
     /// The code of the outcome, and the format.
@@ -186,13 +192,13 @@ impl ShortForms {
     }
 }
 
-impl PartReceipt {
+impl ChangedBirdReceipt {
     const PREFIX: &[u8] = b"k\xff\0part";
     const FORMAT: &[u8] = &[1];
 
-    /// `home` is the bird that keeps the transaction's `key`.
-    pub(crate) fn key(home: &BirdName, key: &[u8]) -> Bytes {
-        let hash = xxh3_128(&[home.as_str().as_bytes(), b"\0", key].concat());
+    /// `key_bird` is the bird that stores the receipt of the transaction's `key`.
+    pub(crate) fn key(key_bird: &BirdName, key: &[u8]) -> Bytes {
+        let hash = xxh3_128(&[key_bird.as_str().as_bytes(), b"\0", key].concat());
         [Self::PREFIX, &hash.to_le_bytes()].concat().into()
     }
 
@@ -210,7 +216,7 @@ impl PartReceipt {
     }
 }
 
-impl FoundBirds {
+impl UnnamedBirdsReceipt {
     /// The digest, the code of the outcome, and the format.
     const HEAD: &[u8] = b"\0\0\0\0\0\0\0\0\x15\x01";
 
@@ -257,11 +263,12 @@ impl OutboxReceipt {
         Ok(Self { number, is_withdrawn: flag != 0 })
     }
 
-    /// Whether the message with this number was handled. `None` if its fate is still open.
+    /// Whether the message with this number was handled, rather than withdrawn. `None` if neither has happened yet.
     ///
-    /// A sender goes beyond a withdrawn message only after it has committed the return. So only a
-    /// superseded instance, which can commit nothing, still asks about such a message.
-    pub(crate) fn fate_of(self, number: u64) -> Option<bool> {
+    /// An earlier message counts as handled even if it was withdrawn. That is safe, because a sender goes beyond a
+    /// withdrawn message only after it has committed the message's return. So only a superseded instance, which can
+    /// commit nothing, still asks about such a message.
+    pub(crate) fn was_handled(self, number: u64) -> Option<bool> {
         (number <= self.number).then_some(number < self.number || !self.is_withdrawn)
     }
 
@@ -293,21 +300,24 @@ mod tests {
 
     #[test]
     fn short_forms_have_their_stored_form_and_pass_for_an_erased_call() {
-        let forms = ShortForms { of: 5, digests: vec![7] };
+        let forms = ShortFormsReceipt { of: 5, digests: vec![7] };
         let value = forms.encode(Duration::ZERO).value;
         assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x15\x01\x07\0\0\0\0\0\0\0"[..]);
-        assert_eq!(ShortForms::decode(&value), Some(forms));
+        assert_eq!(ShortFormsReceipt::decode(&value), Some(forms));
         assert_eq!(CallReceipt::decode(&value).unwrap().outcome, Some(Err(CallError::Erased)));
-        assert_eq!(ShortForms::decode(&CallReceipt::ERASED.encode(Duration::ZERO).value), None);
+        assert_eq!(
+            ShortFormsReceipt::decode(&CallReceipt::ERASED.encode(Duration::ZERO).value),
+            None
+        );
         let hash = 0x99aa_06d3_0147_98d8_6001_c324_468d_497f_u128.to_le_bytes();
-        assert_eq!(ShortForms::key(b""), [&b"k\xff\0short"[..], &hash].concat());
+        assert_eq!(ShortFormsReceipt::key(b""), [&b"k\xff\0short"[..], &hash].concat());
     }
 
     #[test]
     fn no_message_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
         let receipt = OutboxReceipt { number: 5, is_withdrawn: true };
         assert_eq!(
-            [4, 5, 6].map(|number| receipt.fate_of(number)),
+            [4, 5, 6].map(|number| receipt.was_handled(number)),
             [Some(true), Some(false), None]
         );
         assert_eq!([0, 5, 6].map(|after| receipt.allows(after)), [true, false, false]);

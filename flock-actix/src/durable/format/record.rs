@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::SortedMap;
-use crate::durable::deaths::Suspicion;
+use crate::durable::deaths::CrashMarker;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::jobs::stored::JobList;
@@ -80,9 +80,9 @@ pub(crate) struct Record {
     /// A restore then still needs force, but can't name the transaction as the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) transaction: Option<u64>,
-    /// Set before a wake-up that may have killed a nest. The first commit of the instance removes it.
+    /// Set before retrying a wake-up that may have crashed a nest. The first commit of the instance removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) suspicion: Option<Suspicion>,
+    pub(crate) suspicion: Option<CrashMarker>,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -136,20 +136,21 @@ impl Record {
         Self { args: Bytes::new(), reminders, jobs, ..self }
     }
 
-    /// Call this before a deletion. The marker's outbox then frees the bird's claims.
+    /// Call this before a deletion. The tombstone's outbox then frees the bird's claims.
     pub(crate) fn release_claims(&mut self, now: i64) {
         if let Some(claims) = self.claims.take() {
             claims.release_through(&mut self.outbox, now);
         }
     }
 
-    /// What a deletion marker keeps: the outbox messages that are still on their way.
+    /// What the tombstone of a deleted bird keeps: the outbox messages that haven't been delivered yet.
     pub(crate) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|outbox| !outbox.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
     }
 
-    /// What a bird gets back from an export. The messages of its deletion marker are still on their way.
+    /// The record of a bird that is recreated from an export. It takes over the undelivered messages of its tombstone,
+    /// which is `marker`.
     #[cfg(feature = "http")]
     pub(crate) fn revived(&self, marker: Option<Self>) -> Self {
         let outbox = marker.and_then(|marker| marker.outbox);

@@ -3,15 +3,16 @@
 //! For most rows the column is a time. Its index also answers two other questions, so that no store needs
 //! to know about them:
 //!
-//! - **Which rows wait for a slot?** A million jobs may wait. As due rows, they would be found by every
-//!   search, and delay all reminders. So such a row is in the *queue* of its job's type, from which a nest
-//!   takes only as many as it has room for. Rows whose jobs have failed are in a queue, too.
-//! - **Which rows have work that fails?** In a queue, the lowest bit says so. Outside the queues, the time
-//!   is rounded up so that it ends in 777. One other time in a thousand does so by chance.
+//! - **Which rows have a job that waits for a concurrency slot?** A million jobs may wait. If their rows were due,
+//!   every search would find them, and all reminders would be delayed. So such a row is in a queue for its job's type,
+//!   which is a range of the column's values. A nest takes only as many rows from it as it has room for. Rows whose
+//!   jobs have failed are in a queue, too.
+//! - **Which rows have work that fails?** In a queue, the lowest bit says so. Outside the queues, the time is rounded
+//!   up so that it ends in 777. One in a thousand other times ends like that by chance.
 //!
-//! The queues form blocks of 4,096. A job with a key waits in a queue of its type's block that the key
-//! chooses, so that one key's backlog hides no other. Rows that also have a time use only 16 of these queues,
-//! because a nest must search each for due rows.
+//! The queues form blocks of 4,096. For a job with a key, a hash of the key chooses a queue within the block of its
+//! type, so that one key's backlog doesn't hide the jobs of other keys. Rows that must also wake at a certain time use
+//! only 16 of these queues, because a nest must search each of them for due rows.
 //!
 //! The queues lie beyond all real times:
 //!
@@ -38,8 +39,8 @@ const LAST_MILLISECOND: i64 = (1 << (QUEUE_SHIFT - 1)) - 1;
 /// The last three digits of a time outside the queues, if a reminder fails.
 const FAILING_DIGITS: i64 = 777;
 
-/// A row is due once the work of its running bird is one to two times this old, in microseconds. The bird
-/// has usually finished by then.
+/// In microseconds. While a bird runs, its row becomes due only when its work is between one and two times this old.
+/// The bird has usually finished the work by then.
 pub(crate) const WAKE_AFTER: i64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,8 +86,8 @@ impl WakeAt {
         Some(time.saturating_add(rounding)).filter(|time| *time < FIRST_QUEUED).unwrap_or(i64::MAX)
     }
 
-    /// When a row is due for work that a running bird has had since this time. It is rounded, so that most
-    /// commits of a busy bird leave the store's index alone.
+    /// When a row becomes due if its running bird has had work since this time. It is rounded, so that most commits of
+    /// a busy bird leave the store's index alone.
     pub(crate) const fn found_after(since: i64) -> i64 {
         (since / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER)
     }

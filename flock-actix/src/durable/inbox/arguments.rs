@@ -6,9 +6,9 @@
 //! - `tree`: the JSON, with the digits of its numbers.
 //! - `reader`: hands that to the arguments' types, and converts what they can't take.
 //! - `numbers`, `times`: the conversions.
-//! - `misfit`: the error, which names the argument and the cast.
+//! - `error`: the error, which names the argument and the cast.
 
-mod misfit;
+mod error;
 mod numbers;
 mod reader;
 #[cfg(test)]
@@ -18,37 +18,37 @@ mod tree;
 
 use serde::de::DeserializeOwned;
 
-use crate::durable::inbox::arguments::misfit::{Misfit, Remedy};
+use crate::durable::inbox::arguments::error::{ArgumentError, Remedy};
 use crate::durable::inbox::arguments::reader::{Leniency, Reader};
 use crate::durable::inbox::arguments::tree::Json;
 
 pub(super) fn read<M: DeserializeOwned>(text: &str) -> Result<M, String> {
     let json = Json::parse(text).map_err(|why| format!("they aren't JSON: {why}"))?;
-    read_leniently(&json).map_err(|misfit| misfit.to_string())
+    read_leniently(&json).map_err(|error| error.to_string())
 }
 
 /// Reads any JSON, and keeps each float exact.
 pub fn exact_json(text: &str) -> Result<serde_json::Value, String> {
     let json = Json::parse(text).map_err(|why| why.to_string())?;
-    read_with(&json, Leniency::Strict).map_err(|misfit| misfit.to_string())
+    read_with(&json, Leniency::Strict).map_err(|error| error.to_string())
 }
 
 /// Converts no more than it must, so that JSON which fits keeps its meaning.
-fn read_leniently<M: DeserializeOwned>(json: &Json) -> Result<M, Misfit> {
+fn read_leniently<M: DeserializeOwned>(json: &Json) -> Result<M, ArgumentError> {
     let read = read_with(json, Leniency::Strict)
         .or_else(|_| read_with(json, Leniency::ByType))
         .or_else(|_| read_with(json, Leniency::WholeNumbers));
-    read.or_else(|misfit| match (json.unquoted(), json) {
+    read.or_else(|error| match (json.unquoted(), json) {
         (Some(encoded_twice), _) => read_leniently(encoded_twice),
-        (None, Json::Object(_) | Json::List(_)) => Err(misfit),
-        (None, _) => Err(misfit.or_remedy(Remedy::Object)),
+        (None, Json::Object(_) | Json::List(_)) => Err(error),
+        (None, _) => Err(error.or_remedy(Remedy::Object)),
     })
 }
 
-fn read_with<M: DeserializeOwned>(json: &Json, leniency: Leniency) -> Result<M, Misfit> {
+fn read_with<M: DeserializeOwned>(json: &Json, leniency: Leniency) -> Result<M, ArgumentError> {
     let mut unknown = None;
     let note = |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string());
     let message = serde_ignored::deserialize(Reader { json, leniency }, note);
-    // A misspelt name is the better explanation of a missing one.
-    unknown.map_or(message, |path| Err(Misfit::new(format_args!("unknown field `{path}`"))))
+    // An unknown field is reported first, because a misspelt name also explains why a field is missing.
+    unknown.map_or(message, |path| Err(ArgumentError::new(format_args!("unknown field `{path}`"))))
 }

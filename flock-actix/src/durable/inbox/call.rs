@@ -11,7 +11,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
 use crate::durable::calls::refusal::Refusal;
-use crate::durable::calls::terms::TERMS;
+use crate::durable::calls::terms::WRAPPED_CALL;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -20,8 +20,9 @@ use crate::store::Status;
 
 /// Makes one attempt, and returns the encoded answer. `body` comes from [`wrap`](super::json::wrap).
 ///
-/// It first tries the species with inbox methods that have such an id. Then it asks the store, and for a
-/// name without a row it tries the species that only other nests know.
+/// The bird's species is unknown. This first tries each species with inbox methods for which the name is a valid id.
+/// Then it reads the species from the store. If the name has no row there, it tries the species that only other nests
+/// know.
 pub(crate) async fn send(
     plane: &Arc<DataPlane>,
     storage: Option<&Arc<Storage>>,
@@ -36,14 +37,14 @@ pub(crate) async fn send(
     };
     let by_id =
         plane.all_species().filter(has_id).map(|species| SpeciesId::of(species.name)).collect();
-    if let Some(outcome) = try_each(plane, bird, TERMS, body, by_id).await {
+    if let Some(outcome) = try_each(plane, bird, WRAPPED_CALL, body, by_id).await {
         return outcome;
     }
     let others = match stored_species(storage, bird).await? {
         Some(species) => SortedSet::from_iter([species]),
         None => durable_species(plane, |species| plane.species(species).is_none()),
     };
-    try_each(plane, bird, TERMS, body, others).await.unwrap_or(Err(CallError::NoSuchBird))
+    try_each(plane, bird, WRAPPED_CALL, body, others).await.unwrap_or(Err(CallError::NoSuchBird))
 }
 
 /// Like [`send`], for any wrapped message to a bird that must exist.

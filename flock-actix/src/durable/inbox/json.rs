@@ -4,9 +4,9 @@
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::durable::calls::claims::Encode as _;
+use crate::durable::calls::deduplication::Encode as _;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
@@ -14,7 +14,7 @@ use crate::runtime::panics::caught;
 
 pub(crate) const JSON: MessageId = MessageId::of("flock.json");
 
-/// Has the same payload. The bird only checks that it could make the call.
+/// Has the same payload as [`JSON`]. The bird only checks that the method exists and that the arguments fit.
 pub(crate) const DRY_RUN: MessageId = MessageId::of("flock.dry-run");
 
 /// The body of a message `flock.terms` that calls this method.
@@ -81,10 +81,13 @@ fn split(payload: &[u8]) -> Option<(&str, &str)> {
     str::from_utf8(payload).ok()?.split_once('\0')
 }
 
-fn methods(handlers: &Handlers) -> impl Iterator<Item = (&'static Accepted, InboxMethod)> {
+fn methods(handlers: &Handlers) -> impl Iterator<Item = (&'static AcceptedMessage, InboxMethod)> {
     handlers.all().filter_map(|accepted| Some((accepted, accepted.inbox?)))
 }
 
-fn method_named(handlers: &Handlers, name: &str) -> Option<(&'static Accepted, InboxMethod)> {
+fn method_named(
+    handlers: &Handlers,
+    name: &str,
+) -> Option<(&'static AcceptedMessage, InboxMethod)> {
     methods(handlers).find(|(accepted, method)| method.name == name || accepted.name == name)
 }

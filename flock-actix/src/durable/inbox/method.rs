@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::{self, Format};
 use crate::durable::inbox::arguments;
 
-/// A method that has opted in.
+/// A method that the inbox may call.
 #[derive(Clone, Copy)]
 pub(crate) struct InboxMethod {
     /// The name of its function.

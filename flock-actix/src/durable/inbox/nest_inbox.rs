@@ -12,13 +12,13 @@ use crate::store::StoreError;
 #[derive(Debug, Default)]
 pub(crate) struct NestInbox {
     pub(super) delivered: AtomicU64,
-    pub(super) survey: Mutex<Survey>,
+    pub(super) stats: Mutex<InboxStats>,
     /// Since when the reader's operations have been failing, and the last error.
     pub(super) unreadable: Mutex<Option<(Instant, String)>>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Survey {
+pub(crate) struct InboxStats {
     pub(crate) rows: u64,
     pub(crate) failing: u64,
     /// When the oldest row was inserted, in microseconds since 1970.
@@ -32,8 +32,8 @@ impl NestInbox {
     pub(super) fn note_reading(&self, error: Option<&StoreError>) {
         let mut unreadable = lock(&self.unreadable);
         let since = unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-        // The commits report a store that is away.
+        // Temporary errors are ignored here, because failing commits already report an unavailable store.
         *unreadable =
-            error.filter(|error| !error.may_pass()).map(|error| (since, error.to_string()));
+            error.filter(|error| !error.is_transient()).map(|error| (since, error.to_string()));
     }
 }

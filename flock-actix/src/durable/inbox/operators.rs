@@ -1,4 +1,4 @@
-//! What operators read and change of the inbox.
+//! Reports on the inbox, and retries, drops or erases its rows for operators.
 
 #![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
 
@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use flock_proto::BirdName;
 
-use crate::durable::inbox::nest_inbox::Survey;
+use crate::durable::inbox::nest_inbox::InboxStats;
 use crate::durable::storage::Storage;
 use crate::error::advice::Advice;
 use crate::runtime::lock;
 use crate::store::StoreError;
 use crate::store::inbox::Order;
 
-/// Commits may wait for one step.
+/// How many rows one step changes. It is small, because commits may have to wait for a step.
 const AT_ONCE: usize = 500;
 
 /// How many methods are counted, and how many failing rows are read.
@@ -28,13 +28,13 @@ pub(crate) fn delivered(storage: &Storage) -> u64 {
     storage.inbox.delivered.load(Relaxed)
 }
 
-pub(crate) fn survey(storage: &Storage) -> Survey {
-    lock(&storage.inbox.survey).clone()
+pub(crate) fn stats(storage: &Storage) -> InboxStats {
+    lock(&storage.inbox.stats).clone()
 }
 
 /// How many rows need an operator, and why.
 pub(crate) fn problem(storage: &Storage) -> Option<(u64, Advice)> {
-    let Survey { rows, problem, .. } = survey(storage);
+    let InboxStats { rows, problem, .. } = stats(storage);
     let unreadable = lock(&storage.inbox.unreadable)
         .clone()
         .filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
@@ -52,9 +52,10 @@ pub(crate) async fn apply(
     let Some(inbox) = storage.store.inbox() else { return Ok(()) };
     loop {
         let changed =
-            storage.client.patiently(|| inbox.apply(&storage.flock, order, AT_ONCE)).await?;
+            storage.client.with_retries(|| inbox.apply(&storage.flock, order, AT_ONCE)).await?;
         on_step(changed);
-        // A step falls short of its limit by the rows that birds take meanwhile.
+        // A step can change fewer rows than its limit although more are left, because birds consume some meanwhile. So
+        // only a much smaller count means the end.
         if changed < AT_ONCE / 2 {
             return Ok(());
         }

@@ -1,15 +1,17 @@
-//! Reads the inbox, and delivers the head of each bird.
+//! Reads the inbox, and delivers the oldest row of each bird.
 //!
-//! The reader goes round the birds in the order of their names, and never follows the rows' numbers. So it
-//! also finds a row whose transaction commits late. Behind a backlog, it looks at the newest rows as well.
+//! One nest does this: the member with the lowest id in the table of nests, among those with inbox methods. It delivers
+//! only each bird's oldest row, which the store calls its head. That keeps the calls to each bird in order. If a call
+//! fails, the reader writes the error and the time of the next attempt into the row, as a [`Setback`].
 //!
-//! The reader is the member with the lowest id in the table of nests, among those with inbox
-//! methods. Delivering only heads keeps the calls to each bird in order. If a call fails, the
-//! reader writes a *setback* into its row: the error, and the time of the next attempt.
+//! The reader scans the birds in the order of their names, again and again. It doesn't follow the rows' numbers,
+//! because it would then miss a row whose transaction commits late. While a scan takes more than one page, it also
+//! reads the newest rows, so that they needn't wait behind the backlog.
 //!
-//! A row stays due while it is on its way. If 64 rows are due, the reader puts those on their way
-//! behind the others. A restored database hands out its numbers again, so a row is identified by
-//! its number and a random key.
+//! A row that is due for a retry stays due while its call is in flight. If 64 rows are due, the reader moves those in
+//! flight behind the others.
+//!
+//! A restored database hands out its numbers again, so a row is identified by its number and a random key.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,9 +25,9 @@ use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::Terms;
-use crate::durable::format::spellings::Cause;
+use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::micros;
-use crate::durable::inbox::under_way::UnderWay;
+use crate::durable::inbox::in_flight::InFlightCalls;
 use crate::durable::inbox::{call, json};
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
@@ -35,31 +37,32 @@ use crate::spans;
 use crate::store::StoreError;
 use crate::store::inbox::{InboxRow, InboxStore, Pick, RowId, Setback};
 
-/// The pause between two looks at an inbox that has nothing to deliver.
+/// The pause between two polls of an inbox that has nothing to deliver.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// How often the reader looks for rows whose pause is over. It also waits this long after an error.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 
-/// How many birds one read picks in the round, among the newest rows, and among the due rows.
+/// How many birds one read picks: by the scan, among the newest rows, and among the rows that are due for a retry.
 const PAGE: usize = 128;
 const NEWEST: usize = 16;
 const DUE: usize = 64;
 
-/// A row that was read longer ago is read again, because its receipt doesn't last for ever.
+/// A row that was read longer ago is read again before it is sent. It may have been delivered meanwhile, and the
+/// receipt that prevents a duplicate expires.
 const FRESH_FOR: Duration = Duration::from_secs(60);
 
 struct Reader<'a> {
     plane: &'a Arc<DataPlane>,
     storage: &'a Arc<Storage>,
     inbox: &'a dyn InboxStore,
-    /// The last bird that the round has passed.
+    /// The last bird that the scan has passed.
     after: String,
     /// The highest number of a delivered row. Only a planted bug uses it.
     passed: i64,
     retries_at: Time,
-    under_way: UnderWay<Result<(), Failure>>,
-    /// What the store has yet to learn.
+    in_flight: InFlightCalls<Result<(), Failure>>,
+    /// The failures that have yet to be written to the store.
     setbacks: Vec<(RowId, Setback)>,
 }
 
@@ -67,9 +70,9 @@ struct Reader<'a> {
 enum Failure {
     /// This nest can't deliver now, but another one may.
     NotHere,
-    MayPass(String),
+    Transient(String),
     /// The row waits for an operator.
-    Final(String),
+    Permanent(String),
 }
 
 /// Runs on each nest that has inbox methods, for as long as the nest does.
@@ -82,7 +85,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
         after: String::new(),
         passed: 0,
         retries_at: plane.now(),
-        under_way: UnderWay::new(),
+        in_flight: InFlightCalls::new(),
         setbacks: Vec::new(),
     };
     loop {
@@ -96,28 +99,29 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
 
 impl Reader<'_> {
     async fn step(&mut self) -> Result<(), StoreError> {
-        self.rest(Duration::ZERO).await;
+        self.wait_for_calls(Duration::ZERO).await;
         self.store_setbacks().await?;
         let began = self.plane.now();
         let read_at = self.storage.clocks.system_time();
         let rows = if self.is_reader() { self.read().await? } else { Vec::new() };
         if rows.is_empty() {
-            // A round through many birds that all wait takes a tenth of the time.
+            // In the middle of a scan, pausing nine times as long as the read took limits the reader to a tenth of the
+            // time.
             let pause =
                 if self.after.is_empty() { POLL_EVERY } else { 9 * self.plane.now().since(began) };
-            self.rest(pause.min(POLL_EVERY)).await;
+            self.wait_for_calls(pause.min(POLL_EVERY)).await;
         }
-        self.mark_suspects(&rows).await?;
+        self.mark_crash_suspects(&rows).await?;
         for row in rows {
-            while let Some(time) = self.under_way.time_until_room() {
-                self.rest(time).await;
+            while let Some(time) = self.in_flight.time_until_room() {
+                self.wait_for_calls(time).await;
             }
             if self.storage.clocks.system_time() - read_at > micros(FRESH_FOR) {
                 break;
             }
             let plane = self.plane.clone();
             let storage = self.storage.clone();
-            self.under_way.send(row.bird.clone(), async move {
+            self.in_flight.send(row.bird.clone(), async move {
                 let outcome = deliver(&plane, &storage, &row).await;
                 (row, outcome)
             });
@@ -129,22 +133,22 @@ impl Reader<'_> {
         self.storage.directory.as_ref().is_none_or(|directory| directory.reads_inbox())
     }
 
-    /// Waits for this long, or until a call ends. Then settles the calls that have ended.
-    async fn rest(&mut self, time: Duration) {
-        let ended = self.under_way.ended_within(time).await;
+    /// Waits for this long, or until a call ends. Then records the outcomes of the calls that have ended.
+    async fn wait_for_calls(&mut self, time: Duration) {
+        let ended = self.in_flight.ended_within(time).await;
         if ended.iter().any(|(_, outcome)| matches!(outcome, Err(Failure::NotHere))) {
             sleep(POLL_EVERY).await;
         }
-        ended.into_iter().for_each(|(row, outcome)| self.settle(&row, outcome));
+        ended.into_iter().for_each(|(row, outcome)| self.record_outcome(&row, outcome));
     }
 
-    /// Returns heads that can be delivered now, at most one for each bird.
+    /// Returns rows that can be delivered now, at most one for each bird.
     async fn read(&mut self) -> Result<Vec<InboxRow>, StoreError> {
         let flock = &self.storage.flock;
         let now = self.storage.clocks.system_time();
-        let round = self.inbox.heads(flock, &Pick::After(self.after.clone()), PAGE).await?;
+        let scanned = self.inbox.heads(flock, &Pick::After(self.after.clone()), PAGE).await?;
         let last =
-            round.get(PAGE - 1).map(|row| row.bird.clone()).filter(|bird| *bird > self.after);
+            scanned.get(PAGE - 1).map(|row| row.bird.clone()).filter(|bird| *bird > self.after);
         let mut rows = Vec::new();
         if last.is_some() || !self.after.is_empty() {
             rows.extend(self.inbox.heads(flock, &Pick::Newest, NEWEST).await?);
@@ -154,41 +158,44 @@ impl Reader<'_> {
             if due.len() < DUE {
                 self.retries_at = self.plane.now() + RETRY_EVERY;
             } else {
-                self.let_others_pass(&due, now);
+                self.postpone_in_flight_rows(&due, now);
             }
             rows.extend(due);
         }
         self.after = last.unwrap_or_default();
-        rows.extend(round);
+        rows.extend(scanned);
         rows.retain(|row| !planted(Bug::SkippedLateRows) || row.id.number > self.passed);
         let mut taken = SortedSet::new();
         let is_due = |setback: &Setback| setback.retry_at.is_some_and(|at| at <= now);
         rows.retain(|row| {
             row.setback.as_ref().is_none_or(is_due)
-                && !self.under_way.has(&row.bird)
+                && !self.in_flight.has(&row.bird)
                 && taken.insert(row.bird.clone())
         });
         Ok(rows)
     }
 
-    /// A row stays due while it is on its way. This puts such rows behind the others that are due.
-    fn let_others_pass(&mut self, due: &[InboxRow], now: i64) {
-        for row in due.iter().filter(|row| self.under_way.has(&row.bird)) {
+    /// A row stays due while its call is in flight. This moves such rows behind the others, so that they can't fill
+    /// every page of due rows.
+    fn postpone_in_flight_rows(&mut self, due: &[InboxRow], now: i64) {
+        for row in due.iter().filter(|row| self.in_flight.has(&row.bird)) {
             let behind =
                 row.setback.clone().map(|setback| Setback { retry_at: Some(now), ..setback });
             self.setbacks.extend(behind.map(|setback| (row.id, setback)));
         }
     }
 
-    /// Stores the rows that may have killed a nest as failed, before they run. See [`deaths`](crate::durable::deaths).
-    async fn mark_suspects(&mut self, rows: &[InboxRow]) -> Result<(), StoreError> {
+    /// Stores each row that may have crashed a nest as failed, before it is sent. If it crashes the nest again, its
+    /// next attempt then backs off. See [`deaths`](crate::durable::deaths).
+    async fn mark_crash_suspects(&mut self, rows: &[InboxRow]) -> Result<(), StoreError> {
         for row in rows {
             let last = row.setback.as_ref();
             let cause = row.failure().map(|failure| Cause::from(failure.error.clone()));
             let has_mark = last.is_some() && matches!(cause, None | Some(Cause::Mark));
             let due = last.and_then(|setback| setback.retry_at).unwrap_or(row.inserted_at);
             if has_mark || self.storage.deaths.suspects(due) {
-                // Each row that waits through a restart gets a first mark, so that one counts as no failure.
+                // Every row that waits through a restart is suspected once. So the first marker has no error, and
+                // doesn't count as a failure.
                 let cause = if has_mark { Some(Cause::Mark) } else { cause };
                 self.setbacks.push((row.id, self.setback(row, cause)));
             }
@@ -196,13 +203,15 @@ impl Reader<'_> {
         self.store_setbacks().await
     }
 
-    fn settle(&mut self, row: &InboxRow, outcome: Result<(), Failure>) {
+    fn record_outcome(&mut self, row: &InboxRow, outcome: Result<(), Failure>) {
         self.passed = self.passed.max(row.id.number);
         match outcome {
             Ok(()) => _ = self.storage.inbox.delivered.fetch_add(1, Ordering::Relaxed),
             Err(Failure::NotHere) => {}
-            Err(Failure::MayPass(why)) => self.setbacks.push((row.id, self.after_error(row, &why))),
-            Err(Failure::Final(why)) => {
+            Err(Failure::Transient(why)) => {
+                self.setbacks.push((row.id, self.after_error(row, &why)))
+            }
+            Err(Failure::Permanent(why)) => {
                 self.setbacks
                     .push((row.id, Setback { retry_at: None, ..self.after_error(row, &why) }));
             }
@@ -213,7 +222,7 @@ impl Reader<'_> {
         self.setback(row, Some(Cause::Error(shortened(why.replace('\0', "\\0")).into())))
     }
 
-    /// A first mark has no cause.
+    /// `cause` is `None` when a row is first suspected of a crash.
     fn setback(&self, row: &InboxRow, cause: Option<Cause>) -> Setback {
         let failures = row.setback.as_ref().map_or(0, |last| last.failures).saturating_add(1);
         let failed_at = self.storage.clocks.system_time();
@@ -240,9 +249,9 @@ async fn deliver(
     storage: &Arc<Storage>,
     row: &InboxRow,
 ) -> Result<(), Failure> {
-    row.check_encoding().map_err(Failure::Final)?;
+    row.check_encoding().map_err(Failure::Permanent)?;
     let bird = BirdName::new(&row.bird)
-        .map_err(|why| Failure::Final(format!("no bird can have this name: {why}")))?;
+        .map_err(|why| Failure::Permanent(format!("no bird can have this name: {why}")))?;
     let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);
     let span = spans::inbox_row(&row.bird, &row.method, row.id.number);
     let outcome = call::send(plane, Some(storage), &bird, &body).instrument(span.clone()).await;
@@ -250,7 +259,7 @@ async fn deliver(
     outcome.map(drop).map_err(|error| match Refusal::of(&error) {
         Refusal::Other(CallError::NoQuorum) => Failure::NotHere,
         Refusal::Other(CallError::Leaving) if plane.is_closed() => Failure::NotHere,
-        Refusal::Undone(_) => Failure::Final(call::explain(&error)),
-        _ => Failure::MayPass(call::explain(&error)),
+        Refusal::Undone(_) => Failure::Permanent(call::explain(&error)),
+        _ => Failure::Transient(call::explain(&error)),
     })
 }

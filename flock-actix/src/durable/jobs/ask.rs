@@ -87,7 +87,8 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
             .timeout(KEYED_DEADLINE.saturating_mul(2))
             .backoff(Duration::from_millis(100), Duration::from_secs(300))
             .at_once(1024);
-        // The next attempt loses nothing, and this one may wait for a bird that the leave has ended.
+        // A leave doesn't wait for an ask. Repeating the call costs nothing, and the attempt may be waiting for a
+        // bird that the same leave has ended.
         policy.delays_leave = false;
         policy
     };
@@ -101,7 +102,7 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
         let bird = flock.bird::<B>(self.to.as_str()).map_err(AttemptError::permanent)?;
         let call = bird.send(self.message).once(attempt.key()).known_by_its_key();
         call.await.map_err(|error| match error {
-            // A keyed call looks for its receipt before it says so.
+            // A keyed call looks for its receipt before it fails with these, so no earlier attempt has taken effect.
             CallError::NoSuchBird | CallError::WrongSpecies { .. } => {
                 AttemptError::permanent(error)
             }

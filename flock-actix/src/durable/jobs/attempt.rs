@@ -39,8 +39,8 @@ pub struct Attempt {
     checkpoint: Option<Bytes>,
     pub(super) decoder: Decoder,
     pub(super) channel: Arc<Channel>,
-    /// Whether the bird has a method for reports.
-    is_heard: bool,
+    /// Whether the species has a method that takes this job's `JobProgress`.
+    has_report_handler: bool,
 }
 
 impl Attempt {
@@ -50,7 +50,7 @@ impl Attempt {
         bird: BirdName,
         flock: Flock,
         decoder: Decoder,
-        is_heard: bool,
+        has_report_handler: bool,
     ) -> Self {
         Self {
             key: job.key.clone(),
@@ -62,7 +62,7 @@ impl Attempt {
             checkpoint: job.checkpoint.clone(),
             decoder,
             channel: Arc::default(),
-            is_heard,
+            has_report_handler,
         }
     }
 
@@ -83,11 +83,12 @@ impl Attempt {
         system_time(self.started_at)
     }
 
-    /// Whether birds may have forgotten the keys that earlier attempts have used.
+    /// Whether the receipts for the idempotency keys of earlier attempts may have expired.
     pub(super) fn may_outlive_keys(&self) -> bool {
         let first_began_at = system_time(self.started_at.saturating_add(self.first_wait));
         let age = || self.flock.clock().now().duration_since(first_began_at).unwrap_or_default();
-        // Half, because the receiver's clock and the store's may differ from this one.
+        // Only half the lifetime counts as safe, because the receiver's clock and the store's may differ from this
+        // one.
         self.number > 1 && age() > self.flock.plane().settings.keep_keys_for / 2
     }
 
@@ -114,7 +115,7 @@ impl Attempt {
     /// The attempt is over for its bird, the species has no such method, or the value is larger than a state may be.
     pub async fn report<T: Serialize>(&self, value: T) -> anyhow::Result<()> {
         ensure!(
-            self.is_heard,
+            self.has_report_handler,
             "nothing would take the report; give the species a method that takes `JobProgress`"
         );
         let value = encode_report(&value, self.flock.plane().settings.snapshot_bytes)
@@ -183,12 +184,12 @@ impl Attempt {
 #[derive(Clone, PartialEq, Eq)]
 pub struct AttemptError {
     pub(crate) why: String,
-    pub(crate) next: Next,
+    pub(crate) next: AfterFailure,
 }
 
 /// What follows a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum AfterFailure {
     /// Another attempt, at this time or after the policy's pause.
     Retry(Option<Schedule>),
     GiveUp {
@@ -199,7 +200,7 @@ pub(crate) enum Next {
         after: Duration,
         is_for_key: bool,
     },
-    /// An ask or a transaction can't be repeated safely.
+    /// An ask or a transaction can't be repeated safely, because the receipt for its key may have expired.
     TooOld,
     /// This build can't read the checkpoint. The job waits for another, and this attempt doesn't count.
     OtherBuild,
@@ -208,7 +209,7 @@ pub(crate) enum Next {
 impl AttemptError {
     /// An error that may pass. The job is tried again after a pause, if it has attempts left.
     pub fn passing(why: impl Display) -> Self {
-        Self::new(why, Next::Retry(None))
+        Self::new(why, AfterFailure::Retry(None))
     }
 
     /// A final error, such as a declined card. The job gives up, and tells its bird that it has had
@@ -217,12 +218,12 @@ impl AttemptError {
     /// Flock takes your word for it, even if an earlier attempt has timed out. If the error says nothing about
     /// earlier attempts, as with a rejected password, return [`in_doubt`](Self::in_doubt).
     pub fn permanent(why: impl Display) -> Self {
-        Self::new(why, Next::GiveUp { may_have_run: false })
+        Self::new(why, AfterFailure::GiveUp { may_have_run: false })
     }
 
     /// A final error after which the job may have had its effect.
     pub fn in_doubt(why: impl Display) -> Self {
-        Self::new(why, Next::GiveUp { may_have_run: true })
+        Self::new(why, AfterFailure::GiveUp { may_have_run: true })
     }
 
     /// The provider has refused the request without any effect, as with the status 429. The job is tried
@@ -232,7 +233,7 @@ impl AttemptError {
     ///
     /// If the job has stored a checkpoint, `may_have_run` is set all the same.
     pub fn not_now(time: Duration, why: impl Display) -> Self {
-        Self::new(why, Next::PutOff { after: time, is_for_key: false })
+        Self::new(why, AfterFailure::PutOff { after: time, is_for_key: false })
     }
 
     /// Like [`not_now`](Self::not_now). Until then, no other job of this type and
@@ -240,11 +241,11 @@ impl AttemptError {
     ///
     /// A nest that starts meanwhile doesn't know of that pause.
     pub fn not_now_for_key(time: Duration, why: impl Display) -> Self {
-        Self::new(why, Next::PutOff { after: time, is_for_key: true })
+        Self::new(why, AfterFailure::PutOff { after: time, is_for_key: true })
     }
 
     pub(super) fn too_old(why: &str) -> Self {
-        Self::new(why, Next::TooOld)
+        Self::new(why, AfterFailure::TooOld)
     }
 
     /// An error that passes after this time. It counts as an attempt, which may have had its effect. For a
@@ -252,15 +253,15 @@ impl AttemptError {
     ///
     /// The nest logs a warning if the pause is longer than a year, as when `time` is a Unix time.
     pub fn retry_after(time: Duration, why: impl Display) -> Self {
-        Self::new(why, Next::Retry(Some(time.into())))
+        Self::new(why, AfterFailure::Retry(Some(time.into())))
     }
 
     /// Like [`retry_after`](Self::retry_after), for a point in time.
     pub fn retry_at(time: SystemTime, why: impl Display) -> Self {
-        Self::new(why, Next::Retry(Some(time.into())))
+        Self::new(why, AfterFailure::Retry(Some(time.into())))
     }
 
-    fn new(why: impl Display, next: Next) -> Self {
+    fn new(why: impl Display, next: AfterFailure) -> Self {
         Self { why: shortened(format!("{why:#}")), next }
     }
 }
@@ -270,9 +271,9 @@ impl<E: Into<anyhow::Error>> From<E> for AttemptError {
     fn from(error: E) -> Self {
         let error = error.into();
         let next = match error.downcast_ref() {
-            Some(CallError::Transaction(TransactionRefusal::KeyTooOld)) => Next::TooOld,
-            _ if checkpoint::has_caused(&error) => Next::OtherBuild,
-            _ => Next::Retry(None),
+            Some(CallError::Transaction(TransactionRefusal::KeyTooOld)) => AfterFailure::TooOld,
+            _ if checkpoint::has_caused(&error) => AfterFailure::OtherBuild,
+            _ => AfterFailure::Retry(None),
         };
         Self::new(error, next)
     }

@@ -1,8 +1,8 @@
 //! The attempts of one bird on this nest. They outlive its instances, so that a crash of the bird neither
 //! cuts one off nor loses its outcome. They end when the bird leaves the nest, which a move waits for.
 //!
-//! A success counts even if the record names another attempt by then, because all attempts have the
-//! same idempotency key.
+//! A success counts even if the record names another attempt by then, because all attempts at a job have the same
+//! idempotency key.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -17,21 +17,22 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::durable::format::receipts::ASK_PREFIX;
-use crate::durable::jobs::delayed_move::{Begun, DelayedMove};
+use crate::durable::jobs::delayed_move::{AttemptStart, DelayedMove};
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Sender;
 use crate::durable::jobs::progress::watchdog::CurrentInstance;
 use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
-use crate::durable::jobs::supervised::Supervised;
+use crate::durable::jobs::supervised::SupervisedAttempt;
 use crate::durable::turns::Turns;
 
 #[derive(Default)]
 pub(crate) struct Attempts {
     /// Sorted by key, because each poll of the bird looks up all its jobs.
     entries: RefCell<Vec<Entry>>,
-    /// The key of the job whose result the bird's method is taking. It stays set after a crash.
-    offered: Cell<Option<String>>,
+    /// The key of the job whose result the bird's method is handling. It stays set if the method panics, which tells
+    /// the next instance of the crash.
+    result_in_delivery: Cell<Option<String>>,
     delayed_move: RefCell<Option<DelayedMove>>,
     pub(super) instance: CurrentInstance,
     /// When a search of the store has last woken the bird.
@@ -41,25 +42,25 @@ pub(crate) struct Attempts {
 struct Entry {
     key: String,
     ticket: u64,
-    begun: Begun,
+    begun: AttemptStart,
     /// How many rollbacks of the store the nest had seen when the attempt began.
     rollbacks: u64,
     task: JoinHandle<Outcome>,
     outcome: Option<Outcome>,
-    /// The version of the current instance that has the outcome. Until that is committed, the next
-    /// instance may need the outcome again.
+    /// The version in which the current instance has recorded the outcome. Until that is committed, the next instance
+    /// may need the outcome again.
     recorded_in: Option<u64>,
     stop: Arc<Notify>,
     channel: Arc<Channel>,
     /// Whether the current instance has asked the attempt to stop.
     is_stopping: bool,
-    /// A test's time stands still until the outcome is recorded.
+    /// Keeps the clock of a `TestFlock` from advancing until the outcome is recorded.
     #[cfg(feature = "testing")]
     test: Option<super::test_attempt::TestAttempt>,
 }
 
 /// What this nest knows about an attempt at a job.
-pub(super) enum Own {
+pub(super) enum LocalAttempt {
     Running { may_stop: bool },
     Finished(Outcome),
 }
@@ -77,23 +78,30 @@ impl Attempts {
             if entry.channel.has_reported() {
                 entry.channel.lost.notify_one();
             }
-            // The effect of an ask is in the store, so it may be gone although its answer has arrived.
+            // The effect of an ask is in the store. If the store has lost commits since the attempt began, the effect
+            // may be gone although the answer has arrived, so the call must be repeated.
             let may_be_undone = entry.key.starts_with(ASK_PREFIX) && entry.rollbacks != rollbacks;
             is_open(&entry.key) && !may_be_undone
         });
     }
 
     /// Starts an attempt, which waits for the commit of the open turn.
-    pub(super) fn begin(&self, key: String, ticket: u64, attempt: Supervised, turns: &Turns) {
+    pub(super) fn begin(
+        &self,
+        key: String,
+        ticket: u64,
+        attempt: SupervisedAttempt,
+        turns: &Turns,
+    ) {
         let storage = turns.gate().storage();
         let stop = Arc::<Notify>::default();
         let at = range_of(&self.entries.borrow(), &key).end;
         let entry = Entry {
             key,
             ticket,
-            begun: Begun { at: Instant::now(), type_name: attempt.slot.of.name },
+            begun: AttemptStart { at: Instant::now(), type_name: attempt.slot.of.name },
             channel: attempt.channel.clone(),
-            rollbacks: storage.history.rollbacks(),
+            rollbacks: storage.rollback_detector.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
             task: actix_rt::spawn(attempt.run(
@@ -117,7 +125,8 @@ impl Attempts {
         }
     }
 
-    /// The attempts with reports or checkpoints that wait. The others wake the task when they have one.
+    /// Returns the attempts that have undelivered reports or checkpoints. The others wake the task when they send
+    /// one.
     pub(super) fn senders(&self, task: &Context<'_>) -> Vec<Sender> {
         let entries = self.entries.borrow();
         let waiting = entries
@@ -134,7 +143,7 @@ impl Attempts {
 
     /// The attempt that decides the job's next step. A success always does. Any other outcome counts only
     /// for the attempt that the record names, because a rival instance may have gone on since.
-    pub(super) fn of(&self, job: &StoredJob) -> Option<Own> {
+    pub(super) fn of(&self, job: &StoredJob) -> Option<LocalAttempt> {
         let mut entries = self.entries.borrow_mut();
         let is_outdated = |entry: &mut Entry| match (&entry.outcome, &job.stage) {
             (None | Some(Outcome::Succeeded(_)), _) => false,
@@ -145,18 +154,19 @@ impl Attempts {
         own.end -= entries.extract_if(own.clone(), is_outdated).count();
         let pending = entries[own].iter().filter(|entry| entry.recorded_in.is_none());
         let entry = pending.min_by_key(|entry| entry.outcome.is_some())?;
-        let running = Own::Running { may_stop: !entry.is_stopping && entry.outcome.is_none() };
-        // The outcome comes after the reports.
+        let running =
+            LocalAttempt::Running { may_stop: !entry.is_stopping && entry.outcome.is_none() };
+        // The attempt counts as running until the bird has taken all its reports, so that they precede the result.
         Some(
             entry
                 .outcome
                 .clone()
                 .filter(|_| entry.channel.is_empty())
-                .map_or(running, Own::Finished),
+                .map_or(running, LocalAttempt::Finished),
         )
     }
 
-    /// Returns what stops the running attempt at this job.
+    /// Returns the signal that stops the running attempt at this job, and notes that the attempt is stopping.
     pub(super) fn take_stop(&self, key: &str) -> Option<Arc<Notify>> {
         let mut entries = self.entries.borrow_mut();
         let entry = entries.iter_mut().find(|entry| entry.key == key && entry.outcome.is_none())?;
@@ -164,7 +174,7 @@ impl Attempts {
         Some(entry.stop.clone())
     }
 
-    /// Notes that this version has the outcomes of the job's attempts.
+    /// Notes that the outcomes of the job's attempts are recorded in this version of the bird.
     pub(super) fn on_recorded(&self, key: &str, version: u64) {
         let mut entries = self.entries.borrow_mut();
         // An outcome counts only after its reports, as in `Self::of`.
@@ -184,16 +194,16 @@ impl Attempts {
     }
 
     /// Returns `false` if an earlier instance has crashed in the method for this job's result.
-    pub(super) fn begin_offer(&self, key: &str) -> bool {
-        self.offered.replace(Some(key.into())).is_none_or(|earlier| earlier != key)
+    pub(super) fn begin_result_delivery(&self, key: &str) -> bool {
+        self.result_in_delivery.replace(Some(key.into())).is_none_or(|earlier| earlier != key)
     }
 
-    pub(super) fn end_offer(&self) {
-        self.offered.set(None);
+    pub(super) fn end_result_delivery(&self) {
+        self.result_in_delivery.set(None);
     }
 
-    /// Delays a departure if attempts are under way, and returns their number. Only an ordinary move
-    /// can wait. In all other cases the bird must stop answering at once.
+    /// Delays the bird's departure from this nest if attempts are under way, and returns their number. Only an
+    /// ordinary move can wait. In all other cases the bird must stop answering at once.
     pub(crate) fn delay_move(&self, why: Suspension) -> Option<usize> {
         let count =
             self.entries.borrow().iter().filter(|entry| entry.recorded_in.is_none()).count();
@@ -218,11 +228,13 @@ impl Attempts {
             .is_none_or(|delayed| delayed.admits(type_name, running))
     }
 
-    /// Ready when a move that was delayed may go on. A bird that can't record the outcomes within
-    /// `patience` moves anyway. So does one whose nest `has_lost_store`, as it can't answer here.
+    /// Ready when a delayed move may go on, which is normally when all outcomes are recorded.
+    ///
+    /// There are two exceptions. The bird moves anyway if it can't record the outcomes within `time_limit` after the
+    /// last attempt has finished. It also moves if its nest `has_lost_store`, because it can't answer here.
     pub(crate) fn poll_move(
         &self,
-        patience: Duration,
+        time_limit: Duration,
         has_lost_store: impl FnOnce() -> bool,
         task: &Waker,
     ) -> Poll<Suspension> {
@@ -235,7 +247,7 @@ impl Attempts {
         let entries = self.entries.borrow();
         let have_finished = entries.iter().all(|entry| entry.outcome.is_some());
         let is_over = entries.iter().all(|entry| entry.recorded_in.is_some())
-            || (have_finished && now - *waiting.finished_at.get_or_insert(now) >= patience)
+            || (have_finished && now - *waiting.finished_at.get_or_insert(now) >= time_limit)
             || has_lost_store();
         delayed.take_if(|_| is_over).map_or(Poll::Pending, |delayed| Poll::Ready(delayed.why))
     }

@@ -1,8 +1,8 @@
 //! How many jobs of each type wait for a slot or a time, for operators. There can be millions, so a nest
 //! estimates that from the index of `wake_at` and a sample of the rows.
 //!
-//! A job is *waiting* if its next attempt is due, *put off* after `not_now`, and *retrying* after a
-//! failure. They are counted every 5 s. Beyond 100 birds, the numbers are estimates, which can miss a rare
+//! Operators see a job as "waiting" if its next attempt is due, as "put off" after `not_now`, and as "retrying" after
+//! a failure. The jobs are counted every 5 s. Beyond 100 birds, the numbers are estimates, which can miss a rare
 //! type.
 
 use flock_proto::BirdName;
@@ -32,7 +32,7 @@ pub(crate) struct Backlog {
     pub(crate) jobs: usize,
     /// Since when the oldest waits or runs, in microseconds since 1970, and its bird.
     pub(crate) oldest: Option<(i64, BirdName)>,
-    /// The number of jobs of some keys.
+    /// The number of jobs for each limit key. Keys that the sample has missed are absent.
     pub(crate) keys: SortedMap<String, usize>,
 }
 

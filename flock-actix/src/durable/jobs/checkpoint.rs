@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Loss};
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 
 /// The type of a job's checkpoints: see [`Job::CHECKPOINT`](crate::jobs::Job::CHECKPOINT).
 ///
@@ -18,9 +18,9 @@ use crate::delivery::field_rules::{Decoder, Unfit};
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointType(Option<TryRead>);
 
-type TryRead = fn(&Decoder, &[u8]) -> Result<Loss, Unfit>;
+type TryRead = fn(&Decoder, &[u8]) -> Result<Loss, RejectedValue>;
 
-/// Why this build doesn't take a checkpoint. The text has the remedy.
+/// Why this build can't read a checkpoint. The text says how to fix that.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Unreadable(String);
@@ -41,7 +41,7 @@ impl CheckpointType {
 
 /// Decodes a checkpoint as the type that the user's code asks for.
 pub(super) fn read<T: DeserializeOwned>(decoder: &Decoder, bytes: &[u8]) -> anyhow::Result<T> {
-    let unversioned = codec::refuse_version_of::<T>().map_err(Unfit::Unreadable);
+    let unversioned = codec::refuse_version_of::<T>().map_err(RejectedValue::Unreadable);
     explained(unversioned.and_then(|()| decoder.read_unencodable(bytes))).map(|(value, _)| value)
 }
 
@@ -50,10 +50,10 @@ pub(super) fn has_caused(error: &anyhow::Error) -> bool {
     error.chain().any(<dyn std::error::Error>::is::<Unreadable>)
 }
 
-fn explained<T>(read: Result<T, Unfit>) -> anyhow::Result<T> {
+fn explained<T>(read: Result<T, RejectedValue>) -> anyhow::Result<T> {
     let with_remedy = |unfit| match unfit {
-        Unfit::Renamed(why) => Unreadable(why),
-        Unfit::Unreadable(why) => Unreadable(format!(
+        RejectedValue::Renamed(why) => Unreadable(why),
+        RejectedValue::Unreadable(why) => Unreadable(format!(
             "{why}; give new fields `#[serde(default)]`, or deploy a build with the old type"
         )),
     };

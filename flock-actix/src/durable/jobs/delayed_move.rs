@@ -1,6 +1,7 @@
 //! A move of a bird that waits for its attempts, and which jobs may begin meanwhile.
 //!
-//! Short jobs must go on beside a long one, and yet the move must end. So:
+//! Short jobs must keep running while the move waits for a long one. But new jobs must not delay the move for ever.
+//! So:
 //!
 //! - Jobs begin only while the move waits anyway, for an attempt that has run for a second.
 //! - Once the attempts from before the move have ended, a type of job that has held the move up doesn't
@@ -14,7 +15,7 @@ use std::time::Duration;
 use flock_proto::Suspension;
 use tokio::time::{Instant, Interval, interval};
 
-/// How often the bird looks at the reasons to go on that don't wake it.
+/// How often the bird checks the conditions that end the delay without waking its task, such as a time-out.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// An attempt holds the move up once it has run for this long.
@@ -33,7 +34,7 @@ pub(super) struct DelayedMove {
 
 /// When an attempt has begun, and the name of its type.
 #[derive(Clone, Copy)]
-pub(super) struct Begun {
+pub(super) struct AttemptStart {
     pub(super) at: Instant,
     pub(super) type_name: &'static str,
 }
@@ -51,7 +52,11 @@ impl DelayedMove {
     }
 
     /// Whether a job of this type may begin beside the attempts that run.
-    pub(super) fn admits(&mut self, type_name: &str, running: impl Iterator<Item = Begun>) -> bool {
+    pub(super) fn admits(
+        &mut self,
+        type_name: &str,
+        running: impl Iterator<Item = AttemptStart>,
+    ) -> bool {
         let long: Vec<_> = running.filter(|attempt| attempt.at.elapsed() >= LONG).collect();
         if long.iter().any(|attempt| attempt.at <= self.since) {
             return true;
@@ -64,7 +69,7 @@ impl DelayedMove {
         !long.is_empty() && !self.long_types.contains(&type_name)
     }
 
-    /// Makes sure that this task is woken for the next look.
+    /// Makes sure that this task is woken for the next check.
     pub(super) fn watch(&mut self, task: &mut Context<'_>) {
         self.task = Some(task.waker().clone());
         while self.look.poll_tick(task).is_ready() {}

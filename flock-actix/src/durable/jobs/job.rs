@@ -9,14 +9,14 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::format::record::{WITH_JOBS, WITH_LIMITS};
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
 use crate::durable::jobs::checkpoint::{self, CheckpointType};
-use crate::durable::jobs::cuts::Cuts;
-use crate::durable::jobs::patience::Patience;
+use crate::durable::jobs::interruptions::Interruptions;
 use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::retry_budget::RetryBudget;
 use crate::durable::jobs::slots::JobKind;
 use crate::durable::jobs::stored::{MAX_KEY, MAX_VALUE, Stage, StoredJob, encode};
 use crate::durable::state::stored::Stored;
@@ -132,8 +132,8 @@ impl JobType {
 
 fn prepare<J: Job>(input: &[u8], attempt: Attempt) -> Result<Work, String> {
     let (job, _) = attempt.decoder.read_work::<J>(input).map_err(|unfit| match unfit {
-        Unfit::Renamed(why) => format!("the job is refused: {why}"),
-        Unfit::Unreadable(why) => why,
+        RejectedValue::Renamed(why) => format!("the job is refused: {why}"),
+        RejectedValue::Unreadable(why) => why,
     })?;
     let limit = attempt.flock().plane().settings.snapshot_bytes;
     Ok(Box::pin(async move {
@@ -197,7 +197,7 @@ impl<T> Stored<T> {
         let kind = kinds.iter().find(|kind| kind.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
-            self.turns.note_passing_refusal();
+            self.turns.note_transient_refusal();
             return Err(JobError::OldNest(nest));
         }
         let limit_key = job.limit_key();
@@ -221,7 +221,7 @@ impl<T> Stored<T> {
             failed_at: 0,
             ends_as: None,
             stage: Stage::Ready { since: now },
-            cuts: Cuts::default(),
+            cuts: Interruptions::default(),
             waits_for_move: false,
             has_own_queue: limit_key.is_some() && storage.nest_before_format(WITH_LIMITS).is_none(),
             limit_key,
@@ -230,11 +230,11 @@ impl<T> Stored<T> {
             checkpoint: None,
             never_gives_up: role == Kind::EndlessAsk,
             is_restarting: false,
-            patience: Patience::default(),
+            patience: RetryBudget::default(),
         };
         let started = self.turns.change(|parts, turn| parts.jobs.start(turn, job));
         if started.is_err() && self.turns.parts().jobs.will_gain_room() {
-            self.turns.note_passing_refusal();
+            self.turns.note_transient_refusal();
         }
         started.map(|()| key)
     }

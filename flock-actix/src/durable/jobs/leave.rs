@@ -1,4 +1,4 @@
-//! What the attempts of a nest know of its leave, and which of them it has cut off.
+//! Tells the attempts of a nest that it is leaving, and lists those that the leave has cut off.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(super) struct Running<'a> {
     leave: &'a Leave,
     attempt: Option<CutOffAttempt>,
     begun: Instant,
-    /// Whether a repeat may cost the user something.
+    /// Whether to log a warning, because repeating the attempt may cost the user something. It is false for an ask.
     warns: bool,
 }
 

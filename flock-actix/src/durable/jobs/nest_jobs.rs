@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use crate::collections::SortedMap;
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::leave::Leave;
-use crate::durable::jobs::limits::granter::Granter;
+use crate::durable::jobs::limits::allocator::SlotAllocator;
 use crate::durable::jobs::slots::{JobKind, Slots};
 use crate::durable::jobs::stored::type_name;
 use crate::error::StartError;
@@ -18,9 +18,9 @@ pub(crate) type JobKinds = SortedMap<&'static str, Vec<JobKind>>;
 pub(crate) struct NestJobs {
     kinds: OnceLock<(JobKinds, Vec<Arc<Slots>>)>,
     pub(crate) leave: Leave,
-    pub(crate) granter: Granter,
-    /// Held during each read of the pauses, so that none overtakes a later one.
-    pub(super) pause_turn: tokio::sync::Mutex<()>,
+    pub(crate) allocator: SlotAllocator,
+    /// Held during each read of the pauses, so that a slow read can't overwrite the result of a later one.
+    pub(super) pause_lock: tokio::sync::Mutex<()>,
 }
 
 impl NestJobs {
@@ -47,7 +47,7 @@ impl NestJobs {
         self.types().iter().find(|slots| slots.kind.type_id == type_id)
     }
 
-    /// Whether enough birds of this queue are awake and wait. Two types may share a queue.
+    /// Whether enough birds from this queue of the store are awake and wait for a slot. Two types may share a queue.
     pub(crate) fn has_enough_of(&self, queue: Queue) -> bool {
         self.types().iter().any(|slots| slots.has_enough_of(queue))
     }
@@ -57,7 +57,7 @@ impl NestJobs {
     }
 }
 
-/// Refuses two types of one name if either has limits, because nests count those by name.
+/// Refuses two types of the same name if either has limits, because nests identify a type's limits by its name.
 pub(crate) fn check_names(kinds: &JobKinds) -> Result<(), StartError> {
     let all = || kinds.values().flatten();
     let has_namesake = |kind: &&JobKind| {

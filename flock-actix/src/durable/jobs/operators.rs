@@ -23,7 +23,7 @@ use crate::durable::jobs::pauses;
 use crate::durable::jobs::stored::{Stage, StoredJob, type_name};
 use crate::durable::jobs::streak::Failures;
 use crate::durable::retry::Remedy;
-use crate::durable::signals::remedies::Order;
+use crate::durable::signals::remedies::RemedyRequest;
 use crate::durable::storage::Storage;
 use crate::store::{Row, Status, StoreError};
 
@@ -36,9 +36,10 @@ pub(crate) struct Figures {
     pub(crate) running: Backlog,
     #[serde(flatten)]
     pub(crate) pending: Pending,
-    /// Since the nest began.
+    /// How many jobs have given up since the nest started.
     pub(crate) given_up: u64,
-    /// The last error that no success has followed, after its time in microseconds since 1970.
+    /// The time and the text of the last error, unless a success has followed. The time is in microseconds since
+    /// 1970.
     pub(crate) last_error: Option<(i64, String)>,
     pub(crate) is_paused: bool,
     #[serde(skip)]
@@ -69,7 +70,7 @@ impl Figures {
     }
 }
 
-/// The attempts that run on this nest, and the jobs that wait in its share of the store.
+/// The attempts that run on this nest, and the waiting jobs in the shards of the store that it searches.
 pub(crate) fn figures(storage: &Storage) -> Types {
     let mut types = Types::new();
     for slots in storage.jobs.types() {
@@ -88,8 +89,8 @@ pub(crate) fn figures(storage: &Storage) -> Types {
             figures.last_error =
                 figures.last_error.take().max(Some((failures.last_at, failures.last_error)));
         }
-        for (applicant, since) in slots.running() {
-            figures.running.add(&applicant.bird, &applicant.key, since, 1);
+        for (request, since) in slots.running() {
+            figures.running.add(&request.bird, &request.key, since, 1);
         }
     }
     for (name, pending) in
@@ -118,7 +119,7 @@ pub(crate) fn paused(storage: &Storage) -> impl Iterator<Item = (&'static str, O
 
 /// The types whose limits this nest grants, each with a nest that ignores them.
 pub(crate) fn ignored_limits(storage: &Storage) -> Vec<(String, NestId)> {
-    storage.jobs.granter.ignored()
+    storage.jobs.allocator.ignored()
 }
 
 pub(crate) async fn set_paused(
@@ -133,13 +134,21 @@ pub(crate) async fn set_paused(
     Ok(())
 }
 
-/// Carries out an order without the bird. Returns how many jobs have changed.
-pub(crate) fn mend(record: &mut Record, order: &Order, status: Status, now: i64) -> usize {
+/// Retries or drops jobs directly in the record of a bird that can't do so itself. Returns how many have changed.
+pub(crate) fn apply_remedy(
+    record: &mut Record,
+    request: &RemedyRequest,
+    status: Status,
+    now: i64,
+) -> usize {
     let is_live = status == Status::Live;
-    let applies = is_live || order.remedy == Remedy::Drop;
+    let applies = is_live || request.remedy == Remedy::Drop;
     let Some(list) = record.jobs.as_mut().filter(|_| applies) else { return 0 };
-    let changed =
-        order.jobs.iter().filter(|key| list.mend(key, order.remedy, now, |_| is_live)).count();
+    let changed = request
+        .jobs
+        .iter()
+        .filter(|key| list.apply_remedy(key, request.remedy, now, |_| is_live))
+        .count();
     record.jobs.take_if(|jobs| jobs.list.is_empty());
     changed
 }

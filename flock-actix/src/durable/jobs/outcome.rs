@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::durable::jobs::attempt::{AttemptError, Next};
+use crate::durable::jobs::attempt::{AfterFailure, AttemptError};
 use crate::durable::jobs::streak::Streak;
 use crate::durable::reminders::schedule::Schedule;
 
@@ -11,7 +11,7 @@ pub(super) enum Outcome {
     Succeeded(Bytes),
     Failed(AttemptError),
     /// The attempt has failed because its bird or the store didn't take what it sent.
-    HeldUp(AttemptError),
+    Blocked(AttemptError),
     /// The job was cancelled, or the nest leaves. The attempt may have asked for a time for the next.
     Interrupted(Option<Schedule>),
     /// The commit wasn't confirmed, so none of the job's code has run.
@@ -19,15 +19,15 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// An attempt that was interrupted or held up says nothing about its provider, and doesn't count.
+    /// An attempt that was interrupted or blocked says nothing about the service that it calls, so it doesn't count.
     pub(super) fn add_to(&self, streak: &Streak, now: i64) {
         match self {
             Self::Succeeded(_) => streak.end(),
-            Self::Failed(AttemptError { why, next: Next::PutOff { after, .. } }) => {
+            Self::Failed(AttemptError { why, next: AfterFailure::PutOff { after, .. } }) => {
                 streak.add(why, Some(*after), now)
             }
             Self::Failed(error) => streak.add(&error.why, None, now),
-            Self::HeldUp(_) | Self::Interrupted(_) | Self::NotBegun => {}
+            Self::Blocked(_) | Self::Interrupted(_) | Self::NotBegun => {}
         }
     }
 }

@@ -48,7 +48,7 @@ impl Jobs {
         Ok(())
     }
 
-    /// Whether earlier turns have left jobs, whose ends make room.
+    /// Whether earlier turns have started jobs. When these end, there is room for a job that is refused now.
     pub(crate) const fn will_gain_room(&self) -> bool {
         self.sealed.is_some()
     }
@@ -87,8 +87,8 @@ impl Jobs {
             .find(|job| job.name.as_str() == name)
     }
 
-    /// See [`JobList::mend`].
-    pub(crate) fn mend(
+    /// See [`JobList::apply_remedy`].
+    pub(crate) fn apply_remedy(
         &mut self,
         key: &str,
         remedy: Remedy,
@@ -96,10 +96,10 @@ impl Jobs {
         is_taken: impl Fn(&StoredJob) -> bool,
     ) -> bool {
         self.all().list.iter().any(|job| job.key == key)
-            && self.edit().mend(key, remedy, now, is_taken)
+            && self.edit().apply_remedy(key, remedy, now, is_taken)
     }
 
-    /// Sets in the queue of which job the row waits, and until when.
+    /// Chooses the job in whose queue the bird's row waits, and the time at which the bird wakes in any case.
     pub(crate) fn queue_for(&mut self, key: Option<String>, until: i64) {
         let jobs = self.edit();
         jobs.queues_for = key;

@@ -19,12 +19,12 @@ use crate::durable::jobs::limits::limit::{Limits, Rate};
 /// A running attempt holds a *slot*. The keys get slots in rotation. Within one key, a nest begins the
 /// oldest job of its awake birds first.
 ///
-/// - One key gets at most three quarters of the slots that the other keys leave. The last eighth of all
-///   slots goes only to keys that have no running attempt, one slot to each. Both rules apply to the slots
-///   of each nest, and to `at_once_in_flock`. For example, a customer with 64 hanging webhooks takes 48 of
-///   64 slots, and a second one takes 8 more. The last 8 are left for other customers.
-/// - After 32 failures in a row, of one key or of the whole type, a slot rests for a second after each
-///   further failure. So in an outage, a job can be shown as waiting for a slot while no attempt runs.
+/// - One key gets at most three quarters of the slots that the other keys leave. The last eighth of all slots goes
+///   only to keys that have no running attempt, one slot to each. Both rules apply to the slots of each nest, and to
+///   `at_once_in_flock`. For example, a customer with 64 hanging webhooks takes 48 of 64 slots, and a second one
+///   takes 8 more. The last 8 are left for other customers.
+/// - After 32 failures in a row, of one key or of the whole type, each further failure blocks its slot for a cooldown
+///   of one second. So in an outage, a job can be shown as waiting for a slot while no attempt runs.
 ///
 /// # When the flock can exceed a limit
 ///
@@ -49,7 +49,7 @@ use crate::durable::jobs::limits::limit::{Limits, Rate};
 pub struct JobPolicy {
     pub(crate) timeout: Duration,
     pub(crate) attempts: u32,
-    /// Otherwise `attempts` limits only those since the job last got further.
+    /// If this is false, `attempts` limits only the attempts since the job's checkpoint last changed.
     pub(crate) counts_all_attempts: bool,
     first_pause: Duration,
     longest_pause: Duration,
@@ -90,8 +90,8 @@ impl JobPolicy {
     /// Sets how many attempts are made at most, whatever progress they make. Without this, a job gives up
     /// after 25 failures without a change of its [checkpoint](crate::jobs::Attempt::checkpoint).
     ///
-    /// An attempt that the end of its nest interrupts doesn't count, unless the job seems to kill its
-    /// process. A job with one attempt has no such excuse, and so never runs twice.
+    /// An attempt that the end of its nest interrupts doesn't count, unless the job seems to kill its process. For a
+    /// job with one attempt, it always counts, so that job never runs twice.
     ///
     /// # Panics
     /// If `count` is 0.

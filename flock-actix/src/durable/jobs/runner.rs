@@ -17,25 +17,25 @@ use std::time::Duration;
 use flock_proto::{BirdName, Event};
 
 use crate::bird::any_actor::AnyActor;
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::alarm::Alarm;
-use crate::durable::deaths::marked::Marked;
+use crate::durable::deaths::marked::MarkedWork;
 use crate::durable::jobs::attempt::Attempt;
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::job::{JobType, Work};
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Delivery;
-use crate::durable::jobs::progress::watchdog::Presence;
-use crate::durable::jobs::slots::rota::Applicant;
+use crate::durable::jobs::progress::watchdog::InstanceGuard;
+use crate::durable::jobs::slots::round_robin::SlotRequest;
 use crate::durable::jobs::slots::waiters::Waiters;
 use crate::durable::jobs::slots::{Slot, Slots};
-use crate::durable::jobs::steps::{self, Moment, Step};
+use crate::durable::jobs::steps::{self, Step, StepContext};
 use crate::durable::jobs::stored::{LOOK_AGAIN_AFTER, Stage, StoredJob, type_name};
-use crate::durable::jobs::supervised::Supervised;
-use crate::durable::life::loaded::Loaded;
+use crate::durable::jobs::supervised::SupervisedAttempt;
+use crate::durable::life::loaded::LoadedInstance;
 use crate::durable::retry::unreadable;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::scope;
@@ -56,14 +56,14 @@ pub(crate) struct JobRunner {
     handlers: &'static Handlers,
     flock: Arc<Flock>,
     waiters: Waiters,
-    /// The jobs whose results are offered once their marks are committed.
-    marked: Vec<Marked<StoredJob>>,
+    /// The jobs whose results are delivered once their crash markers are committed.
+    marked: Vec<MarkedWork<StoredJob>>,
     alarm: Alarm,
-    _presence: Rc<Presence>,
+    _instance_guard: Rc<InstanceGuard>,
 }
 
 /// An attempt whose job this build has read.
-struct Prepared {
+struct PreparedAttempt {
     job_type: JobType,
     work: Work,
     slot: Slot,
@@ -73,16 +73,16 @@ struct Prepared {
 impl JobRunner {
     /// `None` if the bird has no job, and can't start any.
     pub(crate) fn new(
-        loaded: &Loaded,
+        loaded: &LoadedInstance,
         entry: &Arc<BirdEntry>,
         handlers: &'static Handlers,
         flock: &Arc<Flock>,
     ) -> Option<Box<Self>> {
         let attempts = loaded.attempts.clone()?;
-        let rollbacks = loaded.turns.gate().storage().history.rollbacks();
+        let rollbacks = loaded.turns.gate().storage().rollback_detector.rollbacks();
         attempts.on_hatch(loaded.turns.parts().jobs.all(), rollbacks);
         Some(Box::new(Self {
-            _presence: attempts.instance.enter(loaded.turns.gate()),
+            _instance_guard: attempts.instance.enter(loaded.turns.gate()),
             turns: loaded.turns.clone(),
             attempts,
             entry: entry.clone(),
@@ -96,7 +96,8 @@ impl JobRunner {
 
     /// Takes the steps that are due. The bird's task is woken when there may be another.
     ///
-    /// Reports need no commit, so they reach only an instance that `is_trusted`. Returns `false` if some wait for that.
+    /// Reports need no commit, so the store wouldn't stop a superseded instance from handling them. They are
+    /// therefore delivered only if the instance `is_trusted` to have no rival. Returns `false` if some wait for that.
     pub(crate) fn poll(
         &mut self,
         actor: &mut dyn AnyActor,
@@ -105,8 +106,8 @@ impl JobRunner {
         task: &mut Context<'_>,
     ) -> bool {
         self.attempts.forget_committed(self.turns.gate().last_committed());
-        self.waiters.go_on();
-        // An operator may have dropped a job since it was marked.
+        self.waiters.resume();
+        // An operator may have dropped a job since it got its crash marker.
         let has = |key: &str| self.turns.parts().jobs.all().list.iter().any(|job| job.key == key);
         self.marked.retain(|marked| has(&marked.original.key));
         if self.turns.parts().jobs.all().list.is_empty()
@@ -130,12 +131,13 @@ impl JobRunner {
         self.take_steps(actor, in_flight, task);
         // The attempts that have just begun must wake the task, too.
         self.attempts.poll(task);
-        // A bird that has changed too much for one poll learns in the next that it must wait.
+        // If the bird had to yield because its commit has grown too large, poll it again. Only then does it find out
+        // whether it must wait for that commit.
         let is_cut_short = self.turns.machine().must_yield() && !self.turns.machine().is_guarded();
         if is_cut_short || (has_taken && !self.attempts.senders(task).is_empty()) {
             task.waker().wake_by_ref();
         }
-        // A slot that came to this bird would be of no use to anybody until the wait is over.
+        // The actor can't begin an attempt while it waits, so a slot that it got now would be unused until then.
         if actor.is_waiting() {
             self.waiters.clear();
         }
@@ -161,7 +163,7 @@ impl JobRunner {
             }
             let Some((job, step, slot)) = self.next_step(&mut cursor, task) else { return };
             match step {
-                Step::Offer(result) => self.offer(actor, in_flight, job, result),
+                Step::DeliverResult(result) => self.deliver_result(actor, in_flight, job, result),
                 Step::Update(changed) => self.update(*changed),
                 // No attempt begins during a shutdown, which would cut it off. Slots still become free
                 // then, because the birds end one after another.
@@ -173,8 +175,8 @@ impl JobRunner {
         task.waker().wake_by_ref();
     }
 
-    /// Goes round the list from `cursor`, and leaves that at the first job with something to do. If there
-    /// is none, sets the timer, and queues for the slots that are needed.
+    /// Finds the next job with something to do, and sets `cursor` to it. The search begins at `cursor` and wraps
+    /// around. If there is no such job, this sets the timer, and queues for the slots that are needed.
     fn next_step(
         &mut self,
         cursor: &mut usize,
@@ -185,7 +187,7 @@ impl JobRunner {
         let parts = turns.parts();
         let jobs = parts.jobs.all();
         let now = storage.clocks.system_time();
-        self.waiters.begin_round();
+        self.waiters.begin_pass();
         let mut next = i64::MAX;
         let first = jobs.list.len().min(*cursor);
         for at in (first..jobs.list.len()).chain(0..first) {
@@ -194,15 +196,15 @@ impl JobRunner {
             let own = self.attempts.of(job);
             let job_type = self.job_type(job);
             let policy = job_type.map(|(_, job_type)| job_type.policy);
-            let moment = Moment { now, policy, storage };
+            let context = StepContext { now, policy, storage };
             let marked = self.marked.iter().find(|marked| marked.original.key == job.key);
             let step = match (marked, &job.stage) {
                 (Some(marked), _) if !marked.is_committed(turns.gate()) => Err(i64::MAX),
-                (Some(_), Stage::Ended { result, .. }) => Ok(Step::Offer(result.clone())),
-                _ => moment.step(job, own),
+                (Some(_), Stage::Ended { result, .. }) => Ok(Step::DeliverResult(result.clone())),
+                _ => context.step(job, own),
             };
             let step = match step {
-                Ok(Step::Begin) if !self.may_begin(job) => moment.behind_move(job),
+                Ok(Step::Begin) if !self.may_begin(job) => context.wait_for_move(job),
                 step => step,
             };
             match step {
@@ -223,7 +225,7 @@ impl JobRunner {
                         && let Some(slot) = self.waiters.take(
                             slots,
                             job.key_or(bird),
-                            || applicant(bird, job, row_has_time()),
+                            || slot_request(bird, job, row_has_time()),
                             task,
                         )
                     {
@@ -236,7 +238,7 @@ impl JobRunner {
                 Ok(step) => return Some((job.clone(), step, None)),
             }
         }
-        self.waiters.end_round();
+        self.waiters.end_pass();
         drop(parts);
         self.choose_queue(now);
         if next < i64::MAX && self.alarm.poll(next, &turns, task) {
@@ -245,7 +247,8 @@ impl JobRunner {
         None
     }
 
-    /// Decides where the row waits if its jobs lack the slots of several types or keys.
+    /// Chooses the queue of the store in which the bird's row waits, if its jobs need the slots of several types or
+    /// keys.
     fn choose_queue(&self, now: i64) {
         let parts = self.turns.parts();
         let jobs = parts.jobs.all();
@@ -290,12 +293,12 @@ impl JobRunner {
     fn begin(&self, job: StoredJob, slot: Option<Slot>) {
         let storage = self.storage();
         let now = self.storage().clocks.system_time();
-        if let Some(later) = steps::behind_probation(&job, now, &storage.deaths) {
+        if let Some(later) = steps::postponed_for_isolation(&job, now, &storage.deaths) {
             self.turns.change(|parts, _| parts.jobs.replace(later));
             self.turns.end(End::Keep);
             return;
         }
-        let Prepared { job_type, work, slot, channel } = match self.prepare(&job, slot) {
+        let PreparedAttempt { job_type, work, slot, channel } = match self.prepare(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
         };
@@ -319,15 +322,15 @@ impl JobRunner {
         let was_cut_off = std::mem::take(&mut job.cuts.is_uncounted);
         slot.of.counts.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.number());
-        let attempt = Supervised {
+        let attempt = SupervisedAttempt {
             work,
             slot,
-            applicant: applicant(&self.entry.name, &job, true),
+            request: slot_request(&self.entry.name, &job, true),
             channel,
             bird: self.attempts.instance.clone(),
             span,
             policy: job_type.policy,
-            is_last: job.is_spent(&job_type.policy),
+            is_last: job.is_out_of_attempts(&job_type.policy),
             identity: CutOffAttempt {
                 bird: self.entry.name.clone(),
                 job: job.name.as_str().into(),
@@ -348,9 +351,9 @@ impl JobRunner {
         self.turns.end(End::Keep);
     }
 
-    fn prepare(&self, job: &StoredJob, slot: Option<Slot>) -> Result<Prepared, String> {
+    fn prepare(&self, job: &StoredJob, slot: Option<Slot>) -> Result<PreparedAttempt, String> {
         let ((_, job_type), slot) = self.job_type(job).zip(slot).ok_or_else(|| no_method(job))?;
-        let is_heard = self.handlers.for_progress_of(job_type.type_id).is_some();
+        let has_report_handler = self.handlers.for_progress_of(job_type.type_id).is_some();
         let decoder = self.decoder();
         if let Some(bytes) = &job.checkpoint {
             job_type.checkpoint.try_read(&decoder, bytes).transpose()?;
@@ -360,20 +363,20 @@ impl JobRunner {
             self.entry.name.clone(),
             Flock::clone(&self.flock),
             decoder,
-            is_heard,
+            has_report_handler,
         );
         let channel = attempt.channel.clone();
         let is_old = attempt.may_outlive_keys();
         let work = (job_type.prepare)(&job.input, attempt)
             .map_err(|why| unreadable("the job", &job.message, &why))?;
         let work = if is_old { Box::pin(scope::in_old_job(work)) } else { work };
-        Ok(Prepared { job_type, work, slot, channel })
+        Ok(PreparedAttempt { job_type, work, slot, channel })
     }
 
     /// Drops the attempt at a job that is cancelled or restarted, once that is committed.
     fn interrupt(&self, key: &str) {
         if let Some(stop) = self.attempts.take_stop(key) {
-            // Otherwise the next instance, which may find the job uncancelled, decides.
+            // If the commit fails, the attempt goes on, because the next instance may find the job uncancelled.
             self.turns
                 .hold(0, Box::new(move |committed| _ = committed.map(|()| stop.notify_one())));
         }
@@ -404,10 +407,10 @@ impl JobRunner {
     }
 }
 
-fn applicant(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> Applicant {
+fn slot_request(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> SlotRequest {
     let (queue, with_time) = job.queues();
     let queues = [Some(queue), with_time.filter(|_| row_has_time)];
-    Applicant {
+    SlotRequest {
         bird: bird.clone(),
         key: job.key_or(bird).into(),
         started_at: job.started_at,
@@ -415,7 +418,7 @@ fn applicant(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> Applicant 
     }
 }
 
-fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static Accepted> {
+fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static AcceptedMessage> {
     handlers.all().find(|handler| handler.job.is_some() && handler.name == job.message)
 }
 

@@ -1,8 +1,8 @@
 //! The slots of one type of job on a nest. An attempt runs only while it holds one.
 //!
-//! - `rota`: decides who gets the next slot. `waiters`: one bird's places in it.
+//! - `round_robin`: decides who gets the next slot. `waiters`: one bird's requests for slots.
 
-pub(crate) mod rota;
+pub(crate) mod round_robin;
 pub(super) mod waiters;
 
 use std::any::TypeId;
@@ -19,16 +19,16 @@ use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::limits::journal::Journal;
 use crate::durable::jobs::limits::limit::Limits;
 use crate::durable::jobs::limits::wire::Share;
-use crate::durable::jobs::slots::rota::{Applicant, Key, Rota, Ticket};
+use crate::durable::jobs::slots::round_robin::{Key, RoundRobin, SlotRequest, Ticket};
 use crate::durable::jobs::stored::type_name;
 use crate::durable::jobs::streak::Streak;
 use crate::runtime::{lock, tasks};
 
-/// How long a slot rests after many failures.
-const REST: Duration = Duration::from_secs(1);
+/// How long a slot stays blocked after a failure, once many attempts in a row have failed.
+const COOLDOWN: Duration = Duration::from_secs(1);
 
-/// How long a slot waits for a bird that waits for its store. A locked row would otherwise keep the slots
-/// of its bird from all others.
+/// How long a bird keeps a slot, or its request for one, while it waits for its store. Without this limit, a bird
+/// whose row is locked would keep slots from all other birds.
 pub(super) const SLOT_WAITS_FOR: Duration = Duration::from_millis(500);
 
 /// A type of job that a species can start.
@@ -46,16 +46,16 @@ pub(crate) struct JobKind {
 pub(crate) struct Slots {
     pub(crate) name: &'static str,
     pub(crate) kind: JobKind,
-    rota: Mutex<Rota>,
+    round_robin: Mutex<RoundRobin>,
     pub(crate) journal: Option<Arc<Journal>>,
-    /// The keys that an attempt has put off, until the other nests are told.
+    /// The keys that an attempt has put off, and until when. They stay here until the other nests are told.
     announcements: Mutex<Vec<(Key, i64)>>,
-    /// Wakes the task that talks to the other nests.
-    pub(super) news: Notify,
-    /// Set from the granter's request for a report until that is sent.
+    /// Wakes this type's task in `limits/reporter`.
+    pub(super) notify: Notify,
+    /// Set from the allocator's request for a report until that is sent.
     pub(super) must_report: AtomicBool,
-    /// Set while that task waits for an answer.
-    pub(super) is_talking: AtomicBool,
+    /// Set while that task is sending messages to other nests, or waits for their answers.
+    pub(super) is_reporting: AtomicBool,
     pub(super) counts: Counts,
 }
 
@@ -66,12 +66,12 @@ pub(crate) struct Counts {
     pub(crate) failed: AtomicU64,
     pub(crate) put_off: AtomicU64,
     pub(crate) given_up: AtomicU64,
-    /// Counted where the job goes on, because nobody reads the metrics of a nest that has ended.
+    /// The nest of the next attempt counts this, because nobody reads the metrics of a nest that has ended.
     pub(crate) cut_off: AtomicU64,
     pub(crate) streak: Streak,
 }
 
-/// A place in the rota. Once it [is granted](Self::is_granted), it lets one attempt run until it is dropped.
+/// A request for a slot. Once it [is granted](Self::is_granted), it lets one attempt run until it is dropped.
 pub(crate) struct Slot {
     pub(crate) of: Arc<Slots>,
     pub(super) key: Key,
@@ -83,114 +83,118 @@ impl Slots {
         Self {
             name: type_name(kind.message),
             kind,
-            rota: Rota::new(kind.at_once, kind.limits).into(),
+            round_robin: RoundRobin::new(kind.at_once, kind.limits).into(),
             journal: Journal::new(type_name(kind.message), kind.limits),
             announcements: Mutex::default(),
-            news: Notify::new(),
+            notify: Notify::new(),
             must_report: AtomicBool::new(false),
-            is_talking: AtomicBool::new(false),
+            is_reporting: AtomicBool::new(false),
             counts: Counts::default(),
         }
     }
 
-    fn enter(self: &Arc<Self>, applicant: Applicant, waker: &Waker) -> Slot {
-        let key = applicant.key.clone();
-        Slot { of: self.clone(), key, ticket: self.change(|rota| rota.enter(applicant, waker)) }
+    fn enter(self: &Arc<Self>, request: SlotRequest, waker: &Waker) -> Slot {
+        let key = request.key.clone();
+        Slot {
+            of: self.clone(),
+            key,
+            ticket: self.change(|round_robin| round_robin.enter(request, waker)),
+        }
     }
 
-    pub(super) async fn take(self: &Arc<Self>, applicant: Applicant) -> Slot {
-        let slot = self.enter(applicant, Waker::noop());
+    pub(super) async fn take(self: &Arc<Self>, request: SlotRequest) -> Slot {
+        let slot = self.enter(request, Waker::noop());
         poll_fn(|task| if slot.is_granted(task.waker()) { Poll::Ready(()) } else { Poll::Pending })
             .await;
         slot
     }
 
-    /// No job of this key begins before this time. Returns whether that is news.
+    /// No job of this key begins before this time. Returns whether that is later than the key's previous time.
     pub(super) fn put_off(&self, key: &Key, until: i64) -> bool {
-        let is_news = self.change(|rota| rota.put_off(key, until));
-        self.news.notify_one();
-        is_news
+        let is_extended = self.change(|round_robin| round_robin.put_off(key, until));
+        self.notify.notify_one();
+        is_extended
     }
 
     pub(super) fn take_announcements(&self) -> Vec<(Key, i64)> {
         std::mem::take(&mut lock(&self.announcements))
     }
 
-    /// See [`Rota::pass_time`].
+    /// See [`RoundRobin::pass_time`].
     pub(crate) fn pass_time(&self, now: i64) -> Option<i64> {
-        self.change(|rota| rota.pass_time(now))
+        self.change(|round_robin| round_robin.pass_time(now))
     }
 
     pub(super) fn set_paused(&self, is_paused: bool) {
-        self.change(|rota| rota.set_paused(is_paused));
+        self.change(|round_robin| round_robin.set_paused(is_paused));
     }
 
     pub(super) fn grant(&self, keys: &[Key]) {
-        self.change(|rota| rota.grant(keys));
+        self.change(|round_robin| round_robin.grant(keys));
     }
 
-    /// See [`Rota::take_shares`].
+    /// See [`RoundRobin::take_shares`].
     pub(super) fn take_shares(&self, wants_all: bool) -> Vec<(Key, Share)> {
-        lock(&self.rota).take_shares(wants_all)
+        lock(&self.round_robin).take_shares(wants_all)
     }
 
     pub(super) fn has_changes(&self) -> bool {
-        lock(&self.rota).has_changes()
+        lock(&self.round_robin).has_changes()
     }
 
     pub(crate) fn wants_more(&self) -> bool {
-        lock(&self.rota).wants_more()
+        lock(&self.round_robin).wants_more()
     }
 
     pub(super) fn has_enough_of(&self, queue: Queue) -> bool {
-        // Without a key of its own, each bird is one.
-        lock(&self.rota).has_enough_of(queue, queue == Queue::of_type(self.kind.message))
+        // Jobs without a `limit_key` wait in the type's own queue. Each of their birds is a key, so it has many.
+        lock(&self.round_robin).has_enough_of(queue, queue == Queue::of_type(self.kind.message))
     }
 
     pub(crate) fn is_paused(&self) -> bool {
-        lock(&self.rota).is_paused()
+        lock(&self.round_robin).is_paused()
     }
 
-    /// See [`Rota::lags`].
+    /// See [`RoundRobin::lags`].
     pub(crate) fn lags(&self, now: i64) -> bool {
-        lock(&self.rota).lags(now)
+        lock(&self.round_robin).lags(now)
     }
 
     /// How many birds wait here while they are awake.
     pub(crate) fn waiting(&self) -> usize {
-        lock(&self.rota).waiting()
+        lock(&self.round_robin).waiting()
     }
 
     /// Each attempt that runs, with the time at which it began.
-    pub(super) fn running(&self) -> Vec<(Applicant, i64)> {
-        lock(&self.rota).running().map(|(applicant, since)| (applicant.clone(), since)).collect()
+    pub(super) fn running(&self) -> Vec<(SlotRequest, i64)> {
+        lock(&self.round_robin).running().map(|(request, since)| (request.clone(), since)).collect()
     }
 
     #[cfg(feature = "testing")]
     pub(crate) fn has_waiter(&self, key: &str, bird: &flock_proto::BirdName) -> bool {
-        lock(&self.rota).has_waiter(key, bird)
+        lock(&self.round_robin).has_waiter(key, bird)
     }
 
     /// Whether no waiter gets a slot unless an attempt ends, or the test's time passes.
     #[cfg(feature = "testing")]
     pub(crate) fn is_settled(&self) -> bool {
         use std::sync::atomic::Ordering::SeqCst;
-        let is_busy = || self.must_report.load(SeqCst) || self.is_talking.load(SeqCst);
+        let is_busy = || self.must_report.load(SeqCst) || self.is_reporting.load(SeqCst);
         !self.has_changes()
             && lock(&self.announcements).is_empty()
-            && !lock(&self.rota).has_resting_slot()
+            && !lock(&self.round_robin).has_slot_in_cooldown()
             && !is_busy()
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut Rota) -> R) -> R {
-        let mut rota = lock(&self.rota);
-        let result = change(&mut rota);
-        let wakers = std::mem::take(&mut rota.wakers);
-        let has_changes = rota.has_changes();
-        drop(rota);
+    fn change<R>(&self, change: impl FnOnce(&mut RoundRobin) -> R) -> R {
+        let mut round_robin = lock(&self.round_robin);
+        let result = change(&mut round_robin);
+        let wakers = std::mem::take(&mut round_robin.wakers);
+        let has_changes = round_robin.has_changes();
+        drop(round_robin);
         wakers.into_iter().for_each(Waker::wake);
         if has_changes {
-            self.news.notify_one();
+            self.notify.notify_one();
         }
         result
     }
@@ -198,29 +202,29 @@ impl Slots {
 
 impl Slot {
     fn is_granted(&self, waker: &Waker) -> bool {
-        lock(&self.of.rota).poll(self.ticket, &self.key, waker)
+        lock(&self.of.round_robin).poll(self.ticket, &self.key, waker)
     }
 
     /// Call this just before the job's code runs.
     pub(super) fn begin(&self, now: i64) {
         self.of.journal.iter().for_each(|journal| journal.note_start(&self.key, now));
-        self.of.change(|rota| rota.begin(self.ticket, now));
+        self.of.change(|round_robin| round_robin.begin(self.ticket, now));
     }
 
     /// No job of this slot's key begins before this time, on any nest.
     pub(super) fn put_key_off(&self, until: i64) {
         if self.of.put_off(&self.key, until) {
             lock(&self.of.announcements).push((self.key.clone(), until));
-            self.of.news.notify_one();
+            self.of.notify.notify_one();
         }
     }
 
-    /// Frees the slot of an attempt that has come to its end. `may_pass` says whether it has failed with
-    /// an error that may pass.
+    /// Frees the slot of an attempt that has ended, after a cooldown if many have failed. `may_pass` says whether the
+    /// attempt has failed with a transient error.
     pub(super) fn free(self, may_pass: bool) {
-        if lock(&self.of.rota).must_rest(self.ticket, &self.key, may_pass) {
+        if lock(&self.of.round_robin).needs_cooldown(self.ticket, &self.key, may_pass) {
             tasks::spawn(async move {
-                sleep(REST).await;
+                sleep(COOLDOWN).await;
                 drop(self);
             });
         }
@@ -229,6 +233,6 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.of.change(|rota| rota.leave(self.ticket, &self.key));
+        self.of.change(|round_robin| round_robin.leave(self.ticket, &self.key));
     }
 }

@@ -6,10 +6,10 @@ use flock_proto::reminder_backoff;
 
 use crate::delivery::field_rules::Decoder;
 use crate::durable::deaths::Deaths;
-use crate::durable::format::spellings::Cause;
+use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::micros;
-use crate::durable::jobs::attempt::{AttemptError, Next};
-use crate::durable::jobs::attempts::Own;
+use crate::durable::jobs::attempt::{AfterFailure, AttemptError};
+use crate::durable::jobs::attempts::LocalAttempt;
 use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
@@ -22,13 +22,13 @@ use crate::runtime::panics::caught;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(600);
 
-/// A job that is put off for no time must not keep its nest busy.
+/// The lower bound keeps a job that asks for no pause from running in a busy loop.
 const SHORTEST_PUT_OFF: Duration = Duration::from_millis(100);
 
 /// A pause beyond this is probably a Unix time that was taken for a duration.
 const LONGEST_LIKELY_PAUSE: Duration = Duration::from_hours(366 * 24);
 
-/// After this many microseconds, a job that waits for its bird's move says so in the record.
+/// After a job has waited this many microseconds for its bird's move, its record says so, and health can show it.
 const NOTE_MOVE_AFTER: i64 = 5_000_000;
 
 const NOT_TAKEN: &str = "the method that takes its result has failed";
@@ -36,7 +36,7 @@ const INTERRUPTED: &str = "its attempt was interrupted";
 
 pub(super) enum Step {
     /// Passes this result to the bird.
-    Offer(JobResult),
+    DeliverResult(JobResult),
     /// Stores this in place of the job.
     Update(Box<StoredJob>),
     /// Begins an attempt, if there is a slot.
@@ -46,57 +46,61 @@ pub(super) enum Step {
 }
 
 /// What a step depends on, apart from the job.
-pub(super) struct Moment<'a> {
+pub(super) struct StepContext<'a> {
     pub(super) now: i64,
     /// `None` if this build doesn't know the job's type.
     pub(super) policy: Option<JobPolicy>,
     pub(super) storage: &'a Storage,
 }
 
-impl Moment<'_> {
+impl StepContext<'_> {
     /// Returns the job's next step, or else the time until which it has none. `own` is this nest's attempt
     /// at the job, if it has one.
-    pub(super) fn step(&self, job: &StoredJob, own: Option<Own>) -> Result<Step, i64> {
+    pub(super) fn step(&self, job: &StoredJob, own: Option<LocalAttempt>) -> Result<Step, i64> {
         match (&job.stage, own) {
             (Stage::Ended { until, .. }, _) if *until > self.now => Err(*until),
             (Stage::Ended { result, failures, .. }, _)
-                if job.is_marked()
-                    && let Err(until) = self.storage.deaths.probations.admit_other(self.now) =>
+                if job.has_crash_marker()
+                    && let Err(until) = self.storage.deaths.isolation.admit_other(self.now) =>
             {
                 let stage = Stage::Ended { result: result.clone(), failures: *failures, until };
                 Ok(Step::Update(StoredJob { stage, ..job.clone() }.into()))
             }
-            (Stage::Ended { result, .. }, _) => Ok(Step::Offer(result.clone())),
-            (_, Some(Own::Running { may_stop: true }))
+            (Stage::Ended { result, .. }, _) => Ok(Step::DeliverResult(result.clone())),
+            (_, Some(LocalAttempt::Running { may_stop: true }))
                 if job.ends_as.is_some() || job.is_restarting =>
             {
                 Ok(Step::Interrupt)
             }
-            (Stage::Running { since, .. }, Some(Own::Running { .. })) if job.cuts.on_probation => {
-                match since.saturating_add(job.cuts.probation()) {
+            (Stage::Running { since, .. }, Some(LocalAttempt::Running { .. }))
+                if job.cuts.on_probation =>
+            {
+                match since.saturating_add(job.cuts.isolation_time()) {
                     end if end > self.now => Err(end),
-                    _ => Ok(Step::Update(off_probation(job).into())),
+                    _ => Ok(Step::Update(without_isolation(job).into())),
                 }
             }
-            (_, Some(Own::Running { .. })) => Err(i64::MAX),
-            (_, Some(Own::Finished(outcome))) => {
+            (_, Some(LocalAttempt::Running { .. })) => Err(i64::MAX),
+            (_, Some(LocalAttempt::Finished(outcome))) => {
                 if job.cuts.on_probation {
-                    self.storage.deaths.probations.end_early(self.now);
+                    self.storage.deaths.isolation.end_early(self.now);
                 }
-                Ok(self.after_attempt(&self.credited(off_probation(job)), outcome))
+                Ok(self.after_attempt(&self.with_progress_noted(without_isolation(job)), outcome))
             }
             (Stage::Running { nest, .. }, None) => {
-                Ok(self.after_death(&self.credited(job.clone()), nest))
+                Ok(self.after_death(&self.with_progress_noted(job.clone()), nest))
             }
-            _ if let Some(failure) = self.reason_to_end(job) => Ok(Step::Offer(Err(failure))),
+            _ if let Some(failure) = self.reason_to_end(job) => {
+                Ok(Step::DeliverResult(Err(failure)))
+            }
             (Stage::Parked, None) => Err(i64::MAX),
             (Stage::Pausing { until }, None) if *until > self.now => Err(*until),
             (Stage::Pausing { .. } | Stage::Ready { .. }, None) => Ok(Step::Begin),
         }
     }
 
-    /// The job with credit for the progress of the attempt that has ended.
-    fn credited(&self, mut job: StoredJob) -> StoredJob {
+    /// The job with its retry budget reset, if the attempt that has ended has changed the checkpoint.
+    fn with_progress_noted(&self, mut job: StoredJob) -> StoredJob {
         let counted = job.cuts.counted(job.attempts, &self.policy.unwrap_or_default());
         job.patience.note_end(job.checkpoint.as_deref(), counted);
         job
@@ -105,12 +109,12 @@ impl Moment<'_> {
     fn after_attempt(&self, job: &StoredJob, outcome: Outcome) -> Step {
         let ready = || StoredJob { stage: Stage::Ready { since: self.now }, ..job.clone() };
         match outcome {
-            Outcome::Succeeded(output) => Step::Offer(Ok(output)),
+            Outcome::Succeeded(output) => Step::DeliverResult(Ok(output)),
             Outcome::Failed(error) => self.after_error(job, error),
-            Outcome::HeldUp(error) => {
+            Outcome::Blocked(error) => {
                 let mut job = job.clone();
-                if job.patience.note_hold_up() {
-                    job.cuts = job.cuts.with_excuse();
+                if job.patience.note_blocked_attempt() {
+                    job.cuts = job.cuts.with_exemption();
                 }
                 self.after_error(&job, error)
             }
@@ -123,15 +127,15 @@ impl Moment<'_> {
                 });
                 let mut again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
                 again.cuts.is_uncounted = !job.is_restarting;
-                let cut =
+                let interrupted =
                     StoredJob { error: Some(Cause::Error(INTERRUPTED.into())), ..again.clone() };
-                self.reason_to_end(&cut)
-                    .map_or(Step::Update(again.into()), |failure| Step::Offer(Err(failure)))
+                self.reason_to_end(&interrupted)
+                    .map_or(Step::Update(again.into()), |failure| Step::DeliverResult(Err(failure)))
             }
         }
     }
 
-    /// The record names an attempt that this nest doesn't know.
+    /// The record names a running attempt that this nest doesn't know, so its nest or instance must have ended.
     fn after_death(&self, job: &StoredJob, nest: &str) -> Step {
         let why = format!("{INTERRUPTED} on the nest {nest}");
         let mut job = StoredJob {
@@ -140,7 +144,7 @@ impl Moment<'_> {
             ..job.clone()
         };
         if let Some(failure) = self.reason_to_end(&job) {
-            return Step::Offer(Err(failure));
+            return Step::DeliverResult(Err(failure));
         }
         let earliest = self.end_of_pause(&job);
         let until = job.cuts.plan(earliest, self.now, &self.storage.deaths);
@@ -149,12 +153,12 @@ impl Moment<'_> {
 
     fn end_of_pause(&self, job: &StoredJob) -> i64 {
         let policy = self.policy.unwrap_or_default();
-        let pause = policy.pause(job.attempts_in_vain(&policy), self.storage.random());
+        let pause = policy.pause(job.attempts_without_progress(&policy), self.storage.random());
         self.now.saturating_add(micros(pause))
     }
 
-    /// The next step of a job that could begin, if its bird weren't about to move.
-    pub(super) fn behind_move(&self, job: &StoredJob) -> Result<Step, i64> {
+    /// The next step of a job that could begin, if its bird weren't about to move or its nest to leave.
+    pub(super) fn wait_for_move(&self, job: &StoredJob) -> Result<Step, i64> {
         let Stage::Ready { since } = job.stage else {
             let ready = StoredJob { stage: Stage::Ready { since: self.now }, ..job.clone() };
             return Ok(Step::Update(ready.into()));
@@ -166,15 +170,15 @@ impl Moment<'_> {
         }
     }
 
-    /// The job with its result and a mark, if the method for that result may have killed a nest.
+    /// The job with its result and a crash marker. `None` unless the method for that result may have killed a nest.
     pub(super) fn marked(&self, job: &StoredJob, result: &JobResult) -> Option<StoredJob> {
         let deaths = &self.storage.deaths;
         let due = match job.stage {
             Stage::Ended { until, .. } => until,
             _ => job.started_at,
         };
-        (job.is_marked() || deaths.suspects(due)).then(|| {
-            let failures = failed_offers(job).saturating_add(1);
+        (job.has_crash_marker() || deaths.suspects(due)).then(|| {
+            let failures = failed_deliveries(job).saturating_add(1);
             let until = deaths.end_of_pause(failures);
             let stage = Stage::Ended { result: result.clone(), failures, until };
             StoredJob { error: Some(Cause::Mark), failed_at: self.now, stage, ..job.clone() }
@@ -183,27 +187,27 @@ impl Moment<'_> {
 
     fn after_error(&self, job: &StoredJob, AttemptError { why, next }: AttemptError) -> Step {
         let give_up = |why, may_have_run| {
-            Step::Offer(Err(JobFailure { kind: FailureKind::Permanent, why, may_have_run }))
+            Step::DeliverResult(Err(JobFailure { kind: FailureKind::Permanent, why, may_have_run }))
         };
         let stage = match next {
-            Next::GiveUp { may_have_run } => return give_up(why, may_have_run),
-            Next::TooOld if job.never_gives_up => Stage::Parked,
-            Next::TooOld => return give_up(why, true),
-            Next::OtherBuild => {
+            AfterFailure::GiveUp { may_have_run } => return give_up(why, may_have_run),
+            AfterFailure::TooOld if job.never_gives_up => Stage::Parked,
+            AfterFailure::TooOld => return give_up(why, true),
+            AfterFailure::OtherBuild => {
                 let job = StoredJob { attempts: job.attempts.saturating_sub(1), ..job.clone() };
                 return Step::Update(not_runnable(&job, why, self.now).into());
             }
-            Next::PutOff { after, .. } => return self.put_off(job, why, after),
-            Next::Retry(Some(time)) => {
+            AfterFailure::PutOff { after, .. } => return self.put_off(job, why, after),
+            AfterFailure::Retry(Some(time)) => {
                 let until = time.first_time(self.now);
                 warn_of_long_pause(job, until.saturating_sub(self.now));
                 Stage::Pausing { until }
             }
-            Next::Retry(None) => Stage::Pausing { until: self.end_of_pause(job) },
+            AfterFailure::Retry(None) => Stage::Pausing { until: self.end_of_pause(job) },
         };
         let job = failed(job, why, stage, self.now);
         self.reason_to_end(&job)
-            .map_or(Step::Update(job.into()), |failure| Step::Offer(Err(failure)))
+            .map_or(Step::Update(job.into()), |failure| Step::DeliverResult(Err(failure)))
     }
 
     /// The attempt has had no effect, so the job goes on as if it hadn't begun.
@@ -213,7 +217,7 @@ impl Moment<'_> {
         let longest = self.policy.unwrap_or_default().put_off_for;
         if job.patience.put_off_for.saturating_add(asked) > micros(longest) {
             let why = format!("it can't be put off for more than {longest:?} in all: {why}");
-            return Step::Offer(Err(JobFailure {
+            return Step::DeliverResult(Err(JobFailure {
                 kind: FailureKind::OutOfAttempts,
                 why: shortened(why),
                 may_have_run: job.may_have_run(),
@@ -234,8 +238,8 @@ impl Moment<'_> {
 
     /// Why a job without a running attempt gets no further one, if that is so.
     fn reason_to_end(&self, job: &StoredJob) -> Option<JobFailure> {
-        let is_spent = self.policy.is_some_and(|policy| job.is_spent(&policy));
-        let kind = job.ends_as.or(is_spent.then_some(FailureKind::OutOfAttempts))?;
+        let is_out_of_attempts = self.policy.is_some_and(|policy| job.is_out_of_attempts(&policy));
+        let kind = job.ends_as.or(is_out_of_attempts.then_some(FailureKind::OutOfAttempts))?;
         let why = match kind {
             FailureKind::Cancelled => "the bird has cancelled it",
             FailureKind::Dropped => "an operator has dropped it",
@@ -245,9 +249,14 @@ impl Moment<'_> {
     }
 }
 
-/// The job as it waits for a later probation, if another suspect runs. Otherwise its own begins.
-pub(super) fn behind_probation(job: &StoredJob, now: i64, deaths: &Deaths) -> Option<StoredJob> {
-    let begin = || deaths.probations.begin(job.cuts.probation(), now);
+/// Begins the job's time of isolation, if it needs one, and returns `None`. If other suspected work runs now, returns
+/// the job with a pause until a later time of isolation instead.
+pub(super) fn postponed_for_isolation(
+    job: &StoredJob,
+    now: i64,
+    deaths: &Deaths,
+) -> Option<StoredJob> {
+    let begin = || deaths.isolation.begin(job.cuts.isolation_time(), now);
     let free_at = job.cuts.on_probation.then(begin)?.err()?;
     let mut job = job.clone();
     job.stage = Stage::Pausing { until: job.cuts.reserve(free_at, now, deaths) };
@@ -276,7 +285,8 @@ pub(super) fn lacking_slot(job: &StoredJob, now: i64) -> Option<StoredJob> {
     Some(StoredJob { stage: Stage::Ready { since }, waits_for_move: false, ..job.clone() })
 }
 
-/// The job, after this build has failed to read it. It pauses for as long as it has existed.
+/// The job, after this build has failed to read it. The pause equals the job's age, within bounds, so it doubles each
+/// time without a counter.
 pub(super) fn not_runnable(job: &StoredJob, why: String, now: i64) -> StoredJob {
     let pause = now.saturating_sub(job.started_at).clamp(micros(FIRST_PAUSE), micros(LAST_PAUSE));
     let stage = Stage::Pausing { until: now.saturating_add(pause) };
@@ -285,16 +295,16 @@ pub(super) fn not_runnable(job: &StoredJob, why: String, now: i64) -> StoredJob 
 
 /// The job, after the bird's method has failed to take its result.
 pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64) -> StoredJob {
-    let failures = failed_offers(job).saturating_add(1);
+    let failures = failed_deliveries(job).saturating_add(1);
     let until = now.saturating_add(micros(reminder_backoff(failures)));
     let why = format!("{NOT_TAKEN}: {why}");
     failed(job, why, Stage::Ended { result, failures, until }, now)
 }
 
-/// The job with its result, but without the mark that `original` has got. The result is due at once.
+/// The job with its result, but without the crash marker that was added to `original`. The result is due at once.
 pub(super) fn unmarked(job: &StoredJob, original: StoredJob, now: i64) -> Option<StoredJob> {
     let Stage::Ended { result, .. } = job.stage.clone() else { return None };
-    let failures = failed_offers(&original);
+    let failures = failed_deliveries(&original);
     Some(StoredJob {
         stage: Stage::Ended { result, failures, until: now },
         error: original.error.filter(|_| failures > 0),
@@ -303,14 +313,14 @@ pub(super) fn unmarked(job: &StoredJob, original: StoredJob, now: i64) -> Option
     })
 }
 
-const fn failed_offers(job: &StoredJob) -> u32 {
+const fn failed_deliveries(job: &StoredJob) -> u32 {
     match job.stage {
         Stage::Ended { failures, .. } => failures,
         _ => 0,
     }
 }
 
-fn off_probation(job: &StoredJob) -> StoredJob {
+fn without_isolation(job: &StoredJob) -> StoredJob {
     let mut job = job.clone();
     job.cuts.on_probation = false;
     job

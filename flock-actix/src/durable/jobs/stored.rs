@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Format};
-use crate::durable::format::spellings::{self, CENTURY, Cause, parked_until};
+use crate::durable::format::sentinels::{self, CENTURY, Cause, parked_until};
 use crate::durable::format::wake_at::{Queue, WakeAt};
-use crate::durable::jobs::cuts::Cuts;
-use crate::durable::jobs::patience::Patience;
+use crate::durable::jobs::interruptions::Interruptions;
 use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::retry_budget::RetryBudget;
 use crate::durable::retry::Remedy;
 use crate::error::amounts::check_size;
 use crate::store::Status;
@@ -35,8 +35,8 @@ pub(crate) const LOOK_AGAIN_AFTER: i64 = 300_000_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JobList {
     pub(crate) list: Vec<StoredJob>,
-    /// When a bird whose jobs wait for slots of several types wakes in any case. Its row is in the queue
-    /// of one job's type, so a free slot of another type wouldn't wake it.
+    /// If the bird's jobs wait for slots of several types, it wakes at this time in any case. Its row is in the queue
+    /// of only one job's type, so a free slot of another type wouldn't wake it.
     pub(crate) look_again: i64,
     /// The key of that job, if it isn't the oldest that waits. An older build drops this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,25 +60,27 @@ pub(crate) struct StoredJob {
     pub(crate) trace: Option<Bytes>,
     /// How many attempts may have begun.
     pub(crate) attempts: u32,
-    /// Why the last attempt, or the last offer of the result, has failed.
-    #[serde(serialize_with = "spellings::write_job_error")]
-    #[serde(default, deserialize_with = "spellings::read_job_error")]
+    /// Why the last attempt, or the last delivery of the result, has failed.
+    #[serde(serialize_with = "sentinels::write_job_error")]
+    #[serde(default, deserialize_with = "sentinels::read_job_error")]
     pub(crate) error: Option<Cause>,
     /// The time of that error, or 0.
     pub(crate) failed_at: i64,
     /// Set once the job must end without a further attempt.
     pub(crate) ends_as: Option<FailureKind>,
     pub(crate) stage: Stage,
-    #[serde(default, skip_serializing_if = "Cuts::is_empty")]
-    pub(crate) cuts: Cuts,
+    /// The attempts that a death or a leave has cut off.
+    #[serde(default, skip_serializing_if = "Interruptions::is_empty")]
+    pub(crate) cuts: Interruptions,
     /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. Health shows
     /// that. An older build drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits_for_move: bool,
-    /// An older build drops this and all that follows, too.
+    /// What `Job::limit_key` has returned. An older build drops this field, and all that follow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) limit_key: Option<String>,
-    /// Whether the row waits in the queue of that key. An older nest would keep waking it there.
+    /// Whether the row waits in the queue of that key. It doesn't if an older nest used the store when the job was
+    /// started, because that nest would keep waking the bird there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_own_queue: bool,
     /// How many attempts were put off. They aren't in `attempts`.
@@ -89,14 +91,14 @@ pub(crate) struct StoredJob {
     pub(crate) put_off_because: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) checkpoint: Option<Bytes>,
-    /// Overrides the policy of an ask.
+    /// Set by `ask_until_answered`. The job then ignores the policy's limit on attempts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) never_gives_up: bool,
     /// Set while the running attempt must end, because an operator wants a new one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restarting: bool,
-    #[serde(default, skip_serializing_if = "Patience::is_empty")]
-    pub(crate) patience: Patience,
+    #[serde(default, skip_serializing_if = "RetryBudget::is_empty")]
+    pub(crate) patience: RetryBudget,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -193,7 +195,8 @@ impl StoredJob {
         self.limit_key.as_deref().unwrap_or(bird.as_str())
     }
 
-    /// Where the row of the job's bird waits for a slot, and where if the row also has a time.
+    /// The queue in which the bird's row waits for a slot. The second queue, if there is one, replaces it while the
+    /// row also has a time at which it is due.
     pub(crate) fn queues(&self) -> (Queue, Option<Queue>) {
         let own = Queue::of_type(&self.message);
         let key = self.limit_key.as_ref().filter(|_| self.has_own_queue);
@@ -201,21 +204,21 @@ impl StoredJob {
     }
 
     /// Whether the policy allows no attempt beyond those that have begun.
-    pub(crate) fn is_spent(&self, policy: &JobPolicy) -> bool {
+    pub(crate) fn is_out_of_attempts(&self, policy: &JobPolicy) -> bool {
         let used = if policy.counts_all_attempts {
             self.cuts.counted(self.attempts, policy)
         } else {
-            self.attempts_in_vain(policy)
+            self.attempts_without_progress(policy)
         };
         !self.never_gives_up && used >= policy.attempts
     }
 
-    /// How many attempts count against the job since it last got further.
-    pub(super) const fn attempts_in_vain(&self, policy: &JobPolicy) -> u32 {
+    /// How many attempts count against the job since its checkpoint last changed.
+    pub(super) const fn attempts_without_progress(&self, policy: &JobPolicy) -> u32 {
         self.cuts.counted(self.attempts, policy).saturating_sub(self.patience.forgiven)
     }
 
-    /// An attempt that is put off may have had effects before its checkpoint.
+    /// Attempts that were put off aren't in `attempts`. But one that has stored a checkpoint may have had effects.
     pub(super) const fn may_have_run(&self) -> bool {
         self.attempts > 0 || self.checkpoint.is_some()
     }
@@ -225,16 +228,16 @@ impl StoredJob {
         self.error.as_ref().map(Cause::text_for_job)
     }
 
-    /// Whether the job's result is stored with the mark of [`Deaths`](crate::durable::deaths::Deaths).
-    pub(crate) fn is_marked(&self) -> bool {
+    /// Whether the job's result is stored with a [crash marker](crate::durable::deaths).
+    pub(crate) fn has_crash_marker(&self) -> bool {
         self.error == Some(Cause::Mark)
     }
 
     /// Whether operators should see the job as failing.
     pub(crate) fn fails(&self) -> bool {
         match self.stage {
-            // Each result of a job from before a restart gets a first mark.
-            Stage::Ended { failures, .. } => failures > u32::from(self.is_marked()),
+            // A first crash marker is no failure, because the result of every job from before a restart gets one.
+            Stage::Ended { failures, .. } => failures > u32::from(self.has_crash_marker()),
             // A job that was dropped or cancelled gets no further attempt.
             _ => self.error.is_some() && self.ends_as.is_none(),
         }
@@ -302,7 +305,7 @@ impl JobList {
         Some(wake_at.time - CENTURY).filter(|since| *since > 0)
     }
 
-    /// Adds the jobs to what the bird's reminders and outbox make of the column.
+    /// The value of the row's column `wake_at`. `other` is the value that the bird's reminders and outbox need.
     pub(crate) fn wake_at(
         &self,
         status: Status,
@@ -329,7 +332,8 @@ impl JobList {
                 Some(WakeAt { time, queue, may_fail })
             }
             None if has_failed => time.map(failing),
-            // Outside the queues, the count of such jobs couldn't tell them from reminders.
+            // Jobs that are put off wait in the queue `FAILING`, too. Outside the queues, the search that counts them
+            // couldn't tell their rows from those with reminders.
             None if self.list.iter().any(|job| job.put_off_because.is_some()) => {
                 time.map(|time| WakeAt { may_fail, ..failing(time) })
             }
@@ -339,7 +343,7 @@ impl JobList {
 
     /// Retries or drops the job with this key. Returns whether anything has changed. A job that is dropped
     /// ends with a result if `is_taken` says that the bird can take one.
-    pub(crate) fn mend(
+    pub(crate) fn apply_remedy(
         &mut self,
         key: &str,
         remedy: Remedy,
@@ -365,7 +369,7 @@ impl JobList {
         self.list.iter().filter(|job| job.ends_as.is_none())
     }
 
-    /// What a stopped bird keeps.
+    /// The jobs that stay in the row of a stopped bird.
     pub(crate) fn stopped(mut self: Box<Self>) -> Option<Box<Self>> {
         self.list.retain(|job| job.ends_as.is_none());
         Some(self).filter(|jobs| !jobs.list.is_empty())

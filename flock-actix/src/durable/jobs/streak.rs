@@ -1,6 +1,7 @@
-//! The attempts at one type of job since its last success on this nest.
+//! The streak of failed attempts at one type of job since its last success on this nest.
 //!
-//! The store can't tell of every outage: a job that has given up is gone, and one that is put off has no error.
+//! Health needs this because the stored jobs don't show every outage of a service: a job that has given up is gone,
+//! and one that is put off has no error.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use crate::runtime::lock;
 /// A streak is an outage from this many attempts on. Fewer may be declined cards or wrong addresses.
 const OUTAGE_ATTEMPTS: u64 = 3;
 
-/// It must also be this old, because refusals often come back sooner than the successes beside them.
+/// The streak must also be this old. Refusals often return sooner than successful requests, so a young streak proves
+/// nothing.
 const OUTAGE_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a streak is reported after its last attempt, or after the pause of a job that was put off.
@@ -54,8 +56,8 @@ impl Streak {
         }
     }
 
-    /// `None` after a success, and while the type has no further attempts. The next failure continues the
-    /// count, so that rare jobs can have an outage, too.
+    /// `None` after a success, or if the last failure is older than [`REPORTED_FOR`]. The next failure continues the
+    /// count of an old streak, so that an outage is also noticed for jobs that run rarely.
     pub(crate) fn recent(&self, now: i64) -> Option<Failures> {
         let quiet_for =
             |failures: &Failures| now.saturating_sub(failures.last_at.max(failures.put_off_until));

@@ -17,18 +17,18 @@ use tracing::{Instrument, Span};
 
 use crate::durable::calls::terms::as_repeat;
 use crate::durable::format::time::micros;
-use crate::durable::jobs::attempt::{AttemptError, Next};
+use crate::durable::jobs::attempt::{AfterFailure, AttemptError};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::watchdog::{CurrentInstance, Watchdog};
-use crate::durable::jobs::slots::rota::Applicant;
+use crate::durable::jobs::slots::round_robin::SlotRequest;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
-use crate::overload::origin::Origin;
+use crate::overload::origin::CallOrigin;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::job_threads;
 use crate::runtime::panics::{caught, explained};
@@ -38,11 +38,11 @@ use crate::spans;
 const KEY_WAITS_FOR: Duration = Duration::from_hours(1);
 
 /// An attempt that hasn't begun.
-pub(super) struct Supervised {
+pub(super) struct SupervisedAttempt {
     pub(crate) work: Work,
     pub(super) slot: Slot,
     /// Asks for another slot, if this one was given away during a long commit.
-    pub(super) applicant: Applicant,
+    pub(super) request: SlotRequest,
     pub(super) channel: Arc<Channel>,
     pub(super) bird: CurrentInstance,
     pub(super) span: Span,
@@ -55,7 +55,7 @@ pub(super) struct Supervised {
     pub(super) test: Option<super::test_attempt::TestAttempt>,
 }
 
-impl Supervised {
+impl SupervisedAttempt {
     /// Starts the job's code on a thread for jobs, and watches it from the bird's thread. So the time-out
     /// also holds for a job that blocks.
     pub(super) async fn run(
@@ -65,7 +65,7 @@ impl Supervised {
         stop: Arc<Notify>,
     ) -> Outcome {
         let storage = gate.storage();
-        let Self { work, slot, applicant, channel, span, policy, is_last, identity, .. } = self;
+        let Self { work, slot, request, channel, span, policy, is_last, identity, .. } = self;
         let is_repeat = identity.number > 1;
         #[cfg(feature = "testing")]
         let work = match &self.test {
@@ -73,26 +73,32 @@ impl Supervised {
             None => work,
         };
         let is_committed = async { planted(Bug::EarlyAttempts) || committed.await.is_ok() };
-        let slot = slot_after_commit((slot, applicant), is_committed, &gate, &stop).await;
+        let slot = slot_after_commit((slot, request), is_committed, &gate, &stop).await;
         let Some(slot) = slot.filter(|_| !storage.jobs.leave.has_begun()) else {
             return Outcome::NotBegun;
         };
         let running = storage.jobs.leave.watch(identity, policy.delays_leave);
         let slots = slot.of.clone();
-        let rests = !storage.clocks.is_time_simulated();
+        let may_cool_down = !storage.clocks.is_time_simulated();
         let clocks = storage.clocks.clone();
-        // The slot stays with the job's code, which may outlast its time-out.
+        // The task owns the slot, so code that blocks beyond its time-out still counts against the limits.
         let task = async move {
             slot.begin(clocks.system_time());
-            let result = Origin::Inside.of_task(as_repeat(is_repeat, catching_panics(work))).await;
-            if let Err(AttemptError { next: Next::PutOff { after, is_for_key: true }, .. }) = result
+            let result =
+                CallOrigin::Internal.of_task(as_repeat(is_repeat, catching_panics(work))).await;
+            if let Err(AttemptError {
+                next: AfterFailure::PutOff { after, is_for_key: true }, ..
+            }) = result
                 && after <= policy.put_off_for
             {
                 slot.put_key_off(
                     clocks.system_time().saturating_add(micros(after.min(KEY_WAITS_FOR))),
                 );
             }
-            slot.free(rests && matches!(result, Err(AttemptError { next: Next::Retry(_), .. })));
+            slot.free(
+                may_cool_down
+                    && matches!(result, Err(AttemptError { next: AfterFailure::Retry(_), .. })),
+            );
             result
         };
         let result = async {
@@ -136,15 +142,15 @@ impl Supervised {
         };
         channel.close();
         // The leave may have caused the error, so it must not make the job give up.
-        let is_excused = storage.jobs.leave.has_begun() && policy.attempts > 1;
+        let is_exempt = storage.jobs.leave.has_begun() && policy.attempts > 1;
         let outcome = match outcome {
-            Outcome::Failed(AttemptError { next: Next::Retry(at), .. }) if is_excused => {
+            Outcome::Failed(AttemptError { next: AfterFailure::Retry(at), .. }) if is_exempt => {
                 Outcome::Interrupted(at)
             }
-            Outcome::Failed(error @ AttemptError { next: Next::Retry(_), .. })
+            Outcome::Failed(error @ AttemptError { next: AfterFailure::Retry(_), .. })
                 if channel.has_failed_commit() =>
             {
-                Outcome::HeldUp(error)
+                Outcome::Blocked(error)
             }
             outcome => outcome,
         };
@@ -159,9 +165,11 @@ impl Supervised {
 fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
     let slots = &slots.counts;
     let (counter, failure) = match &outcome {
-        Outcome::Failed(AttemptError { next: Next::PutOff { .. }, .. }) => (&slots.put_off, None),
+        Outcome::Failed(AttemptError { next: AfterFailure::PutOff { .. }, .. }) => {
+            (&slots.put_off, None)
+        }
         Outcome::Succeeded(_) => (&slots.succeeded, None),
-        Outcome::Failed(error) | Outcome::HeldUp(error) => {
+        Outcome::Failed(error) | Outcome::Blocked(error) => {
             (&slots.failed, Some(error.why.as_str()))
         }
         Outcome::Interrupted(_) | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
@@ -171,10 +179,13 @@ fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
     outcome
 }
 
-/// Returns a slot once the attempt is committed. If only this bird's commit is held up, others get the
-/// slot meanwhile. A store that is slow for all would only fill up with attempts that have none.
+/// Returns a slot once the attempt is committed.
+///
+/// If only this bird's commit is held up, as by a locked row, it frees its slot for other birds, and asks for a new
+/// one afterwards. If the store is slow for all birds, it keeps the slot. Otherwise ever more attempts would queue
+/// for the store, and have no slot once they are committed.
 async fn slot_after_commit(
-    (slot, applicant): (Slot, Applicant),
+    (slot, request): (Slot, SlotRequest),
     is_committed: impl Future<Output = bool>,
     gate: &Gate,
     stop: &Notify,
@@ -196,7 +207,7 @@ async fn slot_after_commit(
         biased;
         () = stop.notified() => None,
         _ = gate.storage().jobs.leave.begun() => None,
-        slot = slots.take(applicant) => Some(slot),
+        slot = slots.take(request) => Some(slot),
     }
 }
 

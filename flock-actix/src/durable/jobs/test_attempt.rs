@@ -9,18 +9,18 @@ use tokio::sync::Notify;
 
 use crate::durable::jobs::job;
 use crate::durable::storage::gate::Gate;
-use crate::runtime::test_time::{PendingAttempt, Work};
+use crate::runtime::test_time::{PendingAttempt, WorkGuard};
 
 #[derive(Clone)]
 pub(super) struct TestAttempt {
-    work: Arc<Work>,
+    work: Arc<WorkGuard>,
     job_type: TypeId,
     key: String,
     has_begun: Arc<Notify>,
 }
 
 /// While this exists, the attempt's code waits for something.
-struct Pending<'a>(&'a Work);
+struct Pending<'a>(&'a WorkGuard);
 
 impl TestAttempt {
     /// `None` unless the bird's nest is part of a `TestFlock`.
@@ -29,7 +29,8 @@ impl TestAttempt {
         Some(Self { work, job_type, key: key.into(), has_begun: Arc::default() })
     }
 
-    /// Notes when the job's code has run up to its first wait. Until then, it doesn't hang.
+    /// Notes when the job's code first has to wait. Before that, the test must not take the attempt for one that
+    /// hangs.
     pub(super) fn watch(&self, mut code: job::Work) -> job::Work {
         let has_begun = self.has_begun.clone();
         Box::pin(poll_fn(move |task| {

@@ -12,7 +12,8 @@ const BIRD: usize = 4400;
 /// The bytes that a reminder takes in memory, without its value.
 const REMINDER: usize = 256;
 
-/// Each bird may keep hashes of keys up to this size. Beyond it, all together get a quarter of the budget.
+/// Each bird may keep hashes of keys up to this size. Larger key filters are kept only while all of them together
+/// take at most a quarter of the budget.
 const FEW_KEYS: usize = 1024;
 
 pub(crate) struct Footprint {
@@ -51,7 +52,8 @@ impl Footprint {
             .sum();
         let stored = parts.state.weight() + parts.maps.weight() + parts.logs.weight();
         self.charge.set(self.fixed + reminders + stored);
-        // Busy birds never sleep, so only this keeps their keys from pushing all other birds out.
+        // Busy birds never sleep, so without this limit their key filters could fill the budget, and force all other
+        // birds to sleep.
         let budget = &self.keys.budget;
         let keys = parts.receipts.weight();
         if keys > self.keys.bytes().max(FEW_KEYS)

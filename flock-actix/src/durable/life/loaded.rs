@@ -6,10 +6,10 @@ use bytes::Bytes;
 use flock_proto::{Hlc, Time};
 
 use crate::durable::jobs::attempts::Attempts;
-use crate::durable::storage::trust::Epoch;
+use crate::durable::storage::read_lease::Epoch;
 use crate::durable::turns::Turns;
 
-pub(crate) struct Loaded {
+pub(crate) struct LoadedInstance {
     pub(crate) turns: Rc<Turns>,
     pub(crate) args: Bytes,
     /// Whether a call has created the bird.
@@ -18,10 +18,10 @@ pub(crate) struct Loaded {
     pub(crate) has_row: bool,
     /// Whether the instance has no idle time, and sleeps only when memory is short.
     pub(crate) stays_awake: bool,
-    /// The epoch of trust in which the row was read.
+    /// The epoch of the read lease in which the row was read.
     pub(crate) epoch: Option<Epoch>,
-    /// The store's era at that time.
-    pub(crate) era: u64,
+    /// The generation of the connection to the store at that time.
+    pub(crate) generation: u64,
     /// Whether the first turn creates the row, so that a start request can be answered.
     pub(crate) creates_bird: bool,
     /// Set if the bird has jobs, or can start some.
@@ -30,7 +30,7 @@ pub(crate) struct Loaded {
     pub(crate) last_stop: Option<(Hlc, Time)>,
 }
 
-impl Loaded {
+impl LoadedInstance {
     /// A request that was made until this time was meant for an earlier bird, which has been stopped.
     pub(crate) fn recent_stop(&self) -> Option<Hlc> {
         let now = || self.turns.gate().storage().clocks.now();

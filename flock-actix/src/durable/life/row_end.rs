@@ -1,12 +1,12 @@
 //! Stops or erases a bird's row from outside its instance: once, and only until a deadline.
 //!
-//! A bird's first commit builds on no row. If a deletion simply removed the row, a repeat of that
-//! commit would bring the bird back. So a deletion leaves a *marker*, whose stamp makes the store
-//! refuse the repeat. The marker stays for an hour, and a first commit with an unknown outcome is
-//! repeated for at most half an hour.
+//! A bird's first commit builds on no row. If a deletion simply removed the row, a repeat of that commit would bring
+//! the bird back. So a deletion leaves a deletion marker (a tombstone), whose stamp makes the store refuse the
+//! repeat. The marker stays for an hour, and a first commit with an unknown outcome is repeated for at most half an
+//! hour.
 //!
-//! - The first commit of a keyed call is given up half an hour after the look-up of its key, even
-//!   if no attempt has landed. A rival may have stored a receipt with a marker meanwhile.
+//! - The first commit of a keyed call is given up half an hour after the look-up of its key, even if the store has
+//!   applied no attempt. A rival may have stored a receipt with a marker meanwhile.
 //! - The first commit of the name's next bird may build on a marker, which can expire at any
 //!   moment. So if the store refuses it, the gate tries it on no row, too.
 //!
@@ -87,7 +87,7 @@ impl<'a> RowEnd<'a> {
     /// Returns the row and what replaces it, or `None` if nothing is left to do.
     async fn plan(&mut self) -> Result<Option<(Row, Version)>, StoreError> {
         let Self { storage, name, .. } = *self;
-        let Some(row) = storage.reads.load_patiently(name).await? else { return Ok(None) };
+        let Some(row) = storage.reads.load_with_retries(name).await? else { return Ok(None) };
         let version = match &mut self.goal {
             Goal::Stop(_) if row.status != Status::Live => None,
             Goal::Stop(birth) => {
@@ -120,7 +120,7 @@ pub(crate) async fn has_erased(
     request: u64,
 ) -> Result<bool, StoreError> {
     let read = || storage.reads.receipt(name, RequestReceipt::Deletion(request).key());
-    Ok(storage.client.patiently(read).await?.is_some())
+    Ok(storage.client.with_retries(read).await?.is_some())
 }
 
 async fn marker_for(storage: &Storage, row: &Row) -> Result<Version, StoreError> {

@@ -6,15 +6,15 @@
 //! of the first request, and reports `Input::Displaced`. The request gets `AlreadyExists`. The same
 //! happens if the row has another species or other labels.
 //!
-//! A started bird may also find a row that is stopped or deleted. The *receipt of the start* tells
-//! what that means. It commits with the bird's creation, and again with its end.
+//! A started bird may also find a row that is stopped or deleted. The receipt of its start request tells what that
+//! means. That receipt commits with the bird's creation, and again with its end.
 //!
 //! - If the receipt is there, this very bird has ended, and the instance ends, too.
 //! - If it is missing, an earlier bird of the name has ended, and the instance creates the new one.
 //!
-//! Version 0.1.2 writes no such receipts, so later versions add a *receipt of the marker* to their
-//! deletion markers. A marker without it may be this bird's own. An instance that finds one ends,
-//! unless this is the bird's first hatch.
+//! Version 0.1.2 writes no receipts for start requests. So later versions write an extra receipt with each deletion
+//! marker, which shows that the start's receipt can be relied on. A marker without that extra receipt may be this
+//! bird's own. An instance that finds such a marker ends, unless this is the bird's first hatch.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -33,25 +33,25 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::{IF_EXISTS, WAKE};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::{Sleep, Species};
-use crate::durable::calls::admission::{Need, fail_calls};
+use crate::durable::calls::admission::{RequiredRead, fail_calls};
 use crate::durable::deaths::PAUSE_REASON;
-use crate::durable::door::Engine;
+use crate::durable::engine::Engine;
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::jobs::attempts::Attempts;
-use crate::durable::life::loaded::Loaded;
+use crate::durable::life::loaded::LoadedInstance;
 use crate::durable::life::row_end::{Goal, RowEnd};
 use crate::durable::life::{unread_work, wake_ups};
 use crate::durable::logs::items::{self, Items};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
-use crate::durable::storage::entrant::Entrant as _;
-use crate::durable::storage::gate::{Base, Gate};
-use crate::durable::storage::history::Lineage;
+use crate::durable::storage::gate::{BaseRow, Gate};
 use crate::durable::storage::key_filter::KeyFilter;
+use crate::durable::storage::pending_commit::PendingCommit as _;
+use crate::durable::storage::read_lease::Epoch;
 use crate::durable::storage::reads::FirstRead;
-use crate::durable::storage::trust::Epoch;
+use crate::durable::storage::rollback_detector::ConfirmedCommits;
 use crate::durable::transactions::orphans;
 use crate::durable::turns::machine::{End, Halt};
 use crate::durable::turns::{Committed, Turns};
@@ -71,17 +71,18 @@ pub(crate) struct StoredBird {
     origin: Origin,
     /// The state that the bird has brought from a nest on which its species isn't durable yet.
     snapshot: Option<Bytes>,
-    /// The bird that the last instance was, or was about to be.
+    /// Identifies the bird that the last instance has loaded or was about to create, among all that have had this
+    /// name.
     birth: Option<Birth>,
     /// The instance that is hatching or running, or whose last commit is still to come.
-    instance: Option<Rc<Loaded>>,
+    instance: Option<Rc<LoadedInstance>>,
     /// Whether an earlier instance on this nest has read or written a live row.
     had_row: bool,
     was_superseded: bool,
     /// Whether the row has got a new stamp since the bird came here, which keeps out all earlier writes.
     is_fenced: bool,
     /// What the previous instance on this nest has committed.
-    previous: Option<Box<Lineage>>,
+    previous: Option<Box<ConfirmedCommits>>,
     /// The reminder whose handler an earlier instance on this nest didn't finish.
     interrupted: Option<Box<StoredReminder>>,
     /// The attempts at jobs outlive the instances. Set once an instance may have a job.
@@ -89,13 +90,13 @@ pub(crate) struct StoredBird {
 }
 
 /// What the store has under a bird's name.
-pub(crate) struct Found {
+pub(crate) struct StoredData {
     row: Option<Row>,
     entries: Vec<(Bytes, Bytes)>,
     items: Items,
     keys: Option<KeyFilter>,
     epoch: Option<Epoch>,
-    era: u64,
+    generation: u64,
     /// Whether the start request of the registry's record has created its bird, which has ended since.
     is_over: bool,
     /// Whether a transaction may still commit a write of an earlier instance.
@@ -127,12 +128,13 @@ impl StoredBird {
         })
     }
 
-    /// Reads the bird's row and map. A store that fails costs a first hatch, but no later one.
+    /// Reads the bird's row and map. If the store fails, a first hatch fails. A later hatch retries until the store
+    /// works.
     pub(crate) fn read(
         &self,
         why: Why,
         is_first_hatch: bool,
-    ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
+    ) -> impl Future<Output = Result<StoredData, InstanceEnd>> + use<> {
         let entry = self.entry.clone();
         let storage = self.storage.clone();
         let request = self.origin.request;
@@ -142,10 +144,10 @@ impl StoredBird {
                 let must_fence =
                     async { Ok(!is_fenced && orphans::may_exist(&storage, why).await?) };
                 let (found, must_fence) = tokio::try_join!(biased; find(&storage, &entry, request, is_first_hatch), must_fence)?;
-                Ok(found.map(|found| Found { must_fence, ..found }))
+                Ok(found.map(|found| StoredData { must_fence, ..found }))
             };
             loop {
-                match storage.client.patiently(read).await {
+                match storage.client.with_retries(read).await {
                     Ok(Some(found)) => {
                         if let Some(row) = found.row.as_ref().filter(|_| is_first_hatch)
                             && !wake_ups::may_hatch(&storage, &entry, row).await
@@ -158,7 +160,7 @@ impl StoredBird {
                     }
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
-                        fail_calls(&entry, Need::Row, &error);
+                        fail_calls(&entry, RequiredRead::Row, &error);
                         if is_first_hatch {
                             return Err(InstanceEnd::NotHatched(format!(
                                 "the store fails: {error}"
@@ -174,7 +176,7 @@ impl StoredBird {
     /// only if the bird is new.
     pub(crate) fn open(
         &mut self,
-        Found { row, entries, items, keys, epoch, era, is_over, must_fence }: Found,
+        StoredData { row, entries, items, keys, epoch, generation, is_over, must_fence }: StoredData,
         args: &Bytes,
         why: Why,
         is_first_hatch: bool,
@@ -183,9 +185,9 @@ impl StoredBird {
         let unknown = || InstanceEnd::NotHatched("this nest doesn't know the species".into());
         let species = plane.species(self.handlers.id).ok_or_else(unknown)?;
         let stamp = row.as_ref().map(|row| row.stamp);
-        let base = Base::of(row.as_ref());
+        let base = BaseRow::of(row.as_ref());
         if let Some(previous) = self.previous.take() {
-            self.storage.history.compare(&previous, stamp);
+            self.storage.rollback_detector.compare(&previous, stamp);
         }
         let marker =
             row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
@@ -193,7 +195,7 @@ impl StoredBird {
             .map(|row| Record::decode(&row.record))
             .transpose()
             .map_err(InstanceEnd::NotHatched)?;
-        let remains = row.as_ref().filter(|row| row.status != Status::Live).cloned();
+        let previous_row = row.as_ref().filter(|row| row.status != Status::Live).cloned();
         let row = row.filter(|row| row.status != Status::Deleted);
         let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
@@ -240,8 +242,10 @@ impl StoredBird {
         // Nothing wakes a stopped row, so the bird that takes over its work needs a live one.
         let inherits_work =
             !has_row && (record.jobs.is_some() || record.reminders.due_at().is_some());
-        let turns =
-            Turns::new(gate, Committed { record, entries, items, keys, has_row, remains, views });
+        let turns = Turns::new(
+            gate,
+            Committed { record, entries, items, keys, has_row, previous_row, views },
+        );
         let creates_bird = !has_row && self.origin.request.is_some();
         if creates_bird || inherits_work {
             turns.change(|parts, turn| parts.state.write(turn));
@@ -259,14 +263,14 @@ impl StoredBird {
         let stays_awake =
             species.sleep == Sleep::WhenMemoryIsShort && self.origin.request.is_none();
         let attempts = self.attempts.clone();
-        let loaded = Loaded {
+        let loaded = LoadedInstance {
             turns,
             args,
             is_on_demand,
             has_row,
             stays_awake,
             epoch,
-            era,
+            generation,
             creates_bird,
             attempts,
             last_stop: self.origin.last_stop,
@@ -308,9 +312,9 @@ impl StoredBird {
     pub(crate) fn forget_instance(&mut self) {
         let Some(instance) = self.instance.take() else { return };
         // If the store has refused to create a started bird, the next instance tries again.
-        let is_unborn = instance.creates_bird && instance.turns.gate().last_committed() == 0;
-        self.had_row |= instance.may_have_row() && !is_unborn;
-        self.previous = instance.turns.gate().lineage().map(Box::new);
+        let is_uncreated = instance.creates_bird && instance.turns.gate().last_committed() == 0;
+        self.had_row |= instance.may_have_row() && !is_uncreated;
+        self.previous = instance.turns.gate().confirmed_commits().map(Box::new);
         self.is_fenced |= self.previous.is_some();
         self.interrupted =
             instance.turns.parts().reminders.interrupted().or(self.interrupted.take());
@@ -332,9 +336,9 @@ impl StoredBird {
         InstanceEnd::Displaced(SpeciesId::of(stored))
     }
 
-    /// Checks that a name without a live row may get a new bird. The registry's record can outlast a
-    /// stop or a deletion, for example beyond a partition. `has_ended` says whether the store knows
-    /// of one, which may be an earlier bird's.
+    /// Checks that a name without a live row may get a new bird. The registry's record can outlast a stop or a
+    /// deletion, for example beyond a partition. `has_ended` says whether the store has a stopped row or a deletion
+    /// marker, which may be that of an earlier bird.
     fn check_new(
         &self,
         species: &Species,
@@ -357,7 +361,7 @@ impl StoredBird {
         let is_left_over = self.had_row
             || !self.origin.labels.is_empty()
             || (has_ended && matches!(why, Why::Move | Why::NestLost));
-        // The next call then makes a record of its own, which the old stop can't remove.
+        // If this instance ends, the next call makes a new record in the registry, which the old stop can't remove.
         if is_only_woken || is_left_over {
             Err(InstanceEnd::Displaced(SpeciesId::of(species.name)))
         } else {
@@ -426,7 +430,8 @@ impl StoredBird {
         self.instance.as_ref().is_some_and(|instance| !instance.turns.is_committed())
     }
 
-    /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
+    /// Reports why the last instance ended, if it was superseded or had a state that can't be stored. Also reports
+    /// the handlers of reminders that its end has interrupted.
     fn report_halt(&mut self) {
         self.instance.iter().for_each(|instance| {
             instance.turns.parts().reminders.report_cut_handlers(instance.turns.gate())
@@ -529,8 +534,8 @@ impl StoredBird {
         }
     }
 
-    /// Beyond a partition, the name can get its next bird as soon as the row has ended. The calls that
-    /// wait here must then not be told that there is none.
+    /// Fails the waiting calls with a temporary error if the name already has a new bird. The other side of a
+    /// partition can start one as soon as the row has ended, and `NoSuchBird` would then be wrong.
     async fn spare_calls_for_successor(&self, own: Option<Birth>) {
         let Self { entry, storage, .. } = self;
         if entry.with(|state| state.inbox.is_empty()) {
@@ -540,7 +545,11 @@ impl StoredBird {
             && row.status == Status::Live
             && Record::decode(&row.record).is_ok_and(|record| Some(record.birth) != own)
         {
-            fail_calls(entry, Need::Row, &"another nest has started a new bird of this name");
+            fail_calls(
+                entry,
+                RequiredRead::Row,
+                &"another nest has started a new bird of this name",
+            );
         }
     }
 
@@ -575,12 +584,12 @@ async fn find(
     entry: &BirdEntry,
     request: Option<u64>,
     is_first_hatch: bool,
-) -> Result<Option<Found>, StoreError> {
+) -> Result<Option<StoredData>, StoreError> {
     let name = &entry.name;
-    let era = storage.client.era();
+    let generation = storage.client.generation();
     // A rollback that is noticed later would supersede this instance, too.
-    storage.history.verify().await?;
-    let epoch = storage.client.trust.epoch(storage.clocks.now());
+    storage.rollback_detector.verify().await?;
+    let epoch = storage.client.read_lease.epoch(storage.clocks.now());
     let looked_up = entry.with(|state| state.take_looked_up());
     let FirstRead { row, entries, keys } = storage.reads.bird(name, looked_up).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
@@ -608,13 +617,13 @@ async fn find(
         }
         None => Some(Default::default()),
     };
-    Ok(parts.map(|(items, entries)| Found {
+    Ok(parts.map(|(items, entries)| StoredData {
         row,
         entries,
         items,
         keys,
         epoch,
-        era,
+        generation,
         is_over,
         must_fence: false,
     }))

@@ -7,7 +7,7 @@ use flock_proto::MessageId;
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::builds::sample::is_read_whole;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::species::Species;
 use crate::durable::format::record::Record;
 use crate::durable::{jobs, reminders};
@@ -27,7 +27,7 @@ pub(super) fn note(entry: &BirdEntry, species: &Species, handlers: &Handlers, re
         message.map_or_else(|_| unknown(&job.message), |(handler, body)| (handler.id, body))
     });
     for (id, body) in of_reminders.chain(of_jobs) {
-        let part = Part::Message(id.0);
+        let part = PayloadKind::Message(id.0);
         if !is_read_whole(&entry.home, species, &part, &body) {
             entry.note_unread(&part, || body, None);
         }

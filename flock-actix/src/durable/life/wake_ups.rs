@@ -1,11 +1,12 @@
-//! Pauses the wake-ups of a bird whose hatch kills its process. `deaths` explains the marks.
+//! Pauses the wake-ups of a bird whose hatch kills its process. Before a suspicious hatch, the nest commits a mark in
+//! the bird's record, which stays if the process dies. `deaths` has the details.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::WAKE;
-use crate::durable::deaths::Verdict;
+use crate::durable::deaths::RunDecision;
 use crate::durable::format::record::Record;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::storage::Storage;
@@ -16,8 +17,8 @@ use crate::store::{Row, Status};
 /// A bird hatches without its mark if the store takes longer than this, because callers may wait by then.
 const MARK_WITHIN: Duration = Duration::from_secs(1);
 
-/// Whether the bird with this row may hatch now. It always may for a call, because only its caller
-/// repeats that.
+/// Whether the bird with this row may hatch now. A hatch for a call is never paused, because Flock doesn't repeat
+/// such a hatch by itself.
 pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &Row) -> bool {
     let is_only_woken = || {
         entry.with(|state| {
@@ -32,14 +33,14 @@ pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &R
     let ready = record.jobs.iter().flat_map(|jobs| jobs.ready()).map(|(_, since)| since);
     let due = ready.fold(WakeAt::decode(wake_at).time, i64::min);
     loop {
-        match storage.deaths.judge(due, record.suspicion) {
-            Verdict::Run => return true,
-            Verdict::Pause { .. } if !is_only_woken() => return true,
-            Verdict::Pause { until } => {
+        match storage.deaths.decide(due, record.suspicion) {
+            RunDecision::Run => return true,
+            RunDecision::Pause { .. } if !is_only_woken() => return true,
+            RunDecision::Pause { until } => {
                 storage.deaths.pause_ends.note(&row.name, until);
                 return false;
             }
-            Verdict::Mark(mark) => record.suspicion = Some(mark),
+            RunDecision::Mark(mark) => record.suspicion = Some(mark),
         }
         // The row keeps its stamp, so the instance can build on the row as it was read.
         let gate = Gate::in_place(storage.clone(), row);

@@ -13,8 +13,8 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
 use crate::codec::{Format, Loss, ValueType, own_version};
-use crate::delivery::builds::types::Part;
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::builds::types::PayloadKind;
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::{LogId, LogPart};
 use crate::durable::state::stored_map::StoredMap;
@@ -22,7 +22,7 @@ use crate::durable::turns::Turns;
 use crate::error::amounts::check_size;
 use crate::store::Capabilities;
 use crate::versions::item_type::ItemType;
-use crate::versions::{versioned, way_back};
+use crate::versions::{downgrade, versioned};
 
 /// How much of a map one call of [`StoredLog::move_from`] takes.
 const MOVED_ENTRIES: usize = 5000;
@@ -77,7 +77,7 @@ impl Hatching {
         let decoder = self.decoder()?;
         let positions = turns.parts().logs.get(id).positions();
         let newest = turns.parts().logs.get(id).newest();
-        let part = Part::Entries(space.stored_key(&[]));
+        let part = PayloadKind::Entries(space.stored_key(&[]));
         self.note_type(&part, ValueType::of::<T>(own_version::<T>().unwrap_or(1)));
         for (position, item) in positions.rev().zip(newest) {
             let (_, loss) = read_item::<T>(&decoder, self.name(), &space, position, &item)
@@ -98,11 +98,15 @@ pub(crate) fn read_item<T: Serialize + DeserializeOwned + 'static>(
     space: &KeySpace,
     position: u64,
     value: &[u8],
-) -> Result<(T, Loss), Unfit> {
+) -> Result<(T, Loss), RejectedValue> {
     let item = || format!("the item {position} in {space} of {bird}");
     versioned::decode(decoder, value).map_err(|unfit| match unfit {
-        Unfit::Renamed(why) => Unfit::Renamed(format!("{} is refused: {why}", item())),
-        Unfit::Unreadable(why) => Unfit::Unreadable(format!("{} can't be read: {why}", item())),
+        RejectedValue::Renamed(why) => {
+            RejectedValue::Renamed(format!("{} is refused: {why}", item()))
+        }
+        RejectedValue::Unreadable(why) => {
+            RejectedValue::Unreadable(format!("{} can't be read: {why}", item()))
+        }
     })
 }
 
@@ -183,7 +187,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     }
 
     fn encode(&self, item: &T) -> Result<Bytes, String> {
-        let encoded = way_back::encode("an item", Format::Extended, item)?;
+        let encoded = downgrade::encode("an item", Format::Extended, item)?;
         check_size("an item", encoded.len(), self.max_item)?;
         Ok(encoded)
     }

@@ -38,8 +38,8 @@ pub(crate) async fn first(
     Ok(items)
 }
 
-/// Reads the items that the bird of this row keeps in memory. `known` has all its entries, if they came
-/// with the row. Returns `None` if another instance has removed items meanwhile.
+/// Reads the newest items of each log, which a running bird keeps in memory. `known` has all the bird's entries, if
+/// they were read with the row. Returns `None` if another instance has removed items meanwhile.
 pub(crate) async fn newest(
     storage: &Storage,
     row: &Row,

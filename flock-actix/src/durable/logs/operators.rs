@@ -1,4 +1,4 @@
-//! What operators read and change of logs.
+//! Lists, erases and restores logs for operators.
 
 #![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
 
@@ -47,11 +47,13 @@ pub(crate) async fn newest(
     row: &Row,
     known: Option<&Items>,
 ) -> Result<Option<Items>, StoreError> {
-    storage.client.patiently(|| items::newest(storage, row, known)).await
+    storage.client.with_retries(|| items::newest(storage, row, known)).await
 }
 
-/// A record that version 0.1.4 has written names no stranded items. Then only the version of the newest
-/// items can tell, without their type.
+/// Whether the bird's logs may have stranded items of this version.
+///
+/// The heads of the logs normally list such versions, but version 0.1.4 drops that list. If it is empty, this goes by
+/// the version numbers of the newest items, and can't compare their type.
 pub(crate) fn may_have_version(
     record: Option<&Record>,
     newest: &Items,
@@ -66,7 +68,7 @@ pub(crate) fn may_have_version(
     }
 }
 
-/// The changes that remove the logs of the name's earlier birds. `None` if the store has no such items.
+/// Returns the changes that remove the logs of earlier birds with this name. `None` if the store has no such items.
 pub(crate) async fn trash_orphans(
     storage: &Storage,
     bird: &BirdName,

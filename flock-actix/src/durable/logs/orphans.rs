@@ -1,4 +1,4 @@
-//! Finds the items under a name without asking its record, which may be damaged or gone.
+//! Finds the items that are stored under a bird's name without relying on its record, which may be damaged or gone.
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -9,7 +9,8 @@ use crate::durable::logs::stored::{Log, LogHead, position_of};
 use crate::durable::storage::Storage;
 use crate::store::{Capabilities, Changes, LOG_KEYS, StoreError};
 
-/// Returns the logs that have items in the store, except those of `record`. Each ends at the highest position.
+/// Returns the logs that have items in the store, except those of `record`. Their real ends are unknown, so each has
+/// `u64::MAX` as its end.
 pub(crate) async fn find(
     storage: &Storage,
     bird: &BirdName,
@@ -19,7 +20,7 @@ pub(crate) async fn find(
     let mut after = Bytes::from_static(LOG_KEYS);
     while storage.store.capabilities().contains(Capabilities::LOGS) {
         let read = || storage.client.read(|store, flock| store.entries(flock, bird, &after, 1));
-        let Some((key, _)) = storage.client.patiently(read).await?.pop() else { break };
+        let Some((key, _)) = storage.client.with_retries(read).await?.pop() else { break };
         let (space, own) = KeySpace::split(&key);
         let Some(id) = own.first_chunk().copied().map(u64::from_be_bytes) else { break };
         let head = LogHead { first: position_of(&key), end: u64::MAX, ..LogHead::empty(id) };

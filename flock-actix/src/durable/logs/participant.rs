@@ -1,4 +1,5 @@
-//! The bird's logs as a participant of turns. It has their newest items encoded, and those of the open turn.
+//! Commits and undoes the changes to a bird's logs with its turns. It keeps each log's newest items in encoded form,
+//! and the items that the open turn has added.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -26,7 +27,7 @@ const MAX_LOGS: usize = 32;
 const MAX_ITEMS_PER_TURN: usize = 50_000;
 const MAX_BYTES_PER_TURN: usize = 16 << 20;
 
-/// How many of the newest items stay in memory, as far as one read returns them.
+/// How many of the newest items stay in memory. There are fewer if they don't fit into one read of [`PAGE_BYTES`].
 const NEWEST: usize = 64;
 
 /// More than the length of any key.
@@ -35,7 +36,7 @@ const KEY_BYTES: usize = 96;
 #[derive(Default)]
 pub(crate) struct Logs(Vec<LogPart>);
 
-/// The position of a log among those of its instance.
+/// The index of a log among those of its instance.
 #[derive(Clone, Copy)]
 pub(crate) struct LogId(usize);
 
@@ -56,26 +57,26 @@ struct OpenTurn {
     first: u64,
     is_moving: bool,
     /// Why the turn can't be stored.
-    flaw: Option<String>,
-    /// Set once the turn has deleted the bird. Its items are never stored, but waiters still read them.
+    error: Option<String>,
+    /// Set once the turn has deleted the bird. Its items are never stored, but waiting calls can still read them.
     is_last: bool,
 }
 
 impl Logs {
-    /// Gives `hatch` the log with these keys. `id` is used if the bird has none yet.
+    /// Opens the log with this key space for `hatch`. `id` is called only if the bird doesn't have the log yet.
     pub(crate) fn attach(
         &mut self,
         space: KeySpace,
         id: impl FnOnce() -> u64,
         item_type: ItemType,
     ) -> Result<LogId, String> {
-        let place = match self.0.iter().position(|log| log.sealed.space == space) {
-            Some(place) if self.0[place].is_attached() => {
+        let index = match self.0.iter().position(|log| log.sealed.space == space) {
+            Some(index) if self.0[index].is_attached() => {
                 return Err(format!(
                     "the bird has {space} already; give each log a name of its own"
                 ));
             }
-            Some(place) => place,
+            Some(index) => index,
             None if self.0.len() >= MAX_LOGS => {
                 return Err(format!(
                     "a bird has at most {MAX_LOGS} logs; use an enum as their item"
@@ -87,12 +88,12 @@ impl Logs {
                 self.0.len() - 1
             }
         };
-        self.0[place].attach(item_type);
-        Ok(LogId(place))
+        self.0[index].attach(item_type);
+        Ok(LogId(index))
     }
 
-    pub(crate) fn get(&mut self, LogId(place): LogId) -> &mut LogPart {
-        &mut self.0[place]
+    pub(crate) fn get(&mut self, LogId(index): LogId) -> &mut LogPart {
+        &mut self.0[index]
     }
 
     pub(crate) fn extent(&self, name: &str) -> Option<(u64, Range<u64>)> {
@@ -116,7 +117,7 @@ impl Logs {
         self.0.iter().flat_map(|log| {
             let versions = log.sealed.head.stranded.versions();
             versions.filter(|version| {
-                log.item_type.is_some_and(|item_type| item_type.flags(version.number))
+                log.item_type.is_some_and(|item_type| item_type.needs_flag(version.number))
             })
         })
     }
@@ -141,8 +142,8 @@ impl Logs {
 
     fn check(&self, gate: &Gate) -> Result<(), String> {
         let open = || self.0.iter().filter_map(|log| log.open.as_deref());
-        if let Some(flaw) = open().find_map(|turn| turn.flaw.clone()) {
-            return Err(flaw);
+        if let Some(error) = open().find_map(|turn| turn.error.clone()) {
+            return Err(error);
         }
         let items: usize = open().map(|turn| turn.pushed.len()).sum();
         let bytes: usize = open().flat_map(|turn| &turn.pushed).map(|(item, _)| item.len()).sum();
@@ -169,7 +170,7 @@ impl LogPart {
 
     fn attach(&mut self, item_type: ItemType) {
         self.item_type = Some(item_type);
-        // The build that has stored these may not have noted them.
+        // The build that stored these items may not have recorded which of them are stranded.
         let head = &mut self.sealed.head;
         let newest = head.positions().rev().zip(self.newest.iter().rev().map(|item| &item[..]));
         item_type.note_stranded(newest, &mut head.stranded);
@@ -179,7 +180,7 @@ impl LogPart {
         self.item_type.is_some()
     }
 
-    /// With the open turn.
+    /// The positions of the items, including the changes of the open turn.
     pub(crate) fn positions(&self) -> Range<u64> {
         let head = &self.sealed.head;
         self.open
@@ -215,7 +216,7 @@ impl LogPart {
     pub(crate) fn push(&mut self, encoded: Result<Bytes, String>, item: Box<dyn Any>) {
         let encoded = encoded.map_err(|why| format!("{}: {why}", self.sealed.space));
         let open = self.open_turn();
-        let encoded = encoded.map_err(|why| _ = open.flaw.get_or_insert(why));
+        let encoded = encoded.map_err(|why| _ = open.error.get_or_insert(why));
         open.pushed.push((encoded.unwrap_or_default(), item));
     }
 
@@ -227,7 +228,7 @@ impl LogPart {
     fn open_turn(&mut self) -> &mut OpenTurn {
         let LogHead { first, is_moving, .. } = self.sealed.head;
         self.open.get_or_insert_with(|| {
-            OpenTurn { pushed: Vec::new(), first, is_moving, flaw: None, is_last: false }.into()
+            OpenTurn { pushed: Vec::new(), first, is_moving, error: None, is_last: false }.into()
         })
     }
 

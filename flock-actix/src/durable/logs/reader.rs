@@ -61,7 +61,7 @@ enum Anchor {
     Before(u64),
 }
 
-struct Request {
+struct PageRequest {
     bird: BirdName,
     species: &'static str,
     space: KeySpace,
@@ -143,10 +143,10 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
     ) -> Result<LogPage<T>, LogError> {
         let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
         let plane = self.bird.home().filter(|plane| !plane.is_closed()).ok_or(LogError::Closed)?;
-        let storage = Storage::behind(&self.bird).ok_or(LogError::NoStore)?.clone();
+        let storage = Storage::of_bird(&self.bird).ok_or(LogError::NoStore)?.clone();
         let bird = self.bird.name();
         let count = count.min(MAX_ITEMS);
-        let request = Request {
+        let request = PageRequest {
             bird: bird.clone(),
             species: self.species,
             space: space.clone(),
@@ -169,7 +169,7 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
     }
 }
 
-impl Request {
+impl PageRequest {
     async fn run(&self, storage: &Storage) -> Result<LogPage<Bytes>, LogError> {
         let mut log = self.find(storage).await?;
         loop {
@@ -192,7 +192,7 @@ impl Request {
 
     async fn find(&self, storage: &Storage) -> Result<Log, LogError> {
         let empty = || Log { space: self.space.clone(), head: LogHead::empty(0) };
-        let row = storage.reads.load_patiently(&self.bird).await.map_err(LogError::Store)?;
+        let row = storage.reads.load_with_retries(&self.bird).await.map_err(LogError::Store)?;
         let Some(row) = row.filter(|row| row.status != Status::Deleted) else { return Ok(empty()) };
         if row.species != self.species {
             return Err(LogError::UnknownLog(format!(
@@ -231,7 +231,7 @@ impl Request {
         {
             let rest =
                 || items::first(storage, &self.bird, log, positions.end..wanted.end, MAX_ITEMS);
-            let page = storage.client.patiently(rest).await?;
+            let page = storage.client.with_retries(rest).await?;
             if page.is_empty() {
                 return Ok(None);
             }

@@ -11,7 +11,7 @@ use crate::versions::stranded_items::StrandedItems;
 /// What the record has of one log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogHead {
-    /// A random number in each key. So the next bird of the name never meets the items of this one.
+    /// A random number in each key, so that a later bird with the same name never sees the items of this one.
     pub(crate) id: u64,
     /// The position of the oldest item, and the one that the next item gets.
     pub(crate) first: u64,
@@ -21,12 +21,12 @@ pub(crate) struct LogHead {
     /// Whether a map has moved into the log in part.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_moving: bool,
-    /// Version 0.1.4 drops this.
+    /// Version 0.1.4 drops this field when it writes the record.
     #[serde(default, skip_serializing_if = "StrandedItems::is_empty")]
     pub(crate) stranded: StrandedItems,
 }
 
-/// A log with its place among the bird's entries.
+/// A log's head, with the prefix that its keys have among the bird's entries.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
     pub(crate) space: KeySpace,

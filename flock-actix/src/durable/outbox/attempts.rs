@@ -1,16 +1,16 @@
 //! Delivers the messages of an outbox to one receiver, and decides when to give one up.
 //!
-//! A message returns to its sender only after it was *withdrawn*: the receiver has committed a receipt
-//! which says that it will never handle the message. So no attempt can take effect afterwards, not even
-//! one by another instance of the sender.
+//! A message returns to its sender only after it was withdrawn, which means that the receiver has committed a receipt
+//! which says that it will never handle the message. So no attempt can take effect afterwards, not even one by
+//! another instance of the sender.
 //!
-//! No error could prove that instead, because an earlier instance or a rival may have sent the
-//! message. One commit of the sender replaces it by its return, and only then do later messages go
-//! to that receiver.
+//! The error of an attempt can't prove that a message hasn't arrived, because an earlier instance or a rival may have
+//! sent it, too. After the withdrawal, one commit of the sender replaces the message by a reminder that delivers
+//! `Undelivered`. Only then do later messages go to that receiver.
 //!
-//! A message that never gives up can outlast its receiver's receipt, and is then *parked*. That
-//! isn't stored, because it follows from the message's age and the missing receipt. To resume with
-//! message 6, an operator writes a receipt which says that number 5 is withdrawn.
+//! A message that never gives up can outlast its receiver's receipt. Nobody then knows whether it has arrived, so it
+//! is parked until an operator decides. That state isn't stored, because it follows from the message's age and the
+//! missing receipt. To resume with message 6, an operator writes a receipt which says that number 5 is withdrawn.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,18 +23,18 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
 use crate::durable::calls::refusal::Refusal;
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
-use crate::durable::deaths::{PAUSE_REASON, Verdict};
+use crate::durable::calls::terms::{Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::deaths::{PAUSE_REASON, RunDecision};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
-use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
-use crate::durable::outbox::stored::{Batch, Failure, Mark, OutboxMessage};
+use crate::durable::outbox::backlog::{STALLED_AFTER, Stall, StallReason};
+use crate::durable::outbox::stored::{Batch, Failure, MarkerRange, OutboxMessage};
 #[cfg(feature = "testing")]
 use crate::durable::outbox::test_attempts::TestAttempt;
 use crate::durable::retry::{compact, unreadable};
 use crate::durable::storage::Storage;
-use crate::durable::storage::gate::{Base, Gate};
-use crate::durable::storage::history::Delivery;
+use crate::durable::storage::gate::{BaseRow, Gate};
+use crate::durable::storage::rollback_detector::Delivery;
 use crate::durable::storage::version::Version;
 use crate::durable::unique_values::stored::is_release;
 use crate::error::CallError;
@@ -66,49 +66,51 @@ pub(crate) struct Route<'a> {
 }
 
 /// What has become of some messages.
-pub(crate) enum Round {
+pub(crate) enum DeliveryOutcome {
     /// The messages up to the one with this number are delivered.
     Delivered(u64),
     /// The first message must return to its sender. No other may be sent until that is committed.
     GivenUp(Failure),
     /// The first message must be tried again.
-    Failed(Obstacle),
-    /// Nothing was sent, because the messages may have killed a nest. Commit this mark first.
-    Suspected(Mark),
+    Failed(StallReason),
+    /// Nothing was sent, because the messages may have killed a nest. Commit their crash markers first.
+    Suspected(MarkerRange),
 }
 
 impl Route<'_> {
     /// Makes one attempt at the oldest messages to the receiver, which must be committed.
-    pub(crate) async fn deliver(&self, batch: &Batch) -> Round {
+    pub(crate) async fn deliver(&self, batch: &Batch) -> DeliveryOutcome {
         #[cfg(feature = "testing")]
         let test = TestAttempt::begin(self);
         let Batch { first, others, .. } = batch;
-        // After a second death, each message goes alone, so that only the deadly one pauses.
+        // After a second death, each message is sent alone, so that only the one that kills its process is paused.
         let goes_alone = first.suspicion.is_some_and(|suspicion| suspicion.deaths > 1);
         let others = if goes_alone { &[] } else { &others[..] };
-        let early = match self.storage.deaths.judge(first.sent_at, first.suspicion) {
-            Verdict::Mark(suspicion) => {
+        let early = match self.storage.deaths.decide(first.sent_at, first.suspicion) {
+            RunDecision::Mark(suspicion) => {
                 let last = others.last().filter(|_| suspicion.deaths == 1).unwrap_or(first);
-                return Round::Suspected(Mark { through: last.number, suspicion });
+                return DeliveryOutcome::Suspected(MarkerRange { through: last.number, suspicion });
             }
-            Verdict::Pause { .. } => Some(Round::Failed(Obstacle::Error(PAUSE_REASON.into()))),
-            Verdict::Run => self.check_age(batch).await,
+            RunDecision::Pause { .. } => {
+                Some(DeliveryOutcome::Failed(StallReason::Error(PAUSE_REASON.into())))
+            }
+            RunDecision::Run => self.check_age(batch).await,
         };
-        let round = match early {
-            Some(round) => round,
+        let outcome = match early {
+            Some(outcome) => outcome,
             None => self.attempt(first, others).await.unwrap_or_else(|error| {
                 #[cfg(feature = "testing")]
                 test.on_error(&batch.first, &error);
-                Round::Failed(Obstacle::Error(explain(&batch.first, &error)))
+                DeliveryOutcome::Failed(StallReason::Error(explain(&batch.first, &error)))
             }),
         };
         #[cfg(feature = "testing")]
-        if matches!(round, Round::Failed(Obstacle::Parked)) {
+        if matches!(outcome, DeliveryOutcome::Failed(StallReason::Parked)) {
             test.on_parked();
         }
         let Self { storage, from, to, .. } = *self;
-        match &round {
-            Round::Failed(why) if self.is_older(&batch.first, STALLED_AFTER) => {
+        match &outcome {
+            DeliveryOutcome::Failed(why) if self.is_older(&batch.first, STALLED_AFTER) => {
                 storage.outboxes.note_stall(Stall {
                     from: from.clone(),
                     to: to.clone(),
@@ -122,15 +124,16 @@ impl Route<'_> {
             }
             _ => storage.outboxes.forget_stall(from, to),
         }
-        round
+        outcome
     }
 
-    /// Sends the oldest message beside the attempts of its sender, as a rival instance might. Returns
-    /// `false` if it was withdrawn.
+    /// Sends the oldest message independently of its sender's own attempts, which is as safe as a rival's repeat.
+    /// Returns `false` if the message was withdrawn.
     pub(super) async fn send_again(&self, first: &OutboxMessage) -> bool {
         self.send(first, 0).await != Ok(false)
     }
 
+    /// Whether the receiver's receipt for this message may have expired, so that a repeat could take effect twice.
     pub(super) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
         // The release of a claim does no harm if it arrives twice.
         self.is_older(message, OUTBOX_RECEIPT_LIFE / 2) && !is_release(message)
@@ -138,27 +141,30 @@ impl Route<'_> {
 
     /// Decides about a message whose receipt may have expired. Returns `None` if it can be sent.
     ///
-    /// Any receipt for this outbox shows how far the receiver has come. So while a message that never
-    /// gives up is in doubt, only an operator may write one.
-    async fn check_age(&self, Batch { first, any_never_gives_up, .. }: &Batch) -> Option<Round> {
+    /// A receipt covers all earlier messages of its outbox, so giving up one message would also decide about others.
+    /// Therefore, if any waiting message never gives up, only an operator may write the receipt.
+    async fn check_age(
+        &self,
+        Batch { first, any_never_gives_up, .. }: &Batch,
+    ) -> Option<DeliveryOutcome> {
         if !self.may_be_forgotten(first) {
             return None;
         }
         let why = "it is so old that its receiver may have forgotten it".into();
         let failure = Failure { why, may_have_arrived: true };
         Some(match self.receipt().await {
-            // An earlier message has arrived lately, so this one hasn't.
+            // The receipt still exists and names an earlier message, so this one hasn't arrived.
             Some(receipt)
                 if !receipt.is_withdrawn && (1..first.number).contains(&receipt.number) =>
             {
                 return None;
             }
             _ if !any_never_gives_up => self.give_up(first, failure, false).await,
-            None => Round::Failed(Obstacle::Error("its receipt can't be read".into())),
-            Some(OutboxReceipt { number: 0, .. }) => Round::Failed(Obstacle::Parked),
-            Some(receipt) => match receipt.fate_of(first.number)? {
-                false if !first.never_gives_up => Round::GivenUp(failure),
-                _ => Round::Delivered(first.number),
+            None => DeliveryOutcome::Failed(StallReason::Error("its receipt can't be read".into())),
+            Some(OutboxReceipt { number: 0, .. }) => DeliveryOutcome::Failed(StallReason::Parked),
+            Some(receipt) => match receipt.was_handled(first.number)? {
+                false if !first.never_gives_up => DeliveryOutcome::GivenUp(failure),
+                _ => DeliveryOutcome::Delivered(first.number),
             },
         })
     }
@@ -168,11 +174,11 @@ impl Route<'_> {
         &self,
         first: &Arc<OutboxMessage>,
         others: &[Arc<OutboxMessage>],
-    ) -> Result<Round, CallError> {
+    ) -> Result<DeliveryOutcome, CallError> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
-        let history = &self.storage.history;
-        let rollbacks = self.storage.history.rollbacks();
+        let history = &self.storage.rollback_detector;
+        let rollbacks = self.storage.rollback_detector.rollbacks();
         let before = history.last_delivered(self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));
         let messages = || [first].into_iter().chain(others);
@@ -189,7 +195,9 @@ impl Route<'_> {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
                     history.note_rollback(self.to, rollbacks);
-                    return Ok(Round::Failed(Obstacle::Error("the store has lost commits".into())));
+                    return Ok(DeliveryOutcome::Failed(StallReason::Error(
+                        "the store has lost commits".into(),
+                    )));
                 }
                 // A message in between was withdrawn, or delivered by another nest.
                 Some(receipt) if !receipt.allows(before) => answer = self.send(first, 0).await,
@@ -207,13 +215,15 @@ impl Route<'_> {
         match answer {
             Ok(true) => {}
             // An operator has dropped it.
-            Ok(false) if first.never_gives_up => return Ok(Round::Delivered(first.number)),
+            Ok(false) if first.never_gives_up => {
+                return Ok(DeliveryOutcome::Delivered(first.number));
+            }
             Ok(false) => {
-                return Ok(Round::GivenUp(failure(
+                return Ok(DeliveryOutcome::GivenUp(failure(
                     "an earlier attempt has failed for good".into(),
                 )));
             }
-            Err(error) if self.is_hopeless(first, &error) => {
+            Err(error) if self.should_give_up(first, &error) => {
                 let may_run = error != CallError::NoSuchBird;
                 return Ok(self.give_up(first, failure(explain(first, &error)), may_run).await);
             }
@@ -234,7 +244,7 @@ impl Route<'_> {
                 let _ = self.send(message, 0).await;
             }
         }
-        Ok(Round::Delivered(last))
+        Ok(DeliveryOutcome::Delivered(last))
     }
 
     /// Notes that the message with this number has arrived, and returns the number.
@@ -242,7 +252,7 @@ impl Route<'_> {
         let to = self.to.clone();
         let outbox = self.outbox;
         let at = self.storage.clocks.now();
-        self.storage.history.note_delivery(Delivery { to, outbox, number, at });
+        self.storage.rollback_detector.note_delivery(Delivery { to, outbox, number, at });
         self.storage.client.counters.delivered_messages.fetch_add(1, Ordering::Relaxed);
         number
     }
@@ -274,11 +284,13 @@ impl Route<'_> {
         let plane = self.plane;
         let species = SpeciesId::of(&message.species);
         // The build that has stored the message may have had another wire name for its receiver.
-        let is_heir =
+        let had_this_name =
             |species: &&Species| species.also_stored_as.contains(&message.species.as_str());
-        let heir = plane.all_species().find(is_heir).filter(|_| !plane.view().is_durable(species));
-        let species = heir.map_or(species, |species| SpeciesId::of(species.name));
-        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
+        let renamed =
+            plane.all_species().find(had_this_name).filter(|_| !plane.view().is_durable(species));
+        let species = renamed.map_or(species, |species| SpeciesId::of(species.name));
+        let info =
+            CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, WRAPPED_CALL) };
         let within = plane.settings.call_deadline;
         Box::pin(plane.call_encoded(self.to.as_str(), info, &wrapped.write(), within))
     }
@@ -287,8 +299,8 @@ impl Route<'_> {
         self.storage.clocks.system_time().saturating_sub(message.sent_at) >= micros(age)
     }
 
-    fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let patience = self.plane.settings.deliver_within;
+    fn should_give_up(&self, message: &OutboxMessage, error: &CallError) -> bool {
+        let time_limit = self.plane.settings.deliver_within;
         let opened = self.storage.clocks.opened;
         match error {
             _ if message.never_gives_up => false,
@@ -298,19 +310,25 @@ impl Route<'_> {
             | CallError::NotEncodable(_) => true,
             // These say nothing about the receiver.
             CallError::NotStored { .. } | CallError::Leaving | CallError::Interrupted => false,
-            // The others may pass. For example, a rolling deploy ends `NotHeard`.
+            // The others may be transient. For example, `NotHeard` ends when a rolling deploy is complete.
             _ => {
-                self.is_older(message, patience)
-                    && self.storage.clocks.now_after(opened).since(opened) >= patience.min(WARM_UP)
+                self.is_older(message, time_limit)
+                    && self.storage.clocks.now_after(opened).since(opened)
+                        >= time_limit.min(WARM_UP)
             }
         }
     }
 
-    async fn give_up(&self, message: &OutboxMessage, failure: Failure, may_run: bool) -> Round {
+    async fn give_up(
+        &self,
+        message: &OutboxMessage,
+        failure: Failure,
+        may_run: bool,
+    ) -> DeliveryOutcome {
         match self.withdraw(message, message.number, may_run).await {
-            Some(true) => Round::Delivered(self.delivered(message.number)),
-            Some(false) => Round::GivenUp(failure),
-            None => Round::Failed(Obstacle::Error(failure.why)),
+            Some(true) => DeliveryOutcome::Delivered(self.delivered(message.number)),
+            Some(false) => DeliveryOutcome::GivenUp(failure),
+            None => DeliveryOutcome::Failed(StallReason::Error(failure.why)),
         }
     }
 
@@ -340,7 +358,7 @@ impl Route<'_> {
         for _ in 0..WRITES {
             // In this order, so that the store refuses the write if the receipt has changed.
             let row = self.storage.reads.load(self.to).await.ok()?;
-            if let Some(is_handled) = self.receipt().await?.fate_of(number) {
+            if let Some(is_handled) = self.receipt().await?.was_handled(number) {
                 return Some(is_handled);
             }
             let receipts =
@@ -348,7 +366,7 @@ impl Route<'_> {
             let version =
                 Version::unchanged(row.as_ref()).after(Changes { receipts, ..Changes::default() });
             let species = row.as_ref().map_or(&message.species, |row| &row.species);
-            let base = Base::of(row.as_ref());
+            let base = BaseRow::of(row.as_ref());
             let gate = Gate::new(self.storage.clone(), self.to.clone(), species.clone(), base);
             if gate.commit_alone(version).await.is_ok() {
                 return Some(false);

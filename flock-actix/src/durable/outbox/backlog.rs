@@ -37,13 +37,13 @@ pub(crate) struct Stall {
     pub(crate) sent_at: i64,
     /// The wire name of that message.
     pub(crate) message: String,
-    pub(crate) why: Obstacle,
+    pub(crate) why: StallReason,
     pub(super) noted: Time,
 }
 
 /// Why a message wasn't delivered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Obstacle {
+pub(crate) enum StallReason {
     #[error("{0}")]
     Error(String),
     /// It may have arrived, and its receiver may have forgotten that.
@@ -56,7 +56,7 @@ pub(crate) enum Obstacle {
 
 impl Stall {
     pub(crate) fn is_parked(&self) -> bool {
-        self.why == Obstacle::Parked
+        self.why == StallReason::Parked
     }
 }
 

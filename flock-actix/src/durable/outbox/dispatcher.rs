@@ -9,7 +9,7 @@ use flock_proto::BirdName;
 use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
-use crate::durable::outbox::attempts::{Round, Route, WINDOW};
+use crate::durable::outbox::attempts::{DeliveryOutcome, Route, WINDOW};
 use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
@@ -21,13 +21,14 @@ use crate::runtime::tasks;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(5));
 
 /// How long the removal of a delivered message waits for a commit that the bird makes anyway.
-const TIDY_AFTER: Duration = Duration::from_millis(100);
+const CLEAN_UP_AFTER: Duration = Duration::from_millis(100);
 
 /// What the tasks of one instance share.
 struct Shared {
-    /// The store's era in which the instance last saw its row.
+    /// The store client's count of interruptions when the instance last checked its row. If the count has grown
+    /// since, the store may have lost commits.
     checked: Cell<u64>,
-    will_tidy: Cell<bool>,
+    will_clean_up: Cell<bool>,
 }
 
 /// The task for one receiver.
@@ -38,13 +39,14 @@ struct Dispatcher {
     to: BirdName,
 }
 
-/// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
-/// the one in which it has read its row.
-pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
+/// Begins to deliver the messages that the instance has loaded, and those that it will send. The last argument is the
+/// store client's count of interruptions when the instance read its row.
+pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, generation: u64) {
     if turns.gate().storage().is_work_paused {
         return;
     }
-    let shared = Rc::new(Shared { checked: Cell::new(era), will_tidy: Cell::new(false) });
+    let shared =
+        Rc::new(Shared { checked: Cell::new(generation), will_clean_up: Cell::new(false) });
     let weak = Rc::downgrade(turns);
     let plane = Arc::downgrade(plane);
     let start = Box::new(move |to| {
@@ -54,7 +56,7 @@ pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
                 task.deliver().await;
                 let gate = task.turns.gate();
                 gate.storage().outboxes.forget_stall(gate.name(), &task.to);
-                task.tidy().await;
+                task.clean_up().await;
             });
         }
     });
@@ -72,11 +74,11 @@ impl Dispatcher {
         let mut window = WINDOW;
         let mut backoff = BACKOFF;
         while let Some(batch) = self.next_batch(window).await {
-            // After an interruption, the store may no longer have these messages.
-            let era = storage.client.era();
-            if era != shared.checked.get() {
+            // After a failure or a lost connection, the store may have lost the commit of these messages.
+            let generation = storage.client.generation();
+            if generation != shared.checked.get() {
                 match gate.check_row(|| turns.version(), || false).await {
-                    Ok(Some(_)) => shared.checked.set(era),
+                    Ok(Some(_)) => shared.checked.set(generation),
                     Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
                     _ => return,
                 }
@@ -85,25 +87,25 @@ impl Dispatcher {
             // After a failure, the messages behind the first would most likely be sent in vain.
             let tried = std::mem::replace(&mut window, 1);
             match route.deliver(&batch).await {
-                Round::Delivered(number) => {
+                DeliveryOutcome::Delivered(number) => {
                     turns.parts().outbox.on_delivered(gate, to, number);
                     window = WINDOW;
                     backoff = BACKOFF;
                 }
-                Round::GivenUp(failure) => {
+                DeliveryOutcome::GivenUp(failure) => {
                     if !self.commit(&|| self.give_up(&batch.first, &failure)).await {
                         return;
                     }
                     route.report(&batch.first, failure);
                 }
-                Round::Suspected(mark) => {
+                DeliveryOutcome::Suspected(mark) => {
                     if !self.commit(&|| turns.change(|parts, _| parts.outbox.mark(to, mark))).await
                     {
                         return;
                     }
                     window = tried;
                 }
-                Round::Failed(_) => {
+                DeliveryOutcome::Failed(_) => {
                     wait_for_attempt(&route, backoff.advance()).await;
                     if turns.is_halted() || plane.is_closed() {
                         return;
@@ -159,13 +161,13 @@ impl Dispatcher {
     }
 
     /// Commits the removal of delivered messages after a pause, unless a turn does so meanwhile.
-    async fn tidy(&self) {
-        if !self.shared.will_tidy.replace(true) {
-            wait_to_tidy(self.turns.gate().storage()).await;
+    async fn clean_up(&self) {
+        if !self.shared.will_clean_up.replace(true) {
+            wait_to_clean_up(self.turns.gate().storage()).await;
             self.turns.released().await;
-            self.shared.will_tidy.set(false);
+            self.shared.will_clean_up.set(false);
             if !self.turns.is_halted() {
-                self.turns.change(|parts, _| parts.outbox.tidy());
+                self.turns.change(|parts, _| parts.outbox.clean_up());
             }
         }
     }
@@ -181,10 +183,10 @@ async fn wait_for_attempt(route: &Route<'_>, pause: Duration) {
 }
 
 #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests move time"))]
-async fn wait_to_tidy(storage: &Storage) {
+async fn wait_to_clean_up(storage: &Storage) {
     #[cfg(feature = "testing")]
     if let Some(time) = storage.clocks.test_time() {
-        return time.shared.sleep(TIDY_AFTER).await;
+        return time.shared.sleep(CLEAN_UP_AFTER).await;
     }
-    sleep(TIDY_AFTER).await;
+    sleep(CLEAN_UP_AFTER).await;
 }

@@ -106,7 +106,7 @@ pub(crate) fn export(name: &BirdName, record: &Record, all: &mut Vec<Value>) -> 
 }
 
 /// The oldest message of an outbox to one receiver.
-pub(crate) struct Oldest<'a> {
+pub(crate) struct OldestMessage<'a> {
     route: Route<'a>,
     message: &'a OutboxMessage,
 }
@@ -116,16 +116,16 @@ pub(crate) fn oldest<'a>(
     storage: &'a Arc<Storage>,
     from: &'a BirdName,
     record: &'a Record,
-) -> Vec<Oldest<'a>> {
+) -> Vec<OldestMessage<'a>> {
     let Some(outbox) = &record.outbox else { return Vec::new() };
     let oldest_to = |to| {
         let route = Route { plane, storage, from, outbox: outbox.id, to };
-        Some(Oldest { route, message: outbox.messages_to(to).next()? })
+        Some(OldestMessage { route, message: outbox.messages_to(to).next()? })
     };
     outbox.receivers().filter_map(oldest_to).collect()
 }
 
-impl Oldest<'_> {
+impl OldestMessage<'_> {
     /// Its receiver, its wire name and its number.
     pub(crate) fn names(&self) -> [String; 3] {
         [self.route.to.as_str().into(), self.message.name.clone(), self.message.number.to_string()]
@@ -134,7 +134,7 @@ impl Oldest<'_> {
     /// Sends or withdraws the message if it has stalled, and returns whether that has worked. Its sender
     /// learns of it at its next attempt. A parked message stays: it may have arrived, and a withdrawal would
     /// release those behind it.
-    pub(crate) async fn treat(&self, remedy: Remedy) -> Result<bool, RequestError> {
+    pub(crate) async fn apply_remedy(&self, remedy: Remedy) -> Result<bool, RequestError> {
         let Self { route, message } = self;
         if !route.is_older(message, STALLED_AFTER) || route.may_be_forgotten(message) {
             return Ok(false);
@@ -157,7 +157,7 @@ pub(crate) async fn resume(
     to: &BirdName,
     number: u64,
 ) -> Result<usize, RequestError> {
-    let row = storage.reads.load_patiently(from).await.map_err(RequestError::Store)?;
+    let row = storage.reads.load_with_retries(from).await.map_err(RequestError::Store)?;
     let outbox = row.and_then(|row| Record::decode(&row.record).ok()?.outbox);
     let (outbox, last) = outbox.zip(number.checked_sub(1)).ok_or(RequestError::NoSuchMessage)?;
     // A number that is too high would also drop messages that have yet to be sent.
@@ -172,9 +172,10 @@ pub(crate) async fn resume(
         return Err(RequestError::MessageReturns(returning.number));
     }
     // The stored outbox may still have messages that have arrived.
-    let settled = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
+    let last_finished = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
     let is_handled = route.withdraw(named, last, true).await.ok_or(RequestError::TimedOut)?;
-    let dropped = dropped.iter().filter(|message| message.number > settled && !is_handled).count();
+    let dropped =
+        dropped.iter().filter(|message| message.number > last_finished && !is_handled).count();
     let from = Shown(from.as_str());
     let to = Shown(to.as_str());
     tracing::warn!(

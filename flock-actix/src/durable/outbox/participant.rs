@@ -7,16 +7,16 @@ use flock_proto::BirdName;
 
 use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
-use crate::durable::outbox::stored::{Mark, Outbox, OutboxMessage};
+use crate::durable::outbox::stored::{MarkerRange, Outbox, OutboxMessage};
 use crate::durable::reminders::stored::ReminderList;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::error::OutboxError;
 use crate::store::Changes;
 
-/// What an outbox holds. One receiver gets only a part, so that it can't take the room of the others.
-const MAX_LOAD: Load = Load { messages: 4096, bytes: 1 << 20 };
-const MAX_LOAD_OF_ONE: Load = Load { messages: 1024, bytes: 256 << 10 };
+/// The capacity of an outbox. One receiver gets only a part, so that it can't take the room of the others.
+const MAX_SIZE: OutboxSize = OutboxSize { messages: 4096, bytes: 1 << 20 };
+const MAX_SIZE_PER_RECEIVER: OutboxSize = OutboxSize { messages: 1024, bytes: 256 << 10 };
 
 #[derive(Default)]
 pub(crate) struct OutboxPart {
@@ -24,13 +24,14 @@ pub(crate) struct OutboxPart {
     /// `None` unless the open turn changes the outbox.
     open: Option<Box<OpenTurn>>,
     /// Whether the open turn commits the removal of delivered messages.
-    tidies: bool,
-    /// Starts the task that delivers to one receiver. Only that task may use the turns.
+    cleans_up: bool,
+    /// Starts the task that delivers to one receiver. It is called while a turn is being sealed, so it must leave any
+    /// use of `Turns` to that task.
     start: Option<Box<dyn Fn(BirdName)>>,
     /// The receivers that have a task.
     served: HashSet<BirdName>,
     /// Whether the newest version still has messages that were delivered.
-    is_untidy: bool,
+    needs_cleanup: bool,
     has_sent: bool,
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct OutboxPart {
 struct OpenTurn {
     sent: Vec<(BirdName, OutboxMessage)>,
     given_up: Vec<(BirdName, u64)>,
-    marks: Vec<(BirdName, Mark)>,
+    marks: Vec<(BirdName, MarkerRange)>,
 }
 
 impl OutboxPart {
@@ -50,7 +51,8 @@ impl OutboxPart {
         self.open.as_ref().map_or(&[], |open| &open.sent)
     }
 
-    /// Adds a message in the open turn. The returns among `reminders` still count towards the limit.
+    /// Adds a message in the open turn. Undelivered messages that wait among the `reminders` still count towards the
+    /// limit.
     pub(crate) fn send(
         &mut self,
         turn: Turn<'_>,
@@ -65,8 +67,8 @@ impl OutboxPart {
             .map(|message| &message.body);
         let open =
             self.sent_in_open_turn().iter().filter(|sent| sent.0 == *to).map(|sent| &sent.1.body);
-        let one = Load::of(sealed.chain(open).chain([&message.body]));
-        let all = Load::of(self.unsettled(reminders).chain([&message.body]));
+        let one = OutboxSize::of(sealed.chain(open).chain([&message.body]));
+        let all = OutboxSize::of(self.pending(reminders).chain([&message.body]));
         all.check(turn.gate, to, one)?;
         self.open.get_or_insert_default().sent.push((to.clone(), message));
         Ok(())
@@ -74,11 +76,11 @@ impl OutboxPart {
 
     /// Whether earlier turns have left messages, whose delivery makes room.
     pub(crate) fn will_gain_room(&self, reminders: &ReminderList) -> bool {
-        self.unsettled(reminders).count() > self.sent_in_open_turn().len()
+        self.pending(reminders).count() > self.sent_in_open_turn().len()
     }
 
     /// The messages that are neither delivered, nor back with their sender's handler.
-    pub(crate) fn unsettled<'a>(
+    pub(crate) fn pending<'a>(
         &'a self,
         reminders: &'a ReminderList,
     ) -> impl Iterator<Item = &'a Bytes> {
@@ -96,8 +98,8 @@ impl OutboxPart {
         self.open.get_or_insert_default().given_up.push((to.clone(), number));
     }
 
-    /// Marks messages in the open turn.
-    pub(crate) fn mark(&mut self, to: &BirdName, mark: Mark) {
+    /// Gives messages a crash marker in the open turn.
+    pub(crate) fn mark(&mut self, to: &BirdName, mark: MarkerRange) {
         self.open.get_or_insert_default().marks.push((to.clone(), mark));
     }
 
@@ -105,22 +107,22 @@ impl OutboxPart {
     /// the receiver recognises a repeat.
     pub(crate) fn on_delivered(&mut self, gate: &Gate, to: &BirdName, number: u64) {
         self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(to, number));
-        self.is_untidy = true;
+        self.needs_cleanup = true;
         self.note(gate);
     }
 
     /// Makes the open turn commit the removal of delivered messages, unless another turn has.
-    pub(crate) const fn tidy(&mut self) {
-        self.tidies = self.is_untidy;
+    pub(crate) const fn clean_up(&mut self) {
+        self.cleans_up = self.needs_cleanup;
     }
 
     /// Whether the bird must stay awake for its outbox.
     pub(crate) fn has_work(&self) -> bool {
-        !self.served.is_empty() || self.is_untidy
+        !self.served.is_empty() || self.needs_cleanup
     }
 
-    /// Replaces the outbox of an earlier bird of this name by the one in its stored `record`, from
-    /// which `sleepers` removes the messages.
+    /// A new bird inherits the outbox of an earlier bird of its name. This reloads that outbox from the stored
+    /// `record`, because `outbox/sleeping` removes delivered messages there.
     pub(crate) fn follow_inherited(&mut self, record: &[u8]) {
         if self.sealed.is_some() {
             self.sealed = Record::decode(record).ok().and_then(|record| record.outbox);
@@ -170,16 +172,16 @@ impl Participant for OutboxPart {
     }
 
     fn has_changes(&self) -> bool {
-        self.open.is_some() || self.tidies
+        self.open.is_some() || self.cleans_up
     }
 
     fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
-        self.is_untidy &= !turn.has_changes;
-        let creates_bird = turn.has_changes && turn.is_unborn;
+        self.needs_cleanup &= !turn.has_changes;
+        let creates_bird = turn.has_changes && turn.is_uncreated;
         if !self.has_changes() && !creates_bird {
             return;
         }
-        self.tidies = false;
+        self.cleans_up = false;
         let OpenTurn { sent, given_up, marks } =
             self.open.take().map(|open| *open).unwrap_or_default();
         let storage = turn.gate.storage();
@@ -201,7 +203,7 @@ impl Participant for OutboxPart {
 
     fn discard(&mut self) -> Result<(), String> {
         self.open = None;
-        self.tidies = false;
+        self.cleans_up = false;
         Ok(())
     }
 
@@ -217,12 +219,12 @@ impl Participant for OutboxPart {
 
 /// A number of messages, and their size.
 #[derive(Clone, Copy, Debug, Default)]
-struct Load {
+struct OutboxSize {
     messages: usize,
     bytes: usize,
 }
 
-impl Load {
+impl OutboxSize {
     fn of<'a>(bodies: impl Iterator<Item = &'a Bytes>) -> Self {
         bodies.fold(Self::default(), |Self { messages, bytes }, body| Self {
             messages: messages + 1,
@@ -230,20 +232,20 @@ impl Load {
         })
     }
 
-    /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
+    /// Checks an outbox that would have this size, of which `one` is for the receiver `to`.
     fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
         let exceeds =
-            |load: Self, most: Self| load.messages > most.messages || load.bytes > most.bytes;
-        if exceeds(one, MAX_LOAD_OF_ONE) {
+            |size: Self, most: Self| size.messages > most.messages || size.bytes > most.bytes;
+        if exceeds(one, MAX_SIZE_PER_RECEIVER) {
             return Err(OutboxError::FullFor(to.clone()));
         }
-        if exceeds(self, MAX_LOAD) {
+        if exceeds(self, MAX_SIZE) {
             return Err(OutboxError::Full);
         }
-        Limit::Messages.watch(gate, self.messages, MAX_LOAD.messages);
-        Limit::OutboxBytes.watch(gate, self.bytes, MAX_LOAD.bytes);
-        Limit::MessagesForOne.watch(gate, one.messages, MAX_LOAD_OF_ONE.messages);
-        Limit::BytesForOne.watch(gate, one.bytes, MAX_LOAD_OF_ONE.bytes);
+        Limit::Messages.watch(gate, self.messages, MAX_SIZE.messages);
+        Limit::OutboxBytes.watch(gate, self.bytes, MAX_SIZE.bytes);
+        Limit::MessagesForOne.watch(gate, one.messages, MAX_SIZE_PER_RECEIVER.messages);
+        Limit::BytesForOne.watch(gate, one.bytes, MAX_SIZE_PER_RECEIVER.bytes);
         Ok(())
     }
 }

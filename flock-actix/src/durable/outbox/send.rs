@@ -102,7 +102,7 @@ impl<T> Stored<T> {
         if (returns_as.is_none() || <M::Result as NoAnswer>::MAY_FAIL)
             && let Some(nest) = self.turns.gate().storage().nest_before_format(WITH_NAMED_MAPS)
         {
-            self.turns.note_passing_refusal();
+            self.turns.note_transient_refusal();
             return Err(OutboxError::OldNest(nest));
         }
         codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
@@ -124,7 +124,7 @@ impl<T> Stored<T> {
             parts.outbox.send(turn, parts.reminders.list(), to.name(), message)
         });
         if sent.is_err() && self.outbox_will_gain_room() {
-            self.turns.note_passing_refusal();
+            self.turns.note_transient_refusal();
         }
         sent
     }
@@ -138,6 +138,6 @@ impl<T> Stored<T> {
     /// [`Undelivered`].
     pub fn outbox_len(&self) -> usize {
         let parts = self.turns.parts();
-        parts.outbox.unsettled(parts.reminders.list()).count()
+        parts.outbox.pending(parts.reminders.list()).count()
     }
 }

@@ -1,8 +1,8 @@
 //! Delivers the outbox of a bird that can't wake: it was stopped or deleted, is grounded, or can't
 //! hatch. A bird that does wake delivers its own.
 //!
-//! The row gets a new stamp only if a message returns, because no instance may overwrite that
-//! return. A deletion marker keeps the outbox, and doesn't expire until that is empty.
+//! The row gets a new stamp only if a message returns to its sender, so that no instance can overwrite the reminder
+//! that returns it. A deletion marker keeps the outbox, and doesn't expire until that is empty.
 
 use std::sync::{Arc, Mutex};
 
@@ -12,11 +12,11 @@ use tokio::task::JoinSet;
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
-use crate::durable::outbox::attempts::{Round, Route, WINDOW};
+use crate::durable::outbox::attempts::{DeliveryOutcome, Route, WINDOW};
 use crate::durable::outbox::stored::{Outbox, OutboxMessage};
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
-use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::client::RETRY_WINDOW;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
 use crate::runtime::lock;
@@ -30,7 +30,7 @@ struct Attempt {
     to: BirdName,
     /// The oldest message.
     sent: Arc<OutboxMessage>,
-    round: Round,
+    outcome: DeliveryOutcome,
 }
 
 impl Outboxes {
@@ -56,7 +56,7 @@ pub(crate) async fn deliver(
     if storage.is_work_paused {
         return None;
     }
-    let rollbacks = storage.history.rollbacks();
+    let rollbacks = storage.rollback_detector.rollbacks();
     let mut outbox = outbox_of(&storage.reads.load(name).await.ok()??)?;
     let mut attempts = JoinSet::new();
     let id = outbox.id;
@@ -70,19 +70,19 @@ pub(crate) async fn deliver(
             attempts.spawn(async move {
                 let route =
                     Route { plane: &plane, storage: &storage, from: &from, outbox: id, to: &to };
-                Attempt { round: route.deliver(&batch).await, to, sent: batch.first }
+                Attempt { outcome: route.deliver(&batch).await, to, sent: batch.first }
             });
         }
         // All attempts that have ended share one commit, and none waits for a slower one.
         let mut ended = vec![attempts.join_next().await?.ok()?];
         ended.extend(std::iter::from_fn(|| attempts.try_join_next()).flatten());
-        ended.retain(|attempt| !matches!(attempt.round, Round::Failed(_)));
+        ended.retain(|attempt| !matches!(attempt.outcome, DeliveryOutcome::Failed(_)));
         if ended.is_empty() {
             continue;
         }
         outbox = commit(plane, storage, name, id, &ended, rollbacks).await?;
-        for Attempt { to, sent, round } in ended {
-            if let Round::GivenUp(failure) = round {
+        for Attempt { to, sent, outcome } in ended {
+            if let DeliveryOutcome::GivenUp(failure) = outcome {
                 Route { plane, storage, from: name, outbox: id, to: &to }.report(&sent, failure);
             }
             next.push(to);
@@ -94,7 +94,7 @@ fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
     Record::decode(&row.record).ok()?.outbox
 }
 
-/// Removes the messages whose fate is known from the row, and returns the rest of the outbox.
+/// Applies the outcomes of the attempts to the row, and returns the rest of the outbox.
 ///
 /// The next bird of this name may have read the row already. Its first commit must not be refused, so
 /// the row keeps its stamp. That bird may send the messages again, which their receivers recognise.
@@ -106,20 +106,23 @@ async fn commit(
     attempts: &[Attempt],
     rollbacks: u64,
 ) -> Option<Box<Outbox>> {
-    let gives_up = attempts.iter().any(|attempt| matches!(attempt.round, Round::GivenUp(_)));
+    let gives_up =
+        attempts.iter().any(|attempt| matches!(attempt.outcome, DeliveryOutcome::GivenUp(_)));
     // The stamp and the status of the row that was written.
     let mut written = None;
     loop {
-        let row = storage.reads.load_patiently(name).await.ok()??;
-        // The store has gone back, and may have lost the receipts.
-        if storage.history.rollbacks() != rollbacks {
+        let row = storage.reads.load_with_retries(name).await.ok()??;
+        // The store has lost commits, and the receipts may be among them.
+        if storage.rollback_detector.rollbacks() != rollbacks {
             return None;
         }
         // The next bird has taken the outbox over.
         if row.status == Status::Live && written.is_some_and(|(_, status)| status != Status::Live) {
             return Some(Outbox::new(id));
         }
-        let Some(version) = settle(&row, id, attempts, storage.clocks.earliest_time()) else {
+        let Some(version) =
+            without_finished_messages(&row, id, attempts, storage.clocks.earliest_time())
+        else {
             let rest = outbox_of(&row).filter(|outbox| outbox.id == id);
             return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
         };
@@ -137,29 +140,35 @@ async fn commit(
         }
         if row.status != Status::Live {
             // If this fails, the next bird only learns of the change later.
-            let _ = wake::check_row(plane, name, SpeciesId::of(&row.species), PATIENCE).await;
+            let _ = wake::check_row(plane, name, SpeciesId::of(&row.species), RETRY_WINDOW).await;
         }
     }
 }
 
-/// The row without the messages whose fate is known. `None` if it has none of them any more.
-fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
+/// The row without the messages that were delivered or given up, and with any new crash markers. `None` if that
+/// changes nothing.
+fn without_finished_messages(
+    row: &Row,
+    id: u64,
+    attempts: &[Attempt],
+    now: i64,
+) -> Option<Version> {
     let mut record = Record::decode(&row.record).ok()?;
     let outbox = record.outbox.as_mut().filter(|outbox| outbox.id == id)?;
     let mut has_changed = false;
-    for Attempt { to, sent, round } in attempts {
-        // The row's own message counts, because its sender may have been deleted meanwhile.
+    for Attempt { to, sent, outcome } in attempts {
+        // Use the message as the row has it now. If its sender was deleted meanwhile, it must no longer return.
         let first = outbox.messages_to(to).next().cloned();
         let first = first.filter(|message| sent.number == message.number);
-        has_changed |= match (round, first) {
-            (Round::Delivered(number), _) => outbox.remove_through(to, *number),
-            (Round::GivenUp(failure), Some(message)) => {
+        has_changed |= match (outcome, first) {
+            (DeliveryOutcome::Delivered(number), _) => outbox.remove_through(to, *number),
+            (DeliveryOutcome::GivenUp(failure), Some(message)) => {
                 if let Some(back) = message.returned(to, failure, now) {
                     record.reminders.put(&back.name.clone(), Some(back));
                 }
                 outbox.remove_through(to, message.number)
             }
-            (Round::Suspected(mark), Some(_)) => outbox.mark(to, *mark),
+            (DeliveryOutcome::Suspected(mark), Some(_)) => outbox.mark(to, *mark),
             _ => false,
         };
     }

@@ -1,5 +1,5 @@
-//! The messages that a bird has sent through its state, until their fate is known. They
-//! are part of its record, so they commit with the turn that sends them.
+//! The messages that a bird has sent through its state, until they are delivered or given up. They are part of its
+//! record, so they commit with the turn that sends them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
 use crate::collections::SortedMap;
-use crate::durable::deaths::Suspicion;
+use crate::durable::deaths::CrashMarker;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::reminders::stored::{StoredReminder, Value};
@@ -30,13 +30,13 @@ pub(crate) struct Outbox {
     last: u64,
     /// The messages for each receiver, oldest first. No list is empty.
     #[serde(rename = "letters")]
-    messages: SortedMap<BirdName, Line>,
+    messages: SortedMap<BirdName, MessageQueue>,
 }
 
-/// Each version of the record is a clone, so the messages are shared.
+/// The messages to one receiver. They are in `Arc`s, because each version of the record clones this.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Vec<OutboxMessage>")]
-struct Line(VecDeque<Arc<OutboxMessage>>);
+struct MessageQueue(VecDeque<Arc<OutboxMessage>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(Default))]
@@ -54,9 +54,9 @@ pub(crate) struct OutboxMessage {
     /// Whether the message waits until it arrives, and so never returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) never_gives_up: bool,
-    /// Set if the message has waited while a nest died.
+    /// Set if the message has waited while a nest died, and so may have caused that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) suspicion: Option<Suspicion>,
+    pub(crate) suspicion: Option<CrashMarker>,
     /// The instance's version that commits the message. 0 if it was loaded.
     #[serde(skip)]
     pub(crate) version: u64,
@@ -72,11 +72,11 @@ pub(crate) struct Batch {
     pub(super) any_never_gives_up: bool,
 }
 
-/// The mark for the messages to one receiver, up to the one with the number `through`.
+/// The crash marker for the messages to one receiver, up to the one with the number `through`.
 #[derive(Clone, Copy)]
-pub(crate) struct Mark {
+pub(crate) struct MarkerRange {
     pub(super) through: u64,
-    pub(super) suspicion: Suspicion,
+    pub(super) suspicion: CrashMarker,
 }
 
 /// Why a message is given up.
@@ -122,7 +122,7 @@ impl Outbox {
 
     /// Returns up to `most` messages, or `None` if the receiver has none.
     pub(crate) fn batch(&self, to: &BirdName, most: usize) -> Option<Batch> {
-        let Line(all) = self.messages.get(to)?;
+        let MessageQueue(all) = self.messages.get(to)?;
         Some(Batch {
             outbox: self.id,
             first: all.front()?.clone(),
@@ -158,7 +158,7 @@ impl Outbox {
 
     /// Removes the messages to one receiver up to this number. Returns whether there were any.
     pub(crate) fn remove_through(&mut self, to: &BirdName, number: u64) -> bool {
-        let Some(Line(messages)) = self.messages.get_mut(to) else { return false };
+        let Some(MessageQueue(messages)) = self.messages.get_mut(to) else { return false };
         let count = messages.partition_point(|message| message.number <= number);
         messages.drain(..count);
         if messages.is_empty() {
@@ -167,8 +167,12 @@ impl Outbox {
         count > 0
     }
 
-    /// Marks the messages to one receiver up to this number. Returns whether any has changed.
-    pub(super) fn mark(&mut self, to: &BirdName, Mark { through, suspicion }: Mark) -> bool {
+    /// Gives a crash marker to the messages to one receiver, up to this number. Returns whether any has changed.
+    pub(super) fn mark(
+        &mut self,
+        to: &BirdName,
+        MarkerRange { through, suspicion }: MarkerRange,
+    ) -> bool {
         let messages = self.messages.get_mut(to).into_iter().flat_map(|queue| &mut queue.0);
         let mut has_changed = false;
         for message in messages.take_while(|message| message.number <= through) {
@@ -182,7 +186,8 @@ impl Outbox {
         self.messages.values().filter_map(|messages| Some(messages.0.front()?.sent_at)).min()
     }
 
-    /// No message counts as sent after `now`, whichever clock gave it its time.
+    /// When the row is due for its oldest message. A time of sending after `now` comes from a clock that was ahead,
+    /// and counts as `now`.
     pub(crate) fn due_at(&self, now: i64) -> Option<i64> {
         Some(WakeAt::found_after(self.oldest()?.min(now)))
     }
@@ -197,13 +202,13 @@ impl Outbox {
     }
 }
 
-impl From<Vec<OutboxMessage>> for Line {
+impl From<Vec<OutboxMessage>> for MessageQueue {
     fn from(messages: Vec<OutboxMessage>) -> Self {
         Self(messages.into_iter().map(Arc::new).collect())
     }
 }
 
-impl Serialize for Line {
+impl Serialize for MessageQueue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(|message| &**message))
     }

@@ -11,15 +11,15 @@ use crate::durable::outbox::stored::OutboxMessage;
 use crate::error::CallError;
 use crate::runtime::test_time::{Calendar, Refusal};
 
-/// By these factors a message's age grows between two attempts. The pauses of a real nest would take
-/// 17,000 steps a day.
+/// In a test, a message's age grows by these factors between two attempts. With the pauses of a real nest, a
+/// simulated day would take 17,000 attempts.
 const GROWTH: u32 = 2;
 const GROWTH_IF_SLOW: u32 = 64;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Whether the error ends by itself, as after a move, or means that something hangs. In both cases the
-/// time must not move.
+/// Whether the error ends by itself, as after a move, or means that something hangs. In both cases the test's clock
+/// must not advance.
 pub(crate) const fn holds_time_up(error: &CallError) -> bool {
     error.leaves_doubt() || matches!(error, CallError::NotStored { .. })
 }
@@ -36,7 +36,7 @@ impl<'a> TestAttempt<'a> {
     }
 
     pub(super) fn on_error(&self, message: &OutboxMessage, error: &CallError) {
-        let Some(now) = self.began.stands_at.filter(|_| !holds_time_up(error)) else { return };
+        let Some(now) = self.began.frozen_at.filter(|_| !holds_time_up(error)) else { return };
         let is_slow = matches!(error, CallError::NotHatched { .. } | CallError::Crashed);
         let age = self.route.storage.clocks.system_time().saturating_sub(message.sent_at);
         let age = Duration::from_micros(age.try_into().unwrap_or(0));

@@ -63,7 +63,7 @@ impl<'a> Editor<'a> {
         let old = encode(value)?;
         let merged = Merged { editor: self, old: &old, merge: self.find_merge(&old, next)? };
         let patched = as_json::whole(&encode(filled(next.value()))?)?;
-        // A probe that is decoded overwrites `next`, but it also ends the patch.
+        // `check` uses `next` as scratch space. It overwrites that only if it finds an ignored field, and then fails.
         merged.check(&self.place(), &self.changes, Some(&patched), None, next)?;
         self.report =
             differences::report(&self.place(), &as_json::whole(&old)?, &patched, &self.changes);
@@ -95,8 +95,8 @@ impl<'a> Editor<'a> {
 }
 
 impl<'a> Merged<'a> {
-    /// Refuses a `part` of the patch that the type has passed over. `result` is what the patched value has in its
-    /// place, and `parent` what it has around that.
+    /// Refuses a `part` of the patch that the type has ignored, such as a misspelt field. `result` is what the
+    /// patched value has in its place, and `parent` is the object around that.
     fn check(
         &self,
         place: &str,

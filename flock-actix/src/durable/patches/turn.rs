@@ -6,7 +6,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::reply::ReplyTo;
 use crate::documents::patches::Report;
-use crate::durable::calls::claims::{self, Claim, Claimed, Encode as _};
+use crate::durable::calls::deduplication::{self, Encode as _, PendingReceipt, RunningHandler};
 use crate::durable::format::copies::CopyId;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::patches::editor::Editor;
@@ -16,29 +16,29 @@ use crate::durable::turns::machine::{End, Halt};
 use crate::error::CallError;
 use crate::store::Capabilities;
 
-/// Without a claim, this only reports what would change.
+/// Applies a patch that has an idempotency key. Without one, this only reports what would change.
 #[cold]
 pub(crate) fn run(
     payload: &[u8],
-    claim: Option<Claim>,
+    pending_receipt: Option<PendingReceipt>,
     reply: ReplyTo,
     turns: &Turns,
     bird: &BirdEntry,
 ) {
     let since = turns.version();
     let edited = check_species(turns, bird)
-        .and_then(|()| edit(&bird.home, payload, claim.is_none(), turns))
+        .and_then(|()| edit(&bird.home, payload, pending_receipt.is_none(), turns))
         .map_err(CallError::NotDecodable);
-    match (edited, claim) {
-        (Ok(report), Some(claim)) => {
-            let is_kept =
-                Claimed { claim, reply, since }.finish_method(turns, &report, None, false);
+    match (edited, pending_receipt) {
+        (Ok(report), Some(pending_receipt)) => {
+            let is_kept = RunningHandler { pending_receipt, reply, since }
+                .finish_method(turns, &report, None, false);
             if is_kept && report.undo.is_some() {
                 turns.end(End::Halt(Halt::Restarted));
             }
         }
         (edited, _) => {
-            claims::answer(turns, since, reply, edited.and_then(|report| report.encode()))
+            deduplication::answer(turns, since, reply, edited.and_then(|report| report.encode()))
         }
     }
 }

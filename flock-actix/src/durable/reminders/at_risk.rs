@@ -1,7 +1,8 @@
 //! Reports the handlers of reminders that are interrupted and won't run again.
 //!
-//! A handler that changes the state before an await removes its firing in that commit. It is *at risk*
-//! until its last turn is committed.
+//! If a handler changes the state before an await, the same commit removes its reminder. Nothing would then repeat
+//! the rest of the handler after a crash. So the handler is at risk, as `Event::HandlerAtRisk` calls it, until its
+//! last turn is committed.
 
 use flock_proto::{BirdName, Event};
 
@@ -33,7 +34,8 @@ impl AtRisk {
         self.0.last_mut().map(|handler| handler.last.get_or_insert(last));
     }
 
-    /// Reports the running handler, if that is at risk, although its instance goes on.
+    /// Reports the running handler as cut off, if it is at risk. Call this when the handler ends without a result
+    /// while its instance goes on.
     pub(super) fn give_up(&mut self, gate: &Gate) {
         self.0
             .pop_if(|handler| handler.last.is_none())

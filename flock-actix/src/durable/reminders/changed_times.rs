@@ -1,7 +1,10 @@
 //! When a declared schedule fires next, after a build has changed its times.
 //!
-//! An old time has *moved* to a new one if each is the other's nearest. The two are one run, which happens once.
-//! Each other new time is added, and fires from now on. Times are in microseconds since 1970.
+//! An old time and a new time count as the same run if each is the other's nearest, and that run happens once. For
+//! example, if `0 3 * * *` becomes `0 5 * * *`, a run at 3:00 isn't repeated at 5:00. Any other new time is an
+//! additional run, and fires from now on.
+//!
+//! Times are in microseconds since 1970.
 
 use std::cmp::Ordering;
 
@@ -9,12 +12,12 @@ use crate::durable::reminders::cron::Cron;
 
 const SECOND: i64 = 1_000_000;
 
-pub(super) struct Change<'a> {
+pub(super) struct ScheduleChange<'a> {
     pub(super) old: &'a Cron,
     pub(super) new: &'a Cron,
 }
 
-impl Change<'_> {
+impl ScheduleChange<'_> {
     /// `due` is the first old time that hasn't had its run. A result in the past fires at once.
     pub(super) fn next_firing(
         &self,
@@ -22,7 +25,8 @@ impl Change<'_> {
         fired_at: Option<i64>,
         now: i64,
     ) -> Result<i64, String> {
-        // A method that has never run may be younger than any time in the past.
+        // If the method has never run and isn't overdue, no time in the past is made up for. The method may not have
+        // existed then.
         let served_until = fired_at.unwrap_or(if due <= now { 0 } else { now });
         let mut next = self.new.after(now.min(due).max(served_until))?;
         let last_run = fired_at.and_then(|fired_at| self.time_of_run(fired_at, due));
@@ -33,7 +37,8 @@ impl Change<'_> {
         Ok(owed.map_or(next, |time| time.min(next)))
     }
 
-    /// The old time for which the last firing stands. After an earlier change, the firing can be before it.
+    /// The time in the old schedule to which the last firing belongs. After an earlier change of the schedule, the
+    /// firing may have happened before that time.
     fn time_of_run(&self, fired_at: i64, due: i64) -> Option<i64> {
         let time = latest(self.old, due.saturating_sub(1))?;
         (time <= fired_at || nearest(self.old, fired_at) == Some(time)).then_some(time)
@@ -56,7 +61,8 @@ fn nearest(cron: &Cron, time: i64) -> Option<i64> {
     }
 }
 
-/// The last time up to `limit`. It bisects with [`Cron::after`], so that both agree when the clocks change.
+/// The schedule's last time up to `limit`. It bisects with [`Cron::after`], so that the two functions agree when
+/// summer time begins or ends.
 fn latest(cron: &Cron, limit: i64) -> Option<i64> {
     let mut found = None;
     let mut seconds = 0..limit / SECOND;
@@ -87,7 +93,9 @@ mod tests {
         let crons: Vec<_> =
             schedules.iter().map(|expression| Cron::unchecked(expression, "UTC")).collect();
         let due = crons.windows(2).fold(crons[0].after(fired).unwrap(), |due, pair| {
-            Change { old: &pair[0], new: &pair[1] }.next_firing(due, Some(fired), now).unwrap()
+            ScheduleChange { old: &pair[0], new: &pair[1] }
+                .next_firing(due, Some(fired), now)
+                .unwrap()
         });
         (due - MONDAY) / HOUR
     }

@@ -6,7 +6,7 @@
 //! | the bird has | the next firing |
 //! |---|---|
 //! | this method's schedule with the same times | stays |
-//! | this method's schedule with other times | is the next new time, unless a time has moved: see [`Change`] |
+//! | this method's schedule with other times | is the next new time, unless a time has moved: see [`ScheduleChange`] |
 //! | a removed method's schedule with the same times | stays, because that is a rename |
 //! | none of these | is its first time from now on |
 
@@ -16,19 +16,19 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::bird::schedule::DeclaredSchedule;
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::durable::format::record::WITH_JOBS;
-use crate::durable::reminders::changed_times::Change;
+use crate::durable::reminders::changed_times::ScheduleChange;
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::stored::{DECLARED, ReminderList, StoredReminder, Value};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 
-/// For this many microseconds after its time, a run that has failed still passes to a method with another name.
-/// The deploy itself may have interrupted it.
+/// If a method is renamed, it takes over a failed run of the old method that is at most this many microseconds late.
+/// The deploy itself may have interrupted that run.
 const STILL_ON_TIME: i64 = 60_000_000;
 
 /// The schedules of one bird. Most birds have none.
@@ -59,7 +59,7 @@ pub(super) fn message_of(
     handlers: &Handlers,
     wire_name: &str,
     due: SystemTime,
-) -> Result<(&'static Accepted, Vec<u8>), String> {
+) -> Result<(&'static AcceptedMessage, Vec<u8>), String> {
     let found = handlers.named(wire_name).and_then(|handler| Some((handler, handler.schedule?)));
     let (handler, declared) = found.ok_or("this build doesn't declare the schedule")?;
     let body = if declared.takes_time {
@@ -71,7 +71,8 @@ pub(super) fn message_of(
 }
 
 impl Schedules {
-    /// `None` if the bird needs no look at its schedules.
+    /// `None` if the bird neither declares schedules, nor has reminders from schedules that an earlier build
+    /// declared.
     pub(super) fn of(entry: &BirdEntry, list: &ReminderList) -> Option<Box<Self>> {
         let species = entry.species().filter(|species| species.name == entry.name.as_str());
         let declared = species.iter().flat_map(|species| &species.schedules);
@@ -90,7 +91,8 @@ impl Schedules {
         }
         let mut changes =
             self.changes(turns.parts().reminders.list(), storage.clocks.system_time());
-        // A nest of version 0.1.2 couldn't read the bird.
+        // A nest of version 0.1.2 couldn't read a record with a cron schedule, so only removals are made while one
+        // runs.
         if !changes.is_empty() && storage.nest_before_format(WITH_JOBS).is_some() {
             changes.retain(|(_, new)| new.is_none());
         }
@@ -144,7 +146,8 @@ impl Schedule {
         Ok(Self { declared, name, cron: Cron::unchecked(declared.expression, declared.zone) })
     }
 
-    /// Whether this is the method's reminder from any build, or one that passes to the method.
+    /// Whether the method's schedule replaces this reminder: either some build has declared it for the method, or the
+    /// bird has set it under the method's name.
     fn continues(&self, reminder: &StoredReminder) -> bool {
         match reminder.declared_by() {
             Some(wire_name) => self.declared.wire_names.contains(&wire_name),
@@ -167,7 +170,8 @@ impl Schedule {
     }
 
     fn with_new_times(&self, old: &StoredReminder, now: i64) -> Result<StoredReminder, String> {
-        let change = Change { old: old.cron.as_deref().unwrap_or(&self.cron), new: &self.cron };
+        let change =
+            ScheduleChange { old: old.cron.as_deref().unwrap_or(&self.cron), new: &self.cron };
         let due = change.next_firing(old.due, old.fired_at, now)?;
         Ok(if due == old.due {
             StoredReminder { cron: Some(self.cron.clone().into()), ..self.relabelled(old) }
@@ -176,8 +180,9 @@ impl Schedule {
         })
     }
 
-    /// The reminder of a new method. It may do something else than the `renamed` one, so it doesn't make up for
-    /// a run at which that has failed.
+    /// The reminder of a new method. `renamed` is that of a removed method with the same times, whose next firing the
+    /// new method takes over. The exception is a run that has failed and is late, because the new method may do
+    /// something else.
     fn first(&self, renamed: Option<&StoredReminder>, now: i64) -> Result<StoredReminder, String> {
         let first = self.after(now)?;
         Ok(match renamed {

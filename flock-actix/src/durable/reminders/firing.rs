@@ -19,23 +19,24 @@ const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
 pub(super) struct Firing {
     pub(super) reminder: StoredReminder,
-    /// What has replaced the reminder while it was due. It follows in place of the next period.
+    /// The reminder that has replaced this one while it was due. After the firing, it is stored instead of this one's
+    /// next period.
     pub(super) successor: Option<StoredReminder>,
     /// `None` while the handler's first turn runs.
     pub(super) outcome: Option<(PollResult, Waker)>,
     /// Whether the reminder has been replaced by what follows it.
     pub(super) is_advanced: bool,
-    pub(super) overruled: Overruled,
+    pub(super) overridden: Overridden,
     pub(super) began: i64,
     /// When it began by the nest's own clock, which never jumps.
     since: Time,
     pub(super) deadline: i64,
 }
 
-/// Whether the bird has set or cancelled a reminder of this name since it fired. That stands,
+/// Whether the bird has set or cancelled a reminder of this name since the firing began. Such a change is kept,
 /// whatever the handler returns.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Overruled {
+pub(super) enum Overridden {
     No,
     InOpenTurn,
     Yes,
@@ -54,7 +55,7 @@ impl Firing {
             successor,
             outcome: None,
             is_advanced: false,
-            overruled: Overruled::No,
+            overridden: Overridden::No,
             began: now,
             since,
             deadline,
@@ -74,7 +75,8 @@ impl Firing {
         if polled.is_ready() || now < self.deadline {
             return polled;
         }
-        // The system clock may have been set ahead. The handler would then take effect, and fire again.
+        // Check the monotonic clock, too, because the system clock may have been set ahead. A handler that timed out
+        // for that reason would still take effect, and then run again.
         let left = HANDLE_WITHIN.saturating_sub(clocks.now_after(self.since).since(self.since));
         if left.is_zero() {
             let why = format!("it took longer than {HANDLE_WITHIN:?}");

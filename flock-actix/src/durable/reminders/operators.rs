@@ -9,21 +9,27 @@ use crate::codec::as_json::whole;
 use crate::durable::format::record::Record;
 use crate::durable::format::time::{rfc3339, span};
 use crate::durable::retry::{Remedy, compact};
-use crate::durable::signals::remedies::Order;
+use crate::durable::signals::remedies::RemedyRequest;
 use crate::reminders::reminder::Reminder;
 
-/// The reminders that the bird has set, without its returning messages.
+/// The reminders that the bird has set, without those that return undelivered outbox messages.
 pub(crate) fn list(record: &Record) -> impl Iterator<Item = Reminder> {
     record.reminders.own().map(|reminder| reminder.message())
 }
 
-/// Carries out an order without the bird. Returns how many reminders have changed.
-pub(crate) fn mend(record: &mut Record, order: &Order, cannot_wake: bool, now: i64) -> usize {
-    let mend = |name: &&String| match order.remedy {
+/// Retries or drops reminders directly in the record of a bird that can't do so itself. Returns how many have
+/// changed.
+pub(crate) fn apply_remedy(
+    record: &mut Record,
+    request: &RemedyRequest,
+    cannot_wake: bool,
+    now: i64,
+) -> usize {
+    let apply_remedy = |name: &&String| match request.remedy {
         Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
-        remedy => record.reminders.mend(name, remedy, now),
+        remedy => record.reminders.apply_remedy(name, remedy, now),
     };
-    order.reminders.iter().filter(mend).count()
+    request.reminders.iter().filter(apply_remedy).count()
 }
 
 /// Adds the objects of a plain export to `all`.

@@ -6,12 +6,12 @@ use std::task::{Poll, Waker};
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
 use crate::bird::any_actor::{NotHandled, PollResult};
-use crate::durable::deaths::marked::Marked;
+use crate::durable::deaths::marked::MarkedWork;
 use crate::durable::format::record::Record;
-use crate::durable::format::spellings::Cause;
+use crate::durable::format::sentinels::Cause;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::at_risk::AtRisk;
-use crate::durable::reminders::firing::{Firing, Overruled};
+use crate::durable::reminders::firing::{Firing, Overridden};
 use crate::durable::reminders::stored::{Backoff, ReminderList, StoredReminder};
 use crate::durable::retry::Remedy;
 use crate::durable::storage::gate::Gate;
@@ -28,8 +28,8 @@ pub(crate) struct Reminders {
     /// Set if the open turn has changed the list.
     open: Option<ReminderList>,
     firing: Option<Box<Firing>>,
-    /// Set from the mark of a firing until its handler has finished.
-    marked: Option<Box<Marked<StoredReminder>>>,
+    /// The reminder that has got a crash marker, until its handler has finished.
+    marked: Option<Box<MarkedWork<StoredReminder>>>,
     at_risk: AtRisk,
     interrupted: Option<Box<StoredReminder>>,
     /// The reminders that an earlier `hatch` has set, and this one hasn't.
@@ -50,7 +50,7 @@ impl Reminders {
     /// The reminder with this name, or what follows it if it is being handled.
     pub(crate) fn upcoming(&self, name: &BirdName) -> Option<StoredReminder> {
         match self.firing.as_ref().filter(|firing| firing.reminder.name == *name) {
-            Some(firing) if firing.overruled == Overruled::No => firing.next(firing.began),
+            Some(firing) if firing.overridden == Overridden::No => firing.next(firing.began),
             _ => self.list().named(name).next().cloned(),
         }
     }
@@ -72,17 +72,20 @@ impl Reminders {
         name: &BirdName,
         new: Option<StoredReminder>,
     ) -> Result<(), RequestError> {
-        self.replace(turn, name, new, |old| old.retry.is_none() || old.is_marked())
+        self.replace(turn, name, new, |old| old.retry.is_none() || old.has_crash_marker())
     }
 
-    /// `hatch` and `started` run at each wake-up, and so must neither drop nor keep postponing what an
-    /// earlier instance has set. In later turns, `spares` says whether an old reminder that is due stays.
+    /// Replaces or cancels the reminders with this name.
+    ///
+    /// `hatch` and `started` run at each wake-up. So in an instance's first turn, a new reminder must neither drop a
+    /// due one that an earlier instance has set, nor keep postponing it. In later turns, `keeps_if_due` says whether
+    /// an old reminder that is due still fires.
     fn replace(
         &mut self,
         turn: Turn<'_>,
         name: &BirdName,
         mut new: Option<StoredReminder>,
-        spares: fn(&StoredReminder) -> bool,
+        keeps_if_due: fn(&StoredReminder) -> bool,
     ) -> Result<(), RequestError> {
         if turn.is_first {
             self.not_set_again.retain(|other| other != name);
@@ -96,15 +99,16 @@ impl Reminders {
             new.setting.version = turn.version;
         }
         let old = self.list().named(name).min_by_key(|reminder| reminder.due).cloned();
-        let mut old =
-            old.filter(|old| if turn.is_first { old.setting.version == 0 } else { spares(old) });
+        let mut old = old
+            .filter(|old| if turn.is_first { old.setting.version == 0 } else { keeps_if_due(old) });
         if let Some(firing) = self.firing.as_mut().filter(|firing| firing.reminder.name == *name) {
-            firing.overruled = firing.overruled.max(Overruled::InOpenTurn);
+            firing.overridden = firing.overridden.max(Overridden::InOpenTurn);
             old = None;
         }
         let now = turn.gate.storage().clocks.system_time();
         let deaths = &turn.gate.storage().deaths;
-        let is_suspect = |old: &StoredReminder| old.is_marked() || deaths.suspects(old.fires_at());
+        let is_suspect =
+            |old: &StoredReminder| old.has_crash_marker() || deaths.suspects(old.fires_at());
         let new = match (old, new) {
             (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => [
                 None,
@@ -112,7 +116,7 @@ impl Reminders {
             ],
             (Some(old), Some(new)) if (old.due..new.due).contains(&now) => [Some(old), Some(new)],
             (Some(old), Some(new)) if turn.is_first && new.due <= now && is_suspect(&old) => {
-                [None, Some(new.suspected_as(&old))]
+                [None, Some(new.with_crash_marker_of(&old))]
             }
             (_, new) => [None, new],
         };
@@ -130,11 +134,12 @@ impl Reminders {
         else {
             return false;
         };
-        // After a rollback, `hatch` takes back a schedule that the newer build had declared.
+        // Another value makes it another reminder. The exception is a schedule that a newer build has declared: after
+        // that deploy is rolled back, `hatch` takes it over with its next time.
         if old.value != new.value && old.declared_by().is_none() {
             return false;
         }
-        // A method may repeat what this `hatch` has set.
+        // The reminder still counts as set by `hatch` if a method sets it again after this instance's `hatch` has.
         let from_hatch =
             new.from_hatch || (old.from_hatch && !self.not_set_again.contains(&new.name));
         if (&old.value, old.from_hatch) != (&new.value, from_hatch) {
@@ -163,20 +168,20 @@ impl Reminders {
 
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
-        if self.list().all().iter().any(|stored| stored.stands_for(reminder)) {
+        if self.list().all().iter().any(|stored| stored.is_same_firing(reminder)) {
             let mut again = reminder.again(turn.gate.storage().clocks.system_time(), INTERRUPTED);
-            // This instance has loaded the reminder, and has versions of its own.
+            // The version number is from the earlier instance. For this one, the reminder counts as loaded.
             again.setting.version = 0;
             self.set(&reminder.name, self.list().successor_of(reminder).into_iter().chain([again]));
         }
     }
 
     /// Retries or drops a firing that has failed, unless its handler runs. Returns whether it has.
-    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+    pub(crate) fn apply_remedy(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
         let is_firing =
             self.firing.as_ref().is_some_and(|firing| firing.reminder.name.as_str() == name);
         let mut list = self.list().clone();
-        let has_changed = !is_firing && list.mend(name, remedy, now);
+        let has_changed = !is_firing && list.apply_remedy(name, remedy, now);
         if has_changed {
             self.open = Some(list);
         }
@@ -193,7 +198,7 @@ impl Reminders {
         }
     }
 
-    pub(crate) const fn has_mark(&self) -> bool {
+    pub(crate) const fn has_pending_crash_marker(&self) -> bool {
         self.marked.is_some()
     }
 
@@ -206,28 +211,29 @@ impl Reminders {
         self.list().all().first().filter(|reminder| reminder.fires_at() <= now && !self.is_firing())
     }
 
-    /// The reminder that fires next, if it may have killed a nest and so needs a mark first.
+    /// The reminder that fires next, if it may have killed a nest and so needs a crash marker first.
     pub(crate) fn suspect(&mut self, gate: &Gate) -> Option<StoredReminder> {
         let list = self.open.as_ref().unwrap_or(&self.sealed);
         // The bird has replaced or cancelled the reminder since.
         self.marked.take_if(|marked| {
-            !list.all().iter().any(|reminder| reminder.stands_for(&marked.original))
+            !list.all().iter().any(|reminder| reminder.is_same_firing(&marked.original))
         });
         let storage = gate.storage();
         let due = self.next_due(storage.clocks.system_time()).filter(|_| self.marked.is_none())?;
         // What this instance has set can't have run on another nest.
         let was_loaded = due.setting.version == 0;
-        (due.is_marked() || (was_loaded && storage.deaths.suspects(due.fires_at())))
+        (due.has_crash_marker() || (was_loaded && storage.deaths.suspects(due.fires_at())))
             .then(|| due.clone())
     }
 
-    /// Marks the [`Self::suspect`] in the open turn, or lets it wait for the end of a job's probation.
+    /// Gives the [`Self::suspect`] a crash marker in the open turn. If it has one already, and a job runs in
+    /// isolation, this postpones it instead.
     pub(crate) fn mark(&mut self, turn: Turn<'_>, suspect: StoredReminder) {
         let storage = turn.gate.storage();
         let now = storage.clocks.system_time();
         let successor = self.list().successor_of(&suspect).into_iter();
-        if let Some(retry) = suspect.retry.filter(|_| suspect.is_marked()) {
-            if let Err(at) = storage.deaths.probations.admit_other(now) {
+        if let Some(retry) = suspect.retry.filter(|_| suspect.has_crash_marker()) {
+            if let Err(at) = storage.deaths.isolation.admit_other(now) {
                 let later = StoredReminder { retry: Some(Backoff { at, ..retry }), ..suspect };
                 turn.gate.wake_task();
                 return self.set(&later.name.clone(), successor.chain([later]));
@@ -242,15 +248,15 @@ impl Reminders {
         }
         let mark = suspect.marked(&storage.deaths);
         self.set(&suspect.name, successor.chain([mark]));
-        self.marked = Some(Marked::new(suspect, turn).into());
+        self.marked = Some(MarkedWork::new(suspect, turn).into());
     }
 
-    /// Puts the reminder back as it was before this instance has marked it.
-    pub(crate) fn withdraw_mark(&mut self) {
+    /// Restores the reminder as it was before this instance gave it a crash marker.
+    pub(crate) fn withdraw_crash_marker(&mut self) {
         let Some(original) = self.marked.take().map(|marked| marked.original) else { return };
         let named = self.list().named(&original.name);
-        let restored =
-            named.map(|reminder| if reminder.stands_for(&original) { &original } else { reminder });
+        let restored = named
+            .map(|reminder| if reminder.is_same_firing(&original) { &original } else { reminder });
         let restored: Vec<_> = restored.cloned().collect();
         self.set(&original.name, restored);
     }
@@ -279,7 +285,7 @@ impl Reminders {
     pub(crate) fn on_first_turn(&mut self, turn: Turn<'_>, may_await: bool) {
         let Some(firing) = self.firing.as_mut().filter(|_| turn.has_changes) else { return };
         let name = firing.reminder.name.clone();
-        if firing.overruled == Overruled::No {
+        if firing.overridden == Overridden::No {
             firing.is_advanced = true;
             let next = firing.next(firing.began);
             self.set(&name, next);
@@ -300,7 +306,7 @@ impl Reminders {
         let storage = gate.storage();
         let name = firing.reminder.name.clone();
         let now = storage.clocks.system_time();
-        let is_overruled = firing.overruled != Overruled::No;
+        let is_overridden = firing.overridden != Overridden::No;
         self.marked = None;
         if matches!(outcome, Err(NotHandled::Unfinished(_))) {
             self.at_risk.give_up(gate);
@@ -309,14 +315,15 @@ impl Reminders {
             Ok(()) => {
                 let is_own = !firing.reminder.is_return;
                 storage.client.counters.reminders.fetch_add(is_own.into(), Ordering::Relaxed);
-                if !firing.is_advanced && !is_overruled {
+                if !firing.is_advanced && !is_overridden {
                     self.set(&name, firing.next(now));
                 }
             }
-            // Its changes are committed without it, so another firing would repeat them.
+            // The handler's first turn has committed changes and removed the reminder. Another firing would repeat
+            // those changes.
             Err(NotHandled::Unfinished(_)) if firing.is_advanced => {}
             Err(NotHandled::Retry(why) | NotHandled::Unfinished(why)) => {
-                if !is_overruled {
+                if !is_overridden {
                     self.set(
                         &name,
                         firing.successor.into_iter().chain([firing.reminder.again(now, &why)]),
@@ -333,7 +340,7 @@ impl Reminders {
         gate.wake_task();
     }
 
-    /// Warns if the bird yields while a handler runs that nothing would repeat.
+    /// Warns if the bird yields in a handler whose reminder is already removed, so that a crash would lose the rest.
     pub(crate) fn on_yield(&self, gate: &Gate) {
         if let Some(firing) = self.firing.as_ref().filter(|_| self.at_risk.is_running()) {
             warnings::of_handler(gate, &firing.reminder);
@@ -350,10 +357,10 @@ impl Reminders {
         self.at_risk.report(gate);
     }
 
-    fn settle_overruling(&mut self, to: Overruled) {
+    fn resolve_override(&mut self, to: Overridden) {
         let firing =
-            self.firing.iter_mut().filter(|firing| firing.overruled == Overruled::InOpenTurn);
-        firing.for_each(|firing| firing.overruled = to);
+            self.firing.iter_mut().filter(|firing| firing.overridden == Overridden::InOpenTurn);
+        firing.for_each(|firing| firing.overridden = to);
     }
 }
 
@@ -370,7 +377,8 @@ impl Participant for Reminders {
     }
 
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
-        // Undoing a method must not take another handler's result with it.
+        // The handler's result isn't collected in the turn of a method, because that turn may be undone, and the
+        // result would be lost with it.
         if let Some(firing) = self.firing.as_mut().filter(|_| !turn.is_method)
             && let Poll::Ready(outcome) = firing.poll(&turn.gate.storage().clocks)
             && let Some(firing) = self.firing.take()
@@ -382,7 +390,7 @@ impl Participant for Reminders {
 
     fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
         self.open.take().into_iter().for_each(|list| self.sealed = list);
-        self.settle_overruling(Overruled::Yes);
+        self.resolve_override(Overridden::Yes);
         if !self.is_firing() {
             self.at_risk.finish(turn.version - u64::from(!turn.has_changes));
         }
@@ -390,7 +398,7 @@ impl Participant for Reminders {
 
     fn discard(&mut self) -> Result<(), String> {
         self.open = None;
-        self.settle_overruling(Overruled::No);
+        self.resolve_override(Overridden::No);
         Ok(())
     }
 

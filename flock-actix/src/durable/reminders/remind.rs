@@ -87,7 +87,7 @@ impl<T> Stored<T> {
         let reminder = match when {
             Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
             Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
-                self.turns.note_passing_refusal();
+                self.turns.note_transient_refusal();
                 return Err(RequestError::OldNests);
             }
             Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
@@ -124,18 +124,20 @@ impl EngineHandle {
     }
 }
 
-/// Call this when the bird has no reminder left. That passes only if one of them ends with its firing.
+/// Call this when a reminder is refused because the bird has too many. The refusal counts as transient only if one of
+/// them ends when it fires, and so makes room.
 pub(in crate::durable) fn note_lack_of_room(turns: &Turns) {
     let ends = |reminder: &StoredReminder| {
         reminder.every.is_none() && reminder.cron.is_none() && !Expectation::is_in(reminder)
     };
     let will_gain_room = turns.parts().reminders.sealed().own().any(ends);
     if will_gain_room {
-        turns.note_passing_refusal();
+        turns.note_transient_refusal();
     }
 }
 
-/// Leaves out the expected users, or a bird that cancels all its reminders would forget them.
+/// Leaves out the reminders in which `absence` keeps the users whom the bird expects. Otherwise a bird that cancels
+/// all listed reminders would forget these users.
 fn listed(list: &ReminderList) -> Vec<Reminder> {
     list.own()
         .filter(|reminder| !Expectation::is_in(reminder))

@@ -8,14 +8,14 @@ use flock_proto::BirdName;
 use tracing::Span;
 
 use crate::bird::any_actor::{AnyActor, Fired, NotHandled, PollResult};
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::durable::absence::expectation::Expectation;
 use crate::durable::absence::tracker::AbsenceTracker;
 use crate::durable::alarm::Alarm;
-use crate::durable::calls::methods::end_notice;
+use crate::durable::calls::methods::end_internal_call;
 use crate::durable::reminders::declared::{self, Schedules};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::retry::{compact, unreadable};
@@ -30,7 +30,7 @@ use crate::spans::{self, Parent};
 pub(crate) struct ReminderRunner {
     handlers: &'static Handlers,
     schedules: Option<Box<Schedules>>,
-    absences: Option<Box<AbsenceTracker>>,
+    absence: Option<Box<AbsenceTracker>>,
     alarm: Alarm,
 }
 
@@ -40,7 +40,7 @@ impl ReminderRunner {
         Self {
             handlers,
             schedules,
-            absences: AbsenceTracker::of(entry),
+            absence: AbsenceTracker::of(entry),
             alarm: Alarm::new(&entry.home),
         }
     }
@@ -53,7 +53,7 @@ impl ReminderRunner {
         }
         let due_at = turns.parts().reminders.due_at();
         let is_due =
-            self.absences.as_ref().is_some_and(|absences| absences.has_news(turns, task.waker()))
+            self.absence.as_ref().is_some_and(|tracker| tracker.has_news(turns, task.waker()))
                 || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
         is_due && !turns.gate().storage().is_work_paused
     }
@@ -68,15 +68,15 @@ impl ReminderRunner {
         in_flight: &Rc<InFlight>,
         task: &Waker,
     ) -> Poll<()> {
-        if self.absences.as_ref().is_some_and(|absences| !absences.review(turns)) {
+        if self.absence.as_ref().is_some_and(|tracker| !tracker.review(turns)) {
             return Poll::Ready(());
         }
         let suspect = turns.parts().reminders.suspect(turns.gate());
         if let Some(suspect) = suspect {
             turns.change(|parts, turn| parts.reminders.mark(turn, suspect));
             turns.end(End::Keep);
-            // Another suspect may be next.
-            if !turns.parts().reminders.has_mark() {
+            // The reminder was postponed instead. The next one may need a crash marker, too, so none fires yet.
+            if !turns.parts().reminders.has_pending_crash_marker() {
                 return Poll::Ready(());
             }
         }
@@ -97,7 +97,7 @@ impl ReminderRunner {
                 result(task)
             }),
             Ok(Fired::Method(error)) => {
-                known(end_notice(turns, error, actor.is_stopping()).map(NotHandled::Retry))
+                known(end_internal_call(turns, error, actor.is_stopping()).map(NotHandled::Retry))
             }
             Err(why) => known(Some(NotHandled::Unfinished(why))),
         };
@@ -147,7 +147,7 @@ fn known(failure: Option<NotHandled>) -> PollResult {
 pub(crate) fn message_of(
     handlers: &Handlers,
     reminder: &StoredReminder,
-) -> Result<(&'static Accepted, Vec<u8>), String> {
+) -> Result<(&'static AcceptedMessage, Vec<u8>), String> {
     if let Some(wire_name) = reminder.declared_by() {
         return declared::message_of(handlers, wire_name, reminder.due_time());
     }

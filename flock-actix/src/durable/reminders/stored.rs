@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::collections::SortedSet;
 use crate::durable::deaths::Deaths;
-use crate::durable::format::spellings::Cause;
+use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::{micros, span, system_time};
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
@@ -18,7 +18,7 @@ use crate::durable::retry::{Remedy, shortened};
 use crate::error::RequestError;
 use crate::reminders::reminder::Reminder;
 
-/// How far a bird's reading of the clock may be from Flock's, in microseconds.
+/// How far a time that the bird's code has read from the clock may be from Flock's own `now`, in microseconds.
 const ABOUT_NOW: u64 = 1_000_000;
 
 /// In the [`Value`] of a declared schedule, this precedes its method's wire name. No handler has such a
@@ -216,26 +216,28 @@ impl StoredReminder {
         Self { retry: Some(Backoff { failures, at }), error, ..self.clone() }
     }
 
-    /// What stands in the record while this reminder fires as a suspect of [`Deaths`].
+    /// This reminder with a [crash marker](crate::durable::deaths). The record has that while the handler runs.
     pub(super) fn marked(&self, deaths: &Deaths) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = deaths.end_of_pause(failures);
         Self { retry: Some(Backoff { failures, at }), error: Some(Cause::Mark), ..self.clone() }
     }
 
-    /// This reminder as the heir of a suspect that `hatch` has replaced, with its deaths and its pause.
-    pub(super) fn suspected_as(self, old: &Self) -> Self {
-        let retry = old.retry.filter(|_| old.is_marked());
+    /// This reminder with a crash marker, for when `hatch` replaces one that may have killed a nest. It keeps the old
+    /// one's count of deaths and its pause, so that setting it again doesn't escape the backoff.
+    pub(super) fn with_crash_marker_of(self, old: &Self) -> Self {
+        let retry = old.retry.filter(|_| old.has_crash_marker());
         Self { retry, error: Some(Cause::Mark), ..self }
     }
 
-    pub(crate) fn is_marked(&self) -> bool {
+    pub(crate) fn has_crash_marker(&self) -> bool {
         self.error == Some(Cause::Mark)
     }
 
-    /// Whether this is the other reminder, or its mark.
-    pub(super) fn stands_for(&self, other: &Self) -> bool {
-        self == other || (self.is_marked() && self.name == other.name && self.due == other.due)
+    /// Whether this is the other reminder, with or without a crash marker.
+    pub(super) fn is_same_firing(&self, other: &Self) -> bool {
+        self == other
+            || (self.has_crash_marker() && self.name == other.name && self.due == other.due)
     }
 }
 
@@ -277,7 +279,7 @@ impl ReminderList {
     }
 
     /// Retries or drops the failing firing with this name. Returns whether there is one.
-    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+    pub(crate) fn apply_remedy(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
         let is_meant =
             |reminder: &&StoredReminder| reminder.name.as_str() == name && reminder.retry.is_some();
         let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };

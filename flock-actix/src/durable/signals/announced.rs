@@ -1,9 +1,5 @@
 //! The deletions that were announced to this nest.
 
-/// The deletions that are about to stop birds on this nest, with their ids and deadlines.
-///
-/// The bird's own nest erases the row, because the name stays taken until it has done so. A write from
-/// another nest would race with the next bird, which a caller may start at once.
 use std::collections::HashMap;
 use std::sync::Mutex;
 
@@ -11,6 +7,10 @@ use flock_proto::{BirdName, Time};
 
 use crate::runtime::lock;
 
+/// The deletions that are about to stop birds on this nest, with their ids and deadlines.
+///
+/// The bird's own nest erases the row, because the name stays taken until it has done so. A write from
+/// another nest would race with the next bird, which a caller may start at once.
 #[derive(Default)]
 pub(crate) struct AnnouncedDeletions(Mutex<HashMap<BirdName, (u64, Time)>>);
 

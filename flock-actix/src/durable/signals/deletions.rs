@@ -18,8 +18,10 @@ use crate::error::CallError;
 
 pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
 
-/// The id of the deletion, and its deadline twice: as milliseconds after that of this message, which a
-/// stalled link extends, and as microseconds since 1970, which a wrong clock extends. The earlier counts.
+/// The id of the deletion, and its deadline in two forms, of which the earlier counts:
+///
+/// - Milliseconds after this message's own deadline. A stalled link would make that too late.
+/// - Microseconds since 1970. A wrong clock could make that too late.
 type Body = (u64, u32, i64);
 
 pub(crate) struct Deletion<'a> {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::durable::calls::claims;
+use crate::durable::calls::deduplication;
 use crate::durable::jobs::stored::StoredJob;
 use crate::durable::retry::Remedy;
 use crate::durable::turns::Turns;
@@ -17,7 +17,7 @@ pub(crate) const REMEDY: MessageId = MessageId::of("flock.remedy");
 
 /// The answer is the number of jobs and reminders that have changed.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct RemedyRequest {
     pub(crate) remedy: Remedy,
     /// The keys of jobs, and the names of reminders and returns.
     pub(crate) jobs: Vec<String>,
@@ -35,17 +35,20 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
     };
     let since = turns.version();
     let now = turns.gate().storage().clocks.system_time();
-    let answer =
-        call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {
+    let answer = call.reply.plane.decode(&call.body).and_then(
+        |RemedyRequest { remedy, jobs, reminders }| {
             let changed = turns.change(|parts, _| {
-                let jobs =
-                    jobs.iter().filter(|key| parts.jobs.mend(key, remedy, now, is_known)).count();
+                let jobs = jobs
+                    .iter()
+                    .filter(|key| parts.jobs.apply_remedy(key, remedy, now, is_known))
+                    .count();
                 jobs + reminders
                     .iter()
-                    .filter(|name| parts.reminders.mend(name, remedy, now))
+                    .filter(|name| parts.reminders.apply_remedy(name, remedy, now))
                     .count()
             });
             codec::encode_args("", Format::Extended, &changed).map_err(CallError::NotEncodable)
-        });
-    claims::answer(turns, since, call.into_reply(), answer);
+        },
+    );
+    deduplication::answer(turns, since, call.into_reply(), answer);
 }

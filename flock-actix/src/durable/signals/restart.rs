@@ -6,7 +6,7 @@ use flock_proto::MessageId;
 use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::durable::calls::claims;
+use crate::durable::calls::deduplication;
 use crate::durable::jobs::stored::{Stage, StoredJob};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
@@ -37,7 +37,7 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
         turns.change(|parts, _| parts.jobs.replace(StoredJob { is_restarting: true, ..job }));
     }
     let restarts_bird = wanted == Ok(None);
-    claims::answer(turns, since, call.into_reply(), wanted.and(answer));
+    deduplication::answer(turns, since, call.into_reply(), wanted.and(answer));
     if restarts_bird {
         turns.end(End::Halt(Halt::Restarted));
     }

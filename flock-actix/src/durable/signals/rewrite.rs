@@ -1,8 +1,8 @@
 //! Writes the row of a durable bird from outside, while the bird may run.
 //!
-//! Such a write builds on the row that its author has read, and a busy bird would always be faster. So after
-//! a refusal, the message `flock.pause` makes the bird leave its row alone for a moment.
-//! `docs/internals/wire.md` specifies it.
+//! Such a write is conditional on the stamp that its author has read, so a busy bird would always commit first. After
+//! the store has refused the write, the message `flock.pause` therefore makes the bird leave its row alone for a
+//! moment. `docs/internals/wire.md` specifies it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,8 +54,8 @@ impl<'a> Rewrite<'a> {
         }
     }
 
-    /// Call this before another attempt. It wakes and starts no bird. One on an older nest doesn't know
-    /// the message, and goes on.
+    /// Asks the bird to pause. Call this before another attempt. It wakes and starts no bird. A bird on an older nest
+    /// doesn't know the message, and goes on.
     pub(crate) async fn pause_bird(&mut self, species: SpeciesId) -> Result<(), RequestError> {
         let Self { plane, name, backoff, .. } = *self;
         let within = self.deadline.since(plane.now()).min(BACKOFF.longest);

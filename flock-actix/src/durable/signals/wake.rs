@@ -7,13 +7,13 @@ use std::time::Duration;
 use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CHIRP, CallInfo, KNOCK, WAKE};
+use crate::delivery::call_info::{CHIRP, CallInfo, PING_EVEN_IF_HELD, WAKE};
 use crate::error::CallError;
 
 /// A message that makes a durable bird check its row if it is awake.
 pub(crate) const CHECK: MessageId = MessageId::of("flock.check");
 
-/// The body of these messages, and the answer to others.
+/// MessagePack's nil: the body of these messages, and the answer to some other signals.
 pub(super) const NIL: &[u8] = &[0xc0];
 
 /// Calls a bird, so that it wakes if it is asleep. It doesn't if it was stopped after `made`.
@@ -52,16 +52,16 @@ pub(crate) async fn start_scheduled(
 }
 
 /// Like [`chirp`], but doesn't wait for a transaction that holds the bird.
-pub(crate) fn knock(
+pub(crate) fn ping_even_if_held(
     plane: &Arc<DataPlane>,
     name: &BirdName,
     species: SpeciesId,
     made: Hlc,
     within: Duration,
 ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
-    let info = CallInfo { made, ..CallInfo::new(plane.me(), species, KNOCK) };
+    let info = CallInfo { made, ..CallInfo::new(plane.me(), species, PING_EVEN_IF_HELD) };
     let answer = plane.call_encoded(name.as_str(), info, NIL, within);
-    // A bird of version 0.1.5 is awake when it says that it doesn't know this message.
+    // A bird of version 0.1.5 doesn't know this message. But it has to wake to say so, which is all that is needed.
     async {
         answer.await.or_else(|error| if error == CallError::NotHeard { Ok(()) } else { Err(error) })
     }

@@ -18,9 +18,9 @@ use crate::store::{Status, StoreError};
 const READ: usize = 100;
 
 #[derive(Default)]
-pub(super) struct Waiting(SortedMap<Group, Rows>);
+pub(super) struct WaitingRows(SortedMap<Group, Rows>);
 
-/// Each group has its own sample, so that one's backlog hides no other.
+/// Each group has its own sample, so that a large group doesn't hide a small one.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Group {
     /// The rows that wait for a slot, by the first queue of their type.
@@ -36,7 +36,7 @@ struct Rows {
     first: Option<(i64, BirdName)>,
 }
 
-impl Waiting {
+impl WaitingRows {
     pub(super) fn add(&mut self, name: &BirdName, wake_at: WakeAt) {
         let group = match wake_at.queue {
             None => return,

@@ -16,31 +16,31 @@ use tokio::time::sleep;
 use crate::collections::SortedMap;
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs;
-use crate::durable::sleepers::lull::Lull;
-use crate::durable::sleepers::pace::Pace;
-use crate::durable::sleepers::search::{PAGE, POLL_EVERY, Search, Wanted};
+use crate::durable::sleepers::idle_polling::IdlePolling;
+use crate::durable::sleepers::search::{PAGE, POLL_EVERY, RowFilter, Search};
+use crate::durable::sleepers::wake_limiter::WakeLimiter;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::WakeUp;
 
 /// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
-/// every pass, as fast as the pace allows.
+/// every pass, as fast as the [`WakeLimiter`] allows.
 const MAX_REMEMBERED: usize = 16_384;
 
 /// The longest pause between two wake-ups of a bird that stays due.
 const LAST_PAUSE: Duration = Duration::from_secs(30);
 
-/// The same, with time for the pass.
+/// The longest time between two wake-ups of such a bird, including the time that a pass takes.
 pub(crate) const WOKEN_AGAIN_WITHIN: Duration = LAST_PAUSE.saturating_add(Duration::from_secs(5));
 
 /// The birds that were woken and were still due in the last pass, for example because they can't
 /// hatch. Their wake-ups back off.
 #[derive(Default)]
-struct Woken {
+struct WakeBackoff {
     birds: HashMap<BirdName, Attempts>,
     pass: u64,
     /// The fingerprint of the members during the last pass.
     view: Option<Fingerprint>,
-    /// Set if the nest had no room for the rest of the last pass: the last queue that had its turn.
+    /// Set if the last pass ended early because enough birds waited for slots: the last queue that it served.
     resumes_after: Option<Queue>,
     /// For each queue that this pass hasn't read to its end: the first row that it has left out.
     left_out: SortedMap<Option<Queue>, i64>,
@@ -53,96 +53,97 @@ struct Attempts {
     pass: u64,
 }
 
-/// Asks the store about all searches at once. Each that has rows gets a pass of its own, so that a long
-/// pass delays no other.
-pub(super) async fn wake_when_due(pace: Arc<Pace>, mut lull: Lull) {
+/// Polls the store for all searches with one query. Each search that has rows gets a pass over them in a task of its
+/// own, so that a long pass delays no other.
+pub(super) async fn wake_when_due(limiter: Arc<WakeLimiter>, mut idle_polling: IdlePolling) {
     if planted(Bug::SoundSleep) {
         return;
     }
-    let durable = pace.plane.all_species().filter(|species| species.rules.durable);
+    let durable = limiter.plane.all_species().filter(|species| species.rules.durable);
     let searches = durable.flat_map(|species| {
-        let due = Search { species: species.name, wanted: Wanted::Due, is_rare: false };
-        [due].into_iter().chain(jobs::search::all_of(species.name, &pace.storage.jobs))
+        let due = Search { species: species.name, filter: RowFilter::Due, is_rare: false };
+        [due].into_iter().chain(jobs::search::all_of(species.name, &limiter.storage.jobs))
     });
-    let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();
+    let mut idle: Vec<_> = searches.map(|search| (search, WakeBackoff::default())).collect();
     let mut passes = JoinSet::new();
     let mut polls = 0;
-    while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {
+    while !limiter.plane.is_closed() && idle.len() + passes.len() > 0 {
         idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
         polls += 1;
-        let is_asked = |search: &Search| search.is_in_poll(polls) && search.wants_more(&pace);
+        let is_asked = |search: &Search| search.is_in_poll(polls) && search.wants_more(&limiter);
         let asked: Vec<_> = idle.extract_if(.., |(search, _)| is_asked(search)).collect();
-        let queries: Vec<_> = asked.iter().map(|(search, _)| search.first_page(&pace)).collect();
-        let poll = pace.storage.client.read(|store, flock| store.any_due(flock, &queries));
+        let queries: Vec<_> = asked.iter().map(|(search, _)| search.first_page(&limiter)).collect();
+        let poll = limiter.storage.client.read(|store, flock| store.any_due(flock, &queries));
         if !queries.is_empty() {
             // After an error each search asks for itself, so that one damaged row can't stop the others.
             let found = poll.await.unwrap_or_default();
-            for (n, (search, mut woken)) in asked.into_iter().enumerate() {
+            for (n, (search, mut backoff)) in asked.into_iter().enumerate() {
                 if found.get(n) == Some(&false) {
-                    idle.push((search, Woken::default()));
+                    idle.push((search, WakeBackoff::default()));
                     continue;
                 }
-                let pace = pace.clone();
+                let limiter = limiter.clone();
                 passes.spawn(async move {
-                    while pass(&pace, &search, &mut woken).await == Some(true) {}
-                    (search, woken)
+                    while pass(&limiter, &search, &mut backoff).await == Some(true) {}
+                    (search, backoff)
                 });
             }
         }
         sleep(POLL_EVERY).await;
         if passes.is_empty() {
             let searches: Vec<_> = idle.iter().map(|(search, _)| search).collect();
-            lull.wait(&searches).await;
+            idle_polling.wait(&searches).await;
         }
     }
 }
 
 /// Wakes each bird that a search finds, once. Returns `false` if the store fails.
-pub(super) async fn wake_all(pace: &Pace, search: &Search) -> bool {
-    pass(pace, search, &mut Woken::default()).await.is_some()
+pub(super) async fn wake_all(limiter: &WakeLimiter, search: &Search) -> bool {
+    pass(limiter, search, &mut WakeBackoff::default()).await.is_some()
 }
 
 /// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot takes a page of
 /// each queue, and ends early once enough birds wait in memory.
 ///
 /// Returns whether it has left rows out that the nest wants now, or `None` if the store fails.
-async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<bool> {
-    let Pace { plane, storage, .. } = pace;
+async fn pass(limiter: &WakeLimiter, search: &Search, backoff: &mut WakeBackoff) -> Option<bool> {
+    let WakeLimiter { plane, storage, .. } = limiter;
     let id = SpeciesId::of(search.species);
-    let mut query = search.first_page(pace);
+    let mut query = search.first_page(limiter);
     let view = plane.view().fingerprint();
-    // A bird that has moved no longer knows that it should stay awake for its slot.
-    if woken.view.replace(view) != Some(view) && search.takes_turns() {
-        woken.birds.clear();
+    // A bird that has moved no longer knows that it should stay awake for its slot. So when the members change, all
+    // birds are woken again without backoff.
+    if backoff.view.replace(view) != Some(view) && search.is_round_robin() {
+        backoff.birds.clear();
     }
     // The last queue in which a bird was woken, and how many were.
-    let mut turn = (woken.resumes_after.take(), 0);
-    let begins_midway = turn.0.is_some();
+    let mut served = (backoff.resumes_after.take(), 0);
+    let begins_midway = served.0.is_some();
     let mut has_left_out = begins_midway;
-    query.after = turn.0.and_then(Queue::end).or(query.after);
+    query.after = served.0.and_then(Queue::end).or(query.after);
     'pages: loop {
-        query.slots = search.slots(pace);
+        query.slots = search.shards(limiter);
         let seen = plane.hlc();
         let page = storage.client.read(|store, flock| store.due(flock, &query)).await.ok()?;
         let is_last = page.len() < PAGE || plane.is_closed();
         for due in page {
-            if !search.wants_more(pace) {
-                woken.resumes_after = turn.0;
+            if !search.wants_more(limiter) {
+                backoff.resumes_after = served.0;
                 has_left_out = false;
                 break 'pages;
             }
             let row = WakeAt::decode(due.at);
-            let has_had_turn = search.takes_turns() && turn == (row.queue, PAGE);
-            has_left_out |= has_had_turn;
-            if has_had_turn || search.skips_from(row, pace) {
-                woken.left_out.entry(row.queue).or_insert(due.at);
+            let has_had_its_page = search.is_round_robin() && served == (row.queue, PAGE);
+            has_left_out |= has_had_its_page;
+            if has_had_its_page || search.skips_from(row, limiter) {
+                backoff.left_out.entry(row.queue).or_insert(due.at);
                 query.after = row.queue.and_then(Queue::end);
                 continue;
             }
             query.after = Some(due.clone());
-            if woken.may_wake(&due, plane.now()) {
-                turn = (row.queue, if turn.0 == row.queue { turn.1 + 1 } else { 1 });
-                pace.wake(due.name, id, seen, search.interval()).await;
+            if backoff.may_wake(&due, plane.now()) {
+                served = (row.queue, if served.0 == row.queue { served.1 + 1 } else { 1 });
+                limiter.wake(due.name, id, seen, search.interval()).await;
             }
         }
         if is_last {
@@ -150,12 +151,12 @@ async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<bool> {
         }
     }
     if !begins_midway {
-        woken.end_pass(plane.now());
+        backoff.end_pass(plane.now());
     }
     Some(has_left_out && !plane.is_closed())
 }
 
-impl Woken {
+impl WakeBackoff {
     /// Whether to wake this bird now. If so, counts the attempt.
     fn may_wake(&mut self, WakeUp { at, name }: &WakeUp, now: Time) -> bool {
         let is_full = self.birds.len() >= MAX_REMEMBERED;
@@ -193,13 +194,13 @@ mod tests {
 
     #[test]
     fn a_bird_that_stays_due_is_woken_less_and_less_often_until_its_reminder_changes() {
-        let mut woken = Woken::default();
+        let mut backoff = WakeBackoff::default();
         let name = BirdName::new("robin").expect("a name");
         let mut wakes = |at, second: u64| {
             let due = WakeUp { at, name: name.clone() };
             let now = Time::from_micros(second * 1_000_000);
-            let wakes = woken.may_wake(&due, now);
-            woken.end_pass(now);
+            let wakes = backoff.may_wake(&due, now);
+            backoff.end_pass(now);
             wakes
         };
         let seconds: Vec<_> = (0..100).filter(|second| wakes(7, *second)).collect();
@@ -209,13 +210,13 @@ mod tests {
 
     #[test]
     fn a_bird_that_a_pass_has_left_out_keeps_its_pause() {
-        let mut woken = Woken::default();
+        let mut backoff = WakeBackoff::default();
         let due = WakeUp { at: 7, name: BirdName::new("robin").expect("a name") };
         let now = Time::from_micros(0);
-        assert!(woken.may_wake(&due, now));
-        woken.end_pass(now);
-        woken.left_out.insert(None, 7);
-        woken.end_pass(now);
-        assert!(!woken.may_wake(&due, now));
+        assert!(backoff.may_wake(&due, now));
+        backoff.end_pass(now);
+        backoff.left_out.insert(None, 7);
+        backoff.end_pass(now);
+        assert!(!backoff.may_wake(&due, now));
     }
 }

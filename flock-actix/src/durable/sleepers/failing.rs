@@ -1,8 +1,9 @@
-//! Searches this nest's slots for work that fails, whether its birds are awake or asleep. It reads the
-//! store's index of `wake_at`, and only a few of the rows.
+//! Searches this nest's shards for work that fails, whether its birds are awake or asleep. It reads the store's index
+//! of `wake_at`, and only a few of the rows.
 //!
-//! It reads a sample of up to 400 rows for each of the two signs that `format/wake_at` explains. A
-//! third sample has the birds that the nest has twice failed to wake.
+//! The index shows a failure in one way for rows in a queue, and in another for all others: see `format/wake_at`. The
+//! search reads a sample of up to 400 rows for each. A third sample has the birds that the nest has twice failed to
+//! wake.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,14 +14,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::collections::{SortedMap, sort_by_key};
 use crate::delivery::species::Species;
-use crate::durable::failing::{FailedWakeUps, FailingWork, Found};
+use crate::durable::failing::{FailedWakeUps, FailingWork, FailureSummary};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
-use crate::durable::sleepers::backlog::Waiting;
-use crate::durable::sleepers::pace::Pace;
+use crate::durable::sleepers::backlog::WaitingRows;
 use crate::durable::sleepers::sample::{Sample, read_all};
 use crate::durable::sleepers::share;
+use crate::durable::sleepers::wake_limiter::WakeLimiter;
 use crate::durable::storage::Storage;
 use crate::store::{DueQuery, StoreError, WakeUp};
 
@@ -45,11 +46,11 @@ pub(crate) struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    pub(crate) fn new(storage: &'a Storage, species: &str, slots: Range<u16>) -> Self {
+    pub(crate) fn new(storage: &'a Storage, species: &str, shards: Range<u16>) -> Self {
         // A reminder that fails is due within its longest pause.
         let horizon = micros(reminder_backoff(u32::MAX) + SEARCH_EVERY);
         let until = storage.clocks.system_time().saturating_add(horizon);
-        let query = |rows: Rows| rows.query(species, slots.clone(), PAGE);
+        let query = |rows: Rows| rows.query(species, shards.clone(), PAGE);
         Self { storage, queries: vec![query(Rows::In(Queue::ALL)), query(Rows::Due(until))] }
     }
 
@@ -63,30 +64,32 @@ impl<'a> Scan<'a> {
     }
 }
 
-pub(super) async fn keep_searching(pace: Arc<Pace>) {
-    let durable = || pace.plane.all_species().filter(|species| species.rules.durable);
+pub(super) async fn keep_searching(limiter: Arc<WakeLimiter>) {
+    let durable = || limiter.plane.all_species().filter(|species| species.rules.durable);
     // So that the metrics have each series from the start.
-    durable().for_each(|species| pace.storage.failing.set(species.name, Found::default()));
+    durable()
+        .for_each(|species| limiter.storage.failing.set(species.name, FailureSummary::default()));
     let mut pause = SEARCH_EVERY;
     loop {
         sleep(pause).await;
-        if pace.plane.is_closed() {
+        if limiter.plane.is_closed() {
             return;
         }
         let begun = Instant::now();
         let mut has_failed = false;
-        let view = pace.plane.view();
-        let scan = |name| Scan::new(&pace.storage, name, share::slots(&view, SpeciesId::of(name)));
+        let view = limiter.plane.view();
+        let scan =
+            |name| Scan::new(&limiter.storage, name, share::shards(&view, SpeciesId::of(name)));
         let mut scans: Vec<_> = durable().map(|species| scan(species.name)).collect();
-        skip_empty_parts(&pace.storage, &mut scans).await;
+        skip_empty_parts(&limiter.storage, &mut scans).await;
         for (species, scan) in durable().zip(scans) {
-            // While the store fails, the last findings stand.
-            match search(&pace, species, scan).await {
-                Ok(found) => pace.storage.failing.set(species.name, found),
+            // While the store fails, the result of the last search is kept.
+            match search(&limiter, species, scan).await {
+                Ok(found) => limiter.storage.failing.set(species.name, found),
                 Err(_) => has_failed = true,
             }
         }
-        has_failed |= forget_ended_stalls(&pace.storage).await.is_err();
+        has_failed |= forget_ended_stalls(&limiter.storage).await.is_err();
         let took = if has_failed { Duration::ZERO } else { begun.elapsed() };
         pause = (took * SHARE_OF_TIME).clamp(SEARCH_EVERY, SEARCH_EVERY * 24);
     }
@@ -106,16 +109,20 @@ async fn skip_empty_parts(storage: &Storage, scans: &mut [Scan<'_>]) {
     }
 }
 
-async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Found, StoreError> {
-    let storage = &pace.storage;
+async fn search(
+    limiter: &WakeLimiter,
+    species: &Species,
+    mut scan: Scan<'_>,
+) -> Result<FailureSummary, StoreError> {
+    let storage = &limiter.storage;
     let id = SpeciesId::of(species.name);
-    let unwoken = pace.unwoken.of(id, storage.clocks.now());
+    let wake_up_failures = limiter.wake_up_failures.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
-    let mut waiting = Waiting::default();
-    unwoken.keys().for_each(|name| stuck.add(name.clone()));
+    let mut waiting = WaitingRows::default();
+    wake_up_failures.keys().for_each(|name| stuck.add(name.clone()));
     while let Some(page) = scan.next_page().await? {
-        for row in page.into_iter().filter(|row| !unwoken.contains_key(&row.name)) {
+        for row in page.into_iter().filter(|row| !wake_up_failures.contains_key(&row.name)) {
             let wake_at = WakeAt::decode(row.at);
             waiting.add(&row.name, wake_at);
             match wake_at {
@@ -126,9 +133,10 @@ async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Fo
         }
     }
     let (backlogs, long_waits) = waiting.examine(storage).await?;
-    let mut all = Found { backlogs, long_waits, ..Found::default() };
+    let mut all = FailureSummary { backlogs, long_waits, ..FailureSummary::default() };
     for sample in [stuck, queued, marked] {
-        let Found { birds, lasting, work, .. } = examine(storage, &sample, &unwoken).await?;
+        let FailureSummary { birds, lasting, work, .. } =
+            examine(storage, &sample, &wake_up_failures).await?;
         all.birds += birds;
         all.lasting += lasting;
         all.work.extend(work);
@@ -143,15 +151,15 @@ async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Fo
 async fn examine(
     storage: &Arc<Storage>,
     sample: &Sample,
-    unwoken: &SortedMap<BirdName, FailedWakeUps>,
-) -> Result<Found, StoreError> {
-    let mut found = Found::default();
+    wake_up_failures: &SortedMap<BirdName, FailedWakeUps>,
+) -> Result<FailureSummary, StoreError> {
+    let mut found = FailureSummary::default();
     let mut read = 0;
     for names in sample.names().chunks(READ_AT_ONCE) {
         for (name, row) in read_all(storage, names.iter().copied().cloned()).await? {
             // A row that can't be read is reported when its bird is due.
             let Ok(record) = Record::decode(&row.record) else { continue };
-            let work = FailingWork::in_row(&row, &record, unwoken.get(&name));
+            let work = FailingWork::in_row(&row, &record, wake_up_failures.get(&name));
             let now = storage.clocks.system_time();
             found.birds += usize::from(!work.is_empty());
             found.lasting += usize::from(work.iter().any(|work| work.is_lasting(now)));
@@ -163,7 +171,7 @@ async fn examine(
         }
     }
     let [birds, lasting] = [found.birds, found.lasting].map(|hits| sample.estimate(hits, read));
-    Ok(Found { birds, lasting, ..found })
+    Ok(FailureSummary { birds, lasting, ..found })
 }
 
 /// Forgets the stalled messages that have left their outboxes, because another nest has delivered them.

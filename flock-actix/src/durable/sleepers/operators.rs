@@ -9,7 +9,7 @@ use crate::durable::sleepers::failing::Scan;
 use crate::durable::storage::Storage;
 use crate::store::{SLOTS, WakeUp};
 
-/// Searches the shares of all nests.
+/// Searches all shards, not only those of this nest.
 pub(crate) fn scan<'a>(storage: &'a Storage, species: &str) -> Scan<'a> {
     Scan::new(storage, species, 0..SLOTS)
 }

@@ -1,4 +1,4 @@
-//! A sample of the birds whose work may fail. There can be millions, and only their rows tell.
+//! A sample of the birds whose work may fail. There can be millions, and only reading a row tells whether it does.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

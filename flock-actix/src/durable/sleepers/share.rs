@@ -1,4 +1,4 @@
-//! Which nest looks after which sleeping birds.
+//! Divides the shards of the store among the nests, each of which wakes the sleeping birds in its share.
 
 use std::ops::Range;
 
@@ -6,17 +6,17 @@ use flock_proto::{NestId, NestState, SpeciesId, View};
 
 use crate::store::SLOTS;
 
-/// Returns the slots in which this nest wakes the birds of a species. The nests on which the species
-/// is durable take equal parts, in the order of their ids.
+/// Returns the shards in which this nest wakes the birds of a species. The nests on which the species is durable take
+/// equal parts, in the order of their ids.
 ///
-/// A wake-up is an ordinary call, so the nest that makes it need not be the one that runs the bird.
-/// It does no harm if two nests take the same slot while their views differ.
-pub(super) fn slots(view: &View, species: SpeciesId) -> Range<u16> {
+/// A wake-up is an ordinary call, so the nest that makes it need not be the one that runs the bird. It does no harm
+/// if two nests take the same shard while their member lists differ.
+pub(super) fn shards(view: &View, species: SpeciesId) -> Range<u16> {
     own_part(view, &hosts(view, species))
 }
 
-/// Like [`slots`], but a nest of weight 0 takes no part, unless all have that weight.
-pub(super) fn slots_unless_drained(view: &View, species: SpeciesId) -> Range<u16> {
+/// Like [`shards`], but a nest of weight 0 takes no part, unless all have that weight.
+pub(super) fn shards_unless_drained(view: &View, species: SpeciesId) -> Range<u16> {
     let (drained, others): (Vec<_>, Vec<_>) =
         hosts(view, species).into_iter().partition(|id| view.ring().weight(*id) == 0);
     own_part(view, if others.is_empty() { &drained } else { &others })

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::bird::hatching::Hatching;
 use crate::codec::{self, Loss, Unknown, ValueType};
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged};
@@ -23,7 +23,7 @@ use crate::durable::turns::state::{Decode, Typed};
 use crate::durable::turns::unknown_fields::{STATE_KEY, UnknownFields};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
-use crate::versions::way_back::{RoundTrip, WayBack};
+use crate::versions::downgrade::{Downgrader, RoundTrip};
 use crate::versions::{OldState, versioned};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
@@ -124,10 +124,9 @@ impl Hatching {
     /// If `T` is [`Versioned`](crate::Versioned), `version` must be its version. The type then upgrades
     /// itself, and `make` is called only for a new bird.
     ///
-    /// An upgraded state is committed at once, unless it has a [way back](crate::Versioned::downgrade).
-    /// The state of a new bird on demand is committed only with its first change,
-    /// so `make(None)` should depend only on the bird's arguments. It may
-    /// return [`Gone`](crate::Gone) to refuse the name.
+    /// An upgraded state is committed at once, unless it can be [downgraded](crate::Versioned::downgrade). The state
+    /// of a new bird on demand is committed only with its first change, so `make(None)` should depend only on the
+    /// bird's arguments. It may return [`Gone`](crate::Gone) to refuse the name.
     ///
     /// # Errors
     /// Those of `make`, and those of [`state`](Self::state). A state of a higher version is
@@ -144,15 +143,19 @@ impl Hatching {
         let turns = self.turns()?;
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
         let limit = self.entry.home.settings.snapshot_bytes;
-        let way_back = WayBack::of::<T>();
+        let downgrader = Downgrader::of::<T>();
         let loaded = turns.parts().state.loaded().map_err(twice)?;
-        self.note_type(&Part::State, ValueType::of::<T>(version));
+        self.note_type(&PayloadKind::State, ValueType::of::<T>(version));
         let value = match loaded {
             None => make(None)?,
             Some(State { version: stored, value })
                 if stored > version && !planted(Bug::MisreadVersions) =>
             {
-                self.entry.note_unread(&Part::State, || codec::with_version(stored, value), None);
+                self.entry.note_unread(
+                    &PayloadKind::State,
+                    || codec::with_version(stored, value),
+                    None,
+                );
                 bail!(
                     "its stored state has version {stored}, but this build knows only version \
                  {version}; deploy the newer build. As a last resort, which can lose changes, run \
@@ -164,16 +167,16 @@ impl Hatching {
                 let loss = old.loss();
                 let with_version = || codec::with_version(stored.version, stored.value.clone());
                 let value = if stored.version == version {
-                    let note = || self.entry.note_unread(&Part::State, with_version, None);
+                    let note = || self.entry.note_unread(&PayloadKind::State, with_version, None);
                     old.decode_encodable().inspect_err(|_| note())?
                 } else {
                     versioned::upgrade(old, |old| make(Some(old)))?
                 };
-                match self.round_trip(way_back, &value, (stored.version, &stored.value)) {
+                match self.round_trip(downgrader, &value, (stored.version, &stored.value)) {
                     _ if stored.version == version => {}
                     Some(RoundTrip::Same) => {}
                     Some(RoundTrip::Changed) => turns.parts().copies.watch_state(),
-                    Some(RoundTrip::NoWayBack) | None => turns.change(|parts, turn| {
+                    Some(RoundTrip::NoDowngrade) | None => turns.change(|parts, turn| {
                         parts.copies.before_upgrade();
                         parts.state.write(turn);
                     }),
@@ -181,7 +184,7 @@ impl Hatching {
                 let mut loss = loss.take();
                 if stored.version == version && loss.may_have_unknown {
                     let unknown = self.decoder()?.unknown_fields(&stored.value, &value, &mut loss);
-                    self.note_unknown(&Part::State, with_version, unknown.as_ref(), &loss);
+                    self.note_unknown(&PayloadKind::State, with_version, unknown.as_ref(), &loss);
                     let mut kept = None;
                     self.keep_unknown(&mut kept, (STATE_KEY, unknown), version)?;
                     turns.parts().state.unknown = kept;
@@ -201,7 +204,7 @@ impl Hatching {
             version,
             max_bytes: limit,
             decode,
-            way_back,
+            downgrader,
         });
         Ok(Stored { value, turns, entry: self.entry.clone() })
     }
@@ -211,15 +214,16 @@ impl Hatching {
         Ok(self.entry.home.decoder(species.fields))
     }
 
-    /// Lets this nest tell other builds what it makes of such values.
-    pub(in crate::durable) fn note_type(&self, part: &Part, value_type: ValueType) {
+    /// Registers the type of a stored value, so that this nest can tell other builds whether it can read such values.
+    pub(in crate::durable) fn note_type(&self, part: &PayloadKind, value_type: ValueType) {
         self.entry.species().into_iter().for_each(|species| species.types.note(part, value_type));
     }
 
-    /// Notes a stored value of which another build may read more, if it has an unknown field.
+    /// If a stored value has a field that this build doesn't know, records the value, because another build may be
+    /// able to read all of it.
     pub(super) fn note_unknown(
         &self,
-        part: &Part,
+        part: &PayloadKind,
         stored: impl FnOnce() -> Bytes,
         unknown: Option<&Unknown>,
         loss: &Loss,
@@ -253,17 +257,18 @@ impl Hatching {
         }
     }
 
-    /// Tries the way back for a value that was just read from `stored`. Flags the bird if that changes it.
+    /// Downgrades a value that was just read from `stored`, and compares the result with `stored`. Flags the bird if
+    /// they differ, because the upgrade has then lost something.
     pub(super) fn round_trip<T: Serialize + 'static>(
         &self,
-        way_back: Option<WayBack>,
+        downgrader: Option<Downgrader>,
         value: &T,
         stored: (u32, &[u8]),
     ) -> Option<RoundTrip> {
-        let way_back = way_back?;
-        let round_trip = way_back.round_trip(value, stored)?;
+        let downgrader = downgrader?;
+        let round_trip = downgrader.round_trip(value, stored)?;
         if round_trip == RoundTrip::Changed {
-            let subject = Subject::Version(way_back.version());
+            let subject = Subject::Version(downgrader.version());
             let flagged = Flagged::new(Flag::LossyUpgrade, self.name(), subject);
             self.flock.storage()?.flags.raise(flagged, self.entry.species()?.name);
         }

@@ -13,15 +13,15 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
 use crate::codec::{self, Loss, Unknown, ValueType};
-use crate::delivery::builds::types::Part;
-use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::delivery::builds::types::PayloadKind;
+use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::turns::Turns;
 use crate::durable::turns::entries::{Entries, encode_key};
 use crate::durable::turns::maps::MapId;
 use crate::store::Capabilities;
+use crate::versions::downgrade::{Downgrader, RoundTrip};
 use crate::versions::versioned;
-use crate::versions::way_back::{RoundTrip, WayBack};
 
 /// How much of a key an error shows.
 const SHOWN_KEY_BYTES: usize = 120;
@@ -89,8 +89,8 @@ impl Hatching {
         let stored = turns.parts().maps.loaded(&space).map_err(Error::msg)?;
         let decoder = self.decoder()?;
         let version = codec::own_version::<V>().unwrap_or(1);
-        let way_back = WayBack::of::<V>();
-        let part = Part::Entries(space.stored_key(&[]));
+        let downgrader = Downgrader::of::<V>();
+        let part = PayloadKind::Entries(space.stored_key(&[]));
         self.note_type(&part, ValueType::of::<V>(version));
         let mut kept = None;
         let entries = stored.iter().map(|(key, value)| {
@@ -102,19 +102,19 @@ impl Hatching {
             self.keep_unknown(&mut kept, (key.clone(), unknown), version)?;
             let stored = codec::split_version(value);
             let is_kept = stored.0 == version
-                || self.round_trip(way_back, &entry.1, stored) == Some(RoundTrip::Same);
+                || self.round_trip(downgrader, &entry.1, stored) == Some(RoundTrip::Same);
             if loss.drops_a_field() || !is_kept {
                 turns.parts().copies.watch_entry(space.stored_key(key));
             }
             Ok(entry)
         });
         let entries = entries.collect::<anyhow::Result<_>>()?;
-        // The copy of an entry that stops fitting the way back comes from the log for undoing.
-        let decode = self.decoder_for_undoing(way_back.is_some());
+        // A turn that strands an entry keeps a copy of its old value, and takes that from the undo log.
+        let decode = self.decoder_for_undoing(downgrader.is_some());
         let mut map = Entries::new(entries, plane.settings.snapshot_bytes, decode);
         map.has_unknown = kept.is_some();
         let map = Rc::new(RefCell::new(map));
-        let id = turns.parts().maps.attach(space, map.clone(), way_back, kept);
+        let id = turns.parts().maps.attach(space, map.clone(), downgrader, kept);
         Ok(StoredMap { map, id, turns })
     }
 }
@@ -133,7 +133,7 @@ pub(crate) fn read_entry<K, V>(
     space: &KeySpace,
     key: &[u8],
     value: &[u8],
-) -> Result<ReadEntry<K, V>, Unfit>
+) -> Result<ReadEntry<K, V>, RejectedValue>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
@@ -145,7 +145,7 @@ where
         is_same.then_some(typed).ok_or_else(|| "the type of its keys has changed".to_owned())
     });
     let typed_key = typed_key.map_err(|why| {
-        Unfit::Unreadable(format!(
+        RejectedValue::Unreadable(format!(
             "the key of {} can't be read, and the map stays untouched: {why}; give the keys their \
              old type again, and move the entries to a map with another name",
             entry()
@@ -154,12 +154,14 @@ where
     let (version, payload) = codec::split_version(value);
     let (value, mut loss) =
         versioned::decode::<V>(decoder, value).map_err(|unfit| match unfit {
-            Unfit::Renamed(why) => {
-                Unfit::Renamed(format!("{} is refused, and stays untouched: {why}", entry()))
-            }
-            Unfit::Unreadable(why) => {
-                Unfit::Unreadable(format!("{} can't be read, and stays untouched: {why}", entry()))
-            }
+            RejectedValue::Renamed(why) => RejectedValue::Renamed(format!(
+                "{} is refused, and stays untouched: {why}",
+                entry()
+            )),
+            RejectedValue::Unreadable(why) => RejectedValue::Unreadable(format!(
+                "{} can't be read, and stays untouched: {why}",
+                entry()
+            )),
         })?;
     let is_upgraded = || version != codec::own_version::<V>().unwrap_or(1);
     let may_keep = loss.may_have_unknown && !is_upgraded();

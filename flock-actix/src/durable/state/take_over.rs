@@ -24,7 +24,7 @@ impl Hatching {
         let storage = gate.storage();
         let asked_at = storage.clocks.now();
         let read = || storage.reads.receipt(gate.name(), RequestReceipt::TakeOver.key());
-        let is_first = storage.client.patiently(read).await?.is_none();
+        let is_first = storage.client.with_retries(read).await?.is_none();
         if is_first {
             self.turns()?.parts().row.note_take_over(asked_at);
         }

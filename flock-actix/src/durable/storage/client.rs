@@ -11,45 +11,46 @@ use tokio::time::{sleep, timeout};
 
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::outage::{Operation, Outage};
-use crate::durable::storage::trust::Trust;
+use crate::durable::storage::read_lease::ReadLease;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 use crate::store::{Store, StoreError, StoreErrorKind, StoreFuture};
 
 /// How long calls and requests wait for a store that fails. A database that restarts is usually
 /// back by then. Afterwards they fail with the store's error, well before their deadline.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 /// The pause before a failed read is repeated.
 pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// An operation without a result for this long is dropped. The stores of this crate give up sooner,
-/// unless it makes progress.
+/// An operation is dropped if it has no result after this time. The stores of this crate time out sooner by
+/// themselves, unless the operation makes progress.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An operation gets one more second for this many bytes.
 const SLOWEST_BYTES_PER_SECOND: usize = 64 << 10;
 
-/// What an operation asks of the store, with its number of bytes if that is known.
+/// Decides whether the slowness or failure of an operation says anything about the store as a whole. Each variant
+/// holds the operation's size in bytes, if that is known.
 #[derive(Clone, Copy)]
-pub(super) enum Effort {
+pub(super) enum OperationClass {
     Small(usize),
     /// It may take long although the store works.
     Large(usize),
-    /// It may also fail although the store works.
-    Apart(usize),
+    /// It may take long, and even fail, although the store works.
+    Isolated(usize),
 }
 
 pub(crate) struct Client {
     pub(super) flock: String,
     pub(super) store: Arc<dyn Store>,
     pub(super) clocks: Arc<Clocks>,
-    pub(crate) trust: Trust,
+    pub(crate) read_lease: ReadLease,
     pub(crate) counters: StoreCounters,
     pub(super) report: Box<dyn Fn(Event) + Send + Sync>,
     outage: Mutex<Outage>,
     failures: AtomicU64,
-    /// The last [era](Self::era) in which an operation has succeeded.
+    /// The last [generation](Self::generation) in which an operation has succeeded.
     reached: AtomicU64,
 }
 
@@ -80,7 +81,7 @@ impl Client {
             flock,
             store,
             clocks: Arc::new(clocks),
-            trust: Trust::default(),
+            read_lease: ReadLease::default(),
             counters: StoreCounters::default(),
             report: Box::new(report),
             outage: Mutex::default(),
@@ -102,22 +103,23 @@ impl Client {
     /// The store's error, if this operation has been failing for longer than calls wait.
     pub(crate) fn lasting_error(&self, operation: Operation) -> Option<StoreError> {
         let (error, since) = lock(&self.outage).error_of(operation)?.clone();
-        (self.clocks.now().since(since) >= PATIENCE).then_some(error)
+        (self.clocks.now().since(since) >= RETRY_WINDOW).then_some(error)
     }
 
-    /// Runs a small read, and records how it ended. The future must run to its end.
+    /// Runs a small read, and records how it ended. Don't cancel the future, or the read would count as running for
+    /// ever.
     pub(crate) async fn read<'a, T: Send>(
         &'a self,
         begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T> + Send,
     ) -> Result<T, StoreError> {
-        self.run_with(Operation::Read, Effort::Small(0), begin).await
+        self.run_with(Operation::Read, OperationClass::Small(0), begin).await
     }
 
     /// Like [`Self::read`], for any operation.
     pub(super) async fn run_with<'a, T: Send>(
         &'a self,
         operation: Operation,
-        effort: Effort,
+        class: OperationClass,
         begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T> + Send,
     ) -> Result<T, StoreError> {
         let mut output = None;
@@ -125,7 +127,7 @@ impl Client {
             output = Some(begin(&*self.store, &self.flock).await?);
             Ok(())
         };
-        self.supervise(operation, effort, pin!(future)).await?;
+        self.supervise(operation, class, pin!(future)).await?;
         Ok(output.expect("the operation has succeeded"))
     }
 
@@ -133,16 +135,18 @@ impl Client {
     async fn supervise(
         &self,
         operation: Operation,
-        effort: Effort,
+        class: OperationClass,
         mut future: Pin<&mut (dyn Future<Output = Result<(), StoreError>> + Send)>,
     ) -> Result<(), StoreError> {
-        let (Effort::Small(bytes) | Effort::Large(bytes) | Effort::Apart(bytes)) = effort;
+        let (OperationClass::Small(bytes)
+        | OperationClass::Large(bytes)
+        | OperationClass::Isolated(bytes)) = class;
         let limit =
             OPERATION_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
-        if let Effort::Small(_) = effort {
+        if let OperationClass::Small(_) = class {
             lock(&self.outage).begin(operation, self.clocks.now());
         }
-        let era = self.era();
+        let generation = self.generation();
         // The store may be the user's code. Its panic must not end the task that serves all birds.
         let future = std::future::poll_fn(|cx| match caught(|| future.as_mut().poll(cx)) {
             Ok(polled) => polled.map(Ok),
@@ -153,10 +157,10 @@ impl Client {
         let result =
             result.unwrap_or_else(|why| Err(StoreError::new(StoreErrorKind::OutcomeUnknown, why)));
         let error = result.as_ref().err();
-        self.note_era(era, error);
+        self.note_generation(generation, error);
         self.counters.errors[operation as usize]
             .fetch_add(error.is_some().into(), Ordering::Relaxed);
-        let event = self.note_end(operation, effort, error);
+        let event = self.note_end(operation, class, error);
         event.into_iter().for_each(&self.report);
         result
     }
@@ -164,29 +168,30 @@ impl Client {
     fn note_end(
         &self,
         operation: Operation,
-        effort: Effort,
+        class: OperationClass,
         error: Option<&StoreError>,
     ) -> Option<Event> {
         let mut outage = lock(&self.outage);
         let now = self.clocks.now();
-        if let Effort::Small(_) = effort {
+        if let OperationClass::Small(_) = class {
             outage.end(operation, now);
         }
-        // Such a commit is reported with its bird, unless a smaller batch succeeds.
-        let has_culprits = error.is_some_and(|error| error.culprits().is_some());
-        match (effort, operation) {
-            (Effort::Apart(_), _) => None,
-            (_, Operation::Commit) if has_culprits => None,
+        // A commit whose error names birds is no outage. It is reported as a problem of those birds, unless it
+        // succeeds in a smaller batch.
+        let names_birds = error.is_some_and(|error| error.culprits().is_some());
+        match (class, operation) {
+            (OperationClass::Isolated(_), _) => None,
+            (_, Operation::Commit) if names_birds => None,
             _ => outage.note(operation, now, error),
         }
     }
 
-    /// Repeats a read that fails, for as long as [`PATIENCE`] lasts.
-    pub(crate) async fn patiently<T, F>(&self, read: impl Fn() -> F) -> Result<T, StoreError>
+    /// Retries a read that fails, for as long as [`RETRY_WINDOW`] lasts.
+    pub(crate) async fn with_retries<T, F>(&self, read: impl Fn() -> F) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let until = self.clocks.now() + PATIENCE;
+        let until = self.clocks.now() + RETRY_WINDOW;
         loop {
             match read().await {
                 Err(_) if self.clocks.now() < until => sleep(READ_AGAIN_AFTER).await,
@@ -195,29 +200,35 @@ impl Client {
         }
     }
 
-    /// A number that grows whenever the store may have been replaced by another server.
-    pub(crate) fn era(&self) -> u64 {
+    /// The generation of the connection to the store. It grows whenever the store may have been replaced by another
+    /// server: with each reconnect, and with each failed operation, unless the failure is due to its rows.
+    pub(crate) fn generation(&self) -> u64 {
         self.failures.load(Ordering::SeqCst).saturating_add(self.store.reconnects())
     }
 
-    pub(super) fn begin_era(&self) {
+    pub(super) fn begin_generation(&self) {
         self.failures.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Notes the end of an operation that began in `era`. Once the store is back, each instance compares
-    /// its row, which another nest may have written. Until then, birds answer reads from memory.
-    fn note_era(&self, era: u64, error: Option<&StoreError>) {
+    /// Records the end of an operation that began in `generation`.
+    ///
+    /// The first success in a new generation makes each instance check its row, which another nest may have written
+    /// during the outage. Until that success, birds answer reads from memory.
+    fn note_generation(&self, generation: u64, error: Option<&StoreError>) {
         match error {
             Some(error)
                 if error.kind() == StoreErrorKind::Corrupt || error.culprits().is_some() => {}
-            Some(_) => self.begin_era(),
-            None if self.reached.fetch_max(era, Ordering::SeqCst) < era => self.trust.begin_epoch(),
+            Some(_) => self.begin_generation(),
+            None if self.reached.fetch_max(generation, Ordering::SeqCst) < generation => {
+                self.read_lease.begin_epoch()
+            }
             None => {}
         }
     }
 }
 
-/// Unlike [`Client::read`], this takes no failure for an outage: looking must not fail any call.
+/// Runs an operation with a time limit. Unlike with [`Client::read`], a failure doesn't count as an outage, because a
+/// read that only inspects the store must not make calls fail.
 pub(crate) async fn within<T>(limit: Duration, operation: StoreFuture<'_, T>) -> Result<T, String> {
     let result = timeout(limit, operation).await;
     result.map_err(|_| "the store didn't answer in time")?.map_err(|error| error.to_string())

@@ -52,8 +52,10 @@ impl Clocks {
         since_1970(self.system_clock.calendar())
     }
 
-    /// The time for work that is due at once. It ignores that the system clock was set ahead until
-    /// a peer confirms it. The work would otherwise wait for that time once the clock is corrected.
+    /// The due time to store for work that should run at once.
+    ///
+    /// If this nest's system clock was set ahead, the jump is ignored until a peer confirms it. Otherwise, once the
+    /// clock is corrected, the work would wait for a time in the future.
     pub(crate) fn earliest_time(&self) -> i64 {
         let agreed = self.now().shifted(self.agreed_ahead.load(Ordering::Relaxed));
         #[cfg(feature = "testing")]
@@ -75,8 +77,8 @@ impl Clocks {
         &self.system_clock.host
     }
 
-    /// Puts routine work off until a test has finished moving the time, which would otherwise stop for it
-    /// again and again.
+    /// Postpones routine work to the end of a test's `advance`. Otherwise the simulated time would stop at each
+    /// repetition of that work.
     pub(crate) fn not_within_advance(&self, due: i64) -> i64 {
         #[cfg(feature = "testing")]
         if let Some(end) = self.test_time().and_then(|time| time.shared.calendar().advances_to) {
@@ -88,7 +90,7 @@ impl Clocks {
     /// Whether a test is moving the time, so that nothing may wait for real time to pass.
     pub(crate) fn is_time_simulated(&self) -> bool {
         #[cfg(feature = "testing")]
-        return self.test_time().is_some_and(|time| time.shared.calendar().stands_at.is_some());
+        return self.test_time().is_some_and(|time| time.shared.calendar().frozen_at.is_some());
         #[cfg(not(feature = "testing"))]
         false
     }

@@ -5,7 +5,7 @@
 //! thread publishes versions and answers here. The committer takes the newest version, and releases
 //! the answers when the store has accepted it. A gate has one commit in flight at a time.
 //!
-//! - `outlets`: how the committer or a transaction gets a write.
+//! - `hand_off`: how the committer or a transaction gets a write.
 //!
 //! # Stamps
 //!
@@ -24,11 +24,10 @@
 //! An instance's stamps count up from a random 64-bit number. So a restored backup can't make an
 //! instance repeat a stamp.
 //!
-//! After a refusal, the held calls get `NotStored`, or `Interrupted` if an earlier turn of the call
-//! is committed. If an earlier attempt may have landed, the calls in that commit get
-//! `OutcomeUnknown`.
+//! After a refusal, the held calls get `NotStored`, or `Interrupted` if an earlier turn of the call is committed. If
+//! an earlier attempt may have been applied, the calls in that commit get `OutcomeUnknown`.
 
-pub(crate) mod outlets;
+pub(crate) mod hand_off;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
@@ -42,10 +41,10 @@ use tokio::sync::oneshot;
 
 use crate::durable::reminders::stored::PendingChange;
 use crate::durable::storage::Storage;
-use crate::durable::storage::entrant::Entrant;
 use crate::durable::storage::held_up::GateId;
 use crate::durable::storage::outage::Operation;
-use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::storage::pending_commit::PendingCommit;
+use crate::durable::storage::queues::{Lane, QueuePosition};
 use crate::durable::storage::version::Version;
 use crate::error::CallError;
 use crate::runtime::lock;
@@ -61,40 +60,43 @@ const MAX_LAG: Duration = Duration::from_secs(1);
 /// commit to begin.
 pub(crate) const MAX_WEIGHT: usize = 4 << 20;
 
-/// This many held answers hurry their commit even if each could wait, because their sender may have more.
-const MAX_UNHURRIED: usize = 16;
+/// A commit stops lingering once it holds this many answers, even if each of them could wait. Their sender may be
+/// waiting for them before it sends more.
+const MAX_LINGERING_ANSWERS: usize = 16;
 
 pub(crate) struct Gate {
     storage: Arc<Storage>,
     name: BirdName,
     /// A random number. Version `n` is written with the stamp `stamps + n`.
     stamps: i64,
-    base: Base,
+    base: BaseRow,
     /// How many rollbacks of the store the nest had seen when this gate was made.
     rollbacks: u64,
     committed: AtomicU64,
-    /// How many versions, from 0 on, are no row or a deletion marker, which may expire at any time.
-    vanishing: AtomicU64,
-    /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
-    has_news: AtomicBool,
-    /// The limits that the instance has reported, with one bit for each.
+    /// In the versions below this number, the bird has no row or only a deletion marker, which may expire at any
+    /// time.
+    versions_without_row: AtomicU64,
+    /// Whether the gate was closed or has received a change of reminders. While this is `false`, the bird's thread
+    /// needn't take the lock.
+    has_updates: AtomicBool,
+    /// The size limits that the instance has been reported to be near, with one bit for each.
     pub(crate) near_limits: AtomicU16,
     state: Mutex<State>,
 }
 
 /// The row that a gate builds on, which is its version 0.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Base {
+pub(crate) struct BaseRow {
     /// `None` if the name had no row.
     pub(super) stamp: Option<i64>,
     /// Whether the name had no row, or a deletion marker, which may expire at any time.
-    may_vanish: bool,
+    may_be_absent: bool,
 }
 
-impl Base {
+impl BaseRow {
     pub(crate) fn of(row: Option<&Row>) -> Self {
-        let may_vanish = row.is_none_or(|row| row.status == Status::Deleted);
-        Self { stamp: row.map(|row| row.stamp), may_vanish }
+        let may_be_absent = row.is_none_or(|row| row.status == Status::Deleted);
+        Self { stamp: row.map(|row| row.stamp), may_be_absent }
     }
 }
 
@@ -104,14 +106,14 @@ struct State {
     /// The newest version that no commit has taken yet, and since when one has been waiting.
     next: Option<Box<(Version, Time)>>,
     /// The commit in progress. It is boxed to keep idle birds small.
-    flight: Option<Box<Flight>>,
+    in_flight: Option<Box<CommitInFlight>>,
     /// Ordered by `needs`.
     held: VecDeque<HeldAnswer>,
     /// Whether the committer has this gate, in its queue or in a batch.
     is_queued: bool,
-    /// Whether it was queued to wait for the commit of another bird.
+    /// Whether it waits in the queue so as to share the commit of another bird.
     lingers: bool,
-    /// Whether the flight is among those that are [held up](Entrant::set_apart).
+    /// Whether the commit in flight was [isolated](PendingCommit::isolate).
     is_held_up: bool,
     /// Why nothing more will be committed.
     closed: Option<String>,
@@ -120,28 +122,28 @@ struct State {
     task: Option<Waker>,
     /// Whether the bird waits for a commit before it takes the next message.
     is_stalled: bool,
-    /// While the bird has no row: when it looked up the oldest receipt that isn't committed.
+    /// Set only while the bird has no row. The time of the look-up on which its oldest uncommitted receipt relies.
     first_look_up: Option<Time>,
     /// No attempt begins after this time.
     deadline: Option<Time>,
-    /// The `since` and the status of the last accepted flight.
+    /// The `since` and the status of the last accepted commit.
     accepted: Option<(Time, Status)>,
     /// Set while there is something to commit.
     #[cfg(feature = "testing")]
-    work: Option<crate::runtime::test_time::Work>,
+    work: Option<crate::runtime::test_time::WorkGuard>,
 }
 
 /// A commit that the store hasn't accepted yet.
-struct Flight {
+struct CommitInFlight {
     number: u64,
     write: Write,
     /// When the oldest of its changes was published.
     since: Time,
     /// Whether an attempt is under way or has ended with an unknown outcome.
-    may_have_landed: bool,
+    may_be_applied: bool,
     /// Whether an attempt has ended with an unknown outcome.
     is_in_doubt: bool,
-    /// See [`Entrant::fails_alone`].
+    /// See [`PendingCommit::fails_alone`].
     failed_alone: Option<u32>,
 }
 
@@ -150,13 +152,13 @@ pub(crate) struct HeldAnswer {
     pub(crate) since: u64,
     /// The newest version that the answer could have seen.
     pub(crate) needs: u64,
-    pub(crate) haste: Haste,
+    pub(crate) urgency: Urgency,
     pub(crate) release: Release,
 }
 
 /// Whether a commit may wait some milliseconds, to share the cost with another bird's.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Haste {
+pub(crate) enum Urgency {
     Urgent,
     CanWait,
 }
@@ -169,20 +171,20 @@ impl Gate {
         storage: Arc<Storage>,
         name: BirdName,
         species: String,
-        base: Base,
+        base: BaseRow,
     ) -> Arc<Self> {
         Self::with_stamps(storage.random().cast_signed(), storage, name, species, base)
     }
 
     /// A gate whose version 1 replaces this row, and supersedes the instances that have read it.
     pub(crate) fn replacing(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
-        Self::new(storage, row.name.clone(), row.species.clone(), Base::of(Some(row)))
+        Self::new(storage, row.name.clone(), row.species.clone(), BaseRow::of(Some(row)))
     }
 
     /// A gate whose version 1 keeps the stamp of this row, and so supersedes no instance. It may only
     /// make changes that such an instance can overwrite without harm.
     pub(crate) fn in_place(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
-        let base = Base { stamp: Some(row.stamp), may_vanish: false };
+        let base = BaseRow { stamp: Some(row.stamp), may_be_absent: false };
         let name = row.name.clone();
         let species = row.species.clone();
         Self::with_stamps(row.stamp.wrapping_sub(1), storage, name, species, base)
@@ -193,17 +195,17 @@ impl Gate {
         storage: Arc<Storage>,
         name: BirdName,
         species: String,
-        base: Base,
+        base: BaseRow,
     ) -> Arc<Self> {
         Arc::new(Self {
             stamps,
-            rollbacks: storage.history.rollbacks(),
+            rollbacks: storage.rollback_detector.rollbacks(),
             storage,
             name,
             base,
             committed: AtomicU64::new(0),
-            vanishing: AtomicU64::new(base.may_vanish.into()),
-            has_news: AtomicBool::new(false),
+            versions_without_row: AtomicU64::new(base.may_be_absent.into()),
+            has_updates: AtomicBool::new(false),
             near_limits: AtomicU16::new(0),
             state: Mutex::new(State { species, ..State::default() }),
         })
@@ -225,15 +227,15 @@ impl Gate {
 
     pub(crate) fn may_have_committed(&self, version: u64) -> bool {
         let state = lock(&self.state);
-        let landed = state.flight.as_ref().filter(|flight| flight.may_have_landed);
-        version <= landed.map_or(self.last_committed(), |flight| flight.number)
+        let applied = state.in_flight.as_ref().filter(|in_flight| in_flight.may_be_applied);
+        version <= applied.map_or(self.last_committed(), |in_flight| in_flight.number)
     }
 
     pub(crate) fn species(&self) -> String {
         lock(&self.state).species.clone()
     }
 
-    /// Tells this instance from the others on the nest.
+    /// Distinguishes this instance from the others on the nest.
     pub(crate) const fn id(&self) -> i64 {
         self.stamps
     }
@@ -255,7 +257,7 @@ impl Gate {
     }
 
     fn may_have_no_row(&self, committed: u64) -> bool {
-        committed < self.vanishing.load(Ordering::Acquire)
+        committed < self.versions_without_row.load(Ordering::Acquire)
     }
 
     /// Whether the store has confirmed a row that can't expire.
@@ -263,13 +265,15 @@ impl Gate {
         !self.may_have_no_row(self.last_committed())
     }
 
-    /// Whether the store has gone back since this gate was made.
+    /// Whether the store has lost commits since this gate was made.
     fn is_outdated(&self) -> bool {
-        self.rollbacks != self.storage.history.rollbacks()
+        self.rollbacks != self.storage.rollback_detector.rollbacks()
     }
 
-    /// Reads the row, and returns its record if it is still this instance's. If not, closes the gate.
-    /// A large record is read only if it `is_needed`.
+    /// Reads the row, and returns its record if this instance has loaded or written that row. Otherwise closes the
+    /// gate, and returns `None`.
+    ///
+    /// `newest` returns the instance's newest version. A large record is read only if `is_needed` returns `true`.
     pub(crate) async fn check_row(
         self: &Arc<Self>,
         newest: impl Fn() -> u64,
@@ -277,17 +281,17 @@ impl Gate {
     ) -> Result<Option<Bytes>, StoreError> {
         let storage = &self.storage;
         let oldest = self.last_committed();
-        storage.client.patiently(|| storage.history.verify()).await?;
-        let row = match storage.client.patiently(|| storage.reads.preview(&self.name)).await? {
+        storage.client.with_retries(|| storage.rollback_detector.verify()).await?;
+        let row = match storage.client.with_retries(|| storage.reads.preview(&self.name)).await? {
             Some(preview) if preview.omitted > 0 && is_needed() => {
-                storage.reads.load_patiently(&self.name).await?
+                storage.reads.load_with_retries(&self.name).await?
             }
             preview => preview.map(|preview| preview.row),
         };
         let stamp = row.as_ref().map(|row| row.stamp);
         let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
         if !is_own {
-            self.close(self.obstacle().map_or_else(superseded, Into::into));
+            self.close(self.reason_to_abort().map_or_else(superseded, Into::into));
         }
         Ok(is_own.then(|| row.map(|row| row.record).unwrap_or_default()))
     }
@@ -349,8 +353,8 @@ impl Gate {
     /// woken after the next commit.
     pub(crate) fn is_full(&self) -> bool {
         let mut state = lock(&self.state);
-        let flight = state.flight.as_ref().map(|flight| flight.since);
-        let oldest = flight.or(state.next.as_deref().map(|(_, since)| *since));
+        let in_flight = state.in_flight.as_ref().map(|in_flight| in_flight.since);
+        let oldest = in_flight.or(state.next.as_deref().map(|(_, since)| *since));
         state.is_stalled = state.held.len() >= MAX_HELD
             || state.next.as_deref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
             || oldest.is_some_and(|since| self.now().since(since) >= MAX_LAG);
@@ -369,7 +373,8 @@ impl Gate {
         stalls
     }
 
-    /// Call this when a turn writes a receipt that the bird looked for at this time.
+    /// Call this when a turn writes a receipt. `at` is the time at which the bird found that the receipt didn't
+    /// exist.
     pub(crate) fn rely_on_look_up(&self, at: Time) {
         if self.may_have_no_row(self.last_committed()) {
             lock(&self.state).first_look_up.get_or_insert(at);
@@ -389,17 +394,17 @@ impl Gate {
         let mut state = lock(&self.state);
         if let Some(task) = state.task.clone() {
             state.pending.push(pending);
-            self.has_news.store(true, Ordering::Release);
+            self.has_updates.store(true, Ordering::Release);
             task.wake();
         }
     }
 
     /// Returns the changes of reminders that have arrived, and whether the gate is closed.
     #[inline]
-    pub(crate) fn take_news(&self) -> Option<(Vec<PendingChange>, bool)> {
-        self.has_news.load(Ordering::Acquire).then(|| {
+    pub(crate) fn take_updates(&self) -> Option<(Vec<PendingChange>, bool)> {
+        self.has_updates.load(Ordering::Acquire).then(|| {
             let mut state = lock(&self.state);
-            self.has_news.store(state.closed.is_some(), Ordering::Release);
+            self.has_updates.store(state.closed.is_some(), Ordering::Release);
             (std::mem::take(&mut state.pending), state.closed.is_some())
         })
     }
@@ -413,12 +418,12 @@ impl Gate {
 
     /// Returns the write that the committer must make next, and counts it as under way.
     pub(super) fn begin_commit(self: &Arc<Self>) -> Option<Write> {
-        self.begin_flight(|write| write.clone())
+        self.begin_write(|write| write.clone())
     }
 
-    /// `copy` makes the result from the write that the gate keeps.
-    fn begin_flight(self: &Arc<Self>, copy: fn(&mut Write) -> Write) -> Option<Write> {
-        if let Some(why) = self.obstacle() {
+    /// Like [`Self::begin_commit`]. The gate keeps the write for retries, and `copy` makes the returned one from it.
+    fn begin_write(self: &Arc<Self>, copy: fn(&mut Write) -> Write) -> Option<Write> {
+        if let Some(why) = self.reason_to_abort() {
             self.close(why.into());
         }
         let mut state = lock(&self.state);
@@ -426,7 +431,7 @@ impl Gate {
             return None;
         }
         state.lingers = false;
-        if state.flight.is_none() {
+        if state.in_flight.is_none() {
             let (version, since) = *state.next.take()?;
             let (wake_at, record) = version.columns(|| self.storage.clocks.earliest_time());
             let number = version.number;
@@ -436,34 +441,35 @@ impl Gate {
             let row = Row::new(name, species, stamp, version.status, wake_at, record);
             let seen = self.stamp_of(self.last_committed());
             let write = Write { seen, row, changes: version.into_changes(), group: None };
-            let may_have_landed = false;
+            let may_be_applied = false;
             let is_in_doubt = false;
             let failed_alone = None;
-            state.flight = Some(Box::new(Flight {
+            state.in_flight = Some(Box::new(CommitInFlight {
                 number,
                 write,
                 since,
-                may_have_landed,
+                may_be_applied,
                 is_in_doubt,
                 failed_alone,
             }));
         }
         let first_look_up = state.first_look_up;
-        let flight = state.flight.as_mut()?;
-        // A first commit is accepted again once a deletion marker has expired. It would then bring back
-        // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
+        let in_flight = state.in_flight.as_mut()?;
+        // A bird's first commit expects no row, so the store would accept it again once a later deletion marker has
+        // expired. It could then bring back a bird that an earlier attempt has created and that was deleted since, or
+        // replace a receipt that a rival has written. So it is given up after half a marker's life.
         let is_too_old = |since| self.now().since(since) > MARKER_LIFE / 2;
-        let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
-        if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
+        let risky_since = first_look_up.or(in_flight.is_in_doubt.then_some(in_flight.since));
+        if in_flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
             drop(state);
             self.abandon();
             return None;
         }
-        flight.may_have_landed = true;
-        Some(copy(&mut flight.write))
+        in_flight.may_be_applied = true;
+        Some(copy(&mut in_flight.write))
     }
 
-    /// Whether the commit waits [apart](Self::set_apart) from those of other birds.
+    /// Whether the commit was [isolated](PendingCommit::isolate) from those of other birds.
     pub(crate) fn is_held_up(&self) -> bool {
         lock(&self.state).is_held_up
     }
@@ -491,12 +497,12 @@ impl Gate {
     }
 
     fn advance(self: &Arc<Self>, state: MutexGuard<'_, State>) {
-        self.advance_to(state, Place::Last(Lane::Small));
+        self.advance_to(state, QueuePosition::Last(Lane::Small));
     }
 
     /// Does what a change of `state` calls for: queues the next commit, releases or fails answers,
     /// and wakes the bird.
-    fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, place: Place) {
+    fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, position: QueuePosition) {
         let committed = self.last_committed();
         let is_closed = state.closed.is_some();
         let ready = if is_closed {
@@ -507,11 +513,11 @@ impl Gate {
         let ready: Vec<_> = state.held.drain(..ready).collect();
         let ready: Vec<_> =
             ready.into_iter().map(|held| (state.verdict(&held, committed), held)).collect();
-        if state.is_held_up && (is_closed || state.flight.is_none()) {
+        if state.is_held_up && (is_closed || state.in_flight.is_none()) {
             state.is_held_up = false;
             self.storage.committer.held_up.forget(&self.full_id(), self.now());
         }
-        let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
+        let has_work = !is_closed && (state.in_flight.is_some() || state.next.is_some());
         #[cfg(feature = "testing")]
         if let Some(time) = self.storage.clocks.test_time()
             && has_work != state.work.is_some()
@@ -521,15 +527,15 @@ impl Gate {
         let must_queue = has_work && !std::mem::replace(&mut state.is_queued, true);
         let has_lingered = state.lingers;
         state.lingers = (must_queue || has_lingered) && state.can_wait();
-        let place = if state.lingers { Place::Lingering } else { place };
+        let position = if state.lingers { QueuePosition::Lingering } else { position };
         let must_hurry = has_lingered && !state.lingers;
-        let is_news = is_closed && !self.has_news.swap(true, Ordering::AcqRel);
+        let is_newly_closed = is_closed && !self.has_updates.swap(true, Ordering::AcqRel);
         let may_go_on = !state.is_queued || must_queue;
-        let must_wake = is_news || (may_go_on && std::mem::take(&mut state.is_stalled));
+        let must_wake = is_newly_closed || (may_go_on && std::mem::take(&mut state.is_stalled));
         let task = must_wake.then(|| state.task.clone()).flatten();
         drop(state);
         if must_queue {
-            self.storage.committer.enqueue(self.clone(), place);
+            self.storage.committer.enqueue(self.clone(), position);
         } else if must_hurry {
             self.storage.committer.hurry();
         }
@@ -544,24 +550,24 @@ impl Gate {
 impl State {
     /// Whether neither a caller nor the bird waits for the next commit.
     fn can_wait(&self) -> bool {
-        self.flight.is_none()
+        self.in_flight.is_none()
             && !self.is_stalled
             && self.next.as_deref().is_some_and(|(version, _)| version.weight < MAX_WEIGHT)
-            && self.held.len() < MAX_UNHURRIED
-            && self.held.iter().all(|held| held.haste == Haste::CanWait)
+            && self.held.len() < MAX_LINGERING_ANSWERS
+            && self.held.iter().all(|held| held.urgency == Urgency::CanWait)
     }
 
     /// What the caller gets if the gate releases this answer now.
     fn verdict(&self, held: &HeldAnswer, committed: u64) -> Result<(), CallError> {
         let has_written = held.needs > held.since;
-        let landed = self
-            .flight
+        let applied = self
+            .in_flight
             .as_ref()
-            .filter(|flight| flight.may_have_landed)
-            .map(|flight| flight.number);
+            .filter(|in_flight| in_flight.may_be_applied)
+            .map(|in_flight| in_flight.number);
         match &self.closed {
             _ if held.needs <= committed => Ok(()),
-            _ if has_written && landed.is_some_and(|landed| held.since < landed) => {
+            _ if has_written && applied.is_some_and(|applied| held.since < applied) => {
                 Err(CallError::OutcomeUnknown)
             }
             _ if has_written && held.since < committed => Err(CallError::Interrupted),
@@ -579,7 +585,7 @@ impl HeldAnswer {
         let (to, verdict) = oneshot::channel();
         // The send fails if nobody waits any more.
         let release = Box::new(move |verdict| _ = to.send(verdict));
-        let held = Self { since, needs, haste: Haste::Urgent, release };
+        let held = Self { since, needs, urgency: Urgency::Urgent, release };
         (held, async { verdict.await.unwrap_or(Err(CallError::Crashed)) })
     }
 }
@@ -611,7 +617,7 @@ mod tests {
                 storage.clone(),
                 name,
                 "owl".into(),
-                Base { stamp, may_vanish: stamp.is_none() },
+                BaseRow { stamp, may_be_absent: stamp.is_none() },
             );
             gate.rely_on_look_up(Time::from_micros(
                 storage.clocks.now().as_micros() - minutes * 60_000_000,

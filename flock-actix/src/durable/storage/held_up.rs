@@ -1,23 +1,24 @@
-//! The birds whose commits fail or wait alone, as calls, the log, health checks and metrics show them.
+//! Tracks the birds whose commits the committer has isolated, because they fail while the store works, or are huge.
+//! Health checks and metrics call these birds "held up". Their errors also reach their callers and the log.
 
 use std::sync::Mutex;
 
 use flock_proto::{BirdName, Shown, Time};
 
 use crate::collections::SortedMap;
-use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::client::RETRY_WINDOW;
 use crate::error::amounts::Size;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
-/// While more birds than this are named in the log, further ones aren't.
+/// At most this many held-up birds are named in the log at a time.
 const MAX_LOGGED: usize = 16;
 
-/// The name of a gate's bird, and the number that tells its instance from others.
+/// The name of a gate's bird, and the number that distinguishes its instance from others.
 pub(super) type GateId = (BirdName, i64);
 
 #[derive(Default)]
-pub(super) struct HeldUp(Mutex<State>);
+pub(super) struct HeldUpBirds(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -27,29 +28,29 @@ struct State {
 
 struct Bird {
     since: Time,
-    cause: Cause,
+    cause: IsolationCause,
     is_logged: bool,
 }
 
 #[derive(Clone)]
-pub(crate) enum Cause {
+pub(crate) enum IsolationCause {
     Error(StoreError),
     /// The weight of a huge write.
     Size(usize),
 }
 
 /// The birds that have been held up for longer than calls wait for a store that fails.
-pub(crate) struct Summary {
+pub(crate) struct HeldUpSummary {
     pub(crate) birds: usize,
     /// The one that has waited longest.
     pub(crate) first: BirdName,
     pub(crate) why: String,
 }
 
-impl HeldUp {
-    pub(super) fn note(&self, gate: &GateId, cause: Cause, now: Time) {
+impl HeldUpBirds {
+    pub(super) fn note(&self, gate: &GateId, cause: IsolationCause, now: Time) {
         let State { birds, logged } = &mut *lock(&self.0);
-        let new = || Bird { since: now, cause: Cause::Size(0), is_logged: false };
+        let new = || Bird { since: now, cause: IsolationCause::Size(0), is_logged: false };
         let bird = birds.entry(gate.clone()).or_insert_with(new);
         bird.cause = cause;
         if !bird.is_logged && bird.is_late(now) && *logged < MAX_LOGGED {
@@ -69,7 +70,7 @@ impl HeldUp {
         let State { birds, logged } = &mut *lock(&self.0);
         let Some(bird) = birds.remove(gate) else { return };
         *logged -= usize::from(bird.is_logged);
-        if bird.is_logged || (bird.is_late(now) && matches!(bird.cause, Cause::Size(_))) {
+        if bird.is_logged || (bird.is_late(now) && matches!(bird.cause, IsolationCause::Size(_))) {
             let name = Shown(gate.0.as_str());
             let seconds = now.since(bird.since).as_secs();
             tracing::info!(
@@ -86,15 +87,15 @@ impl HeldUp {
         bird.cause.error().cloned()
     }
 
-    pub(super) fn summary(&self, now: Time) -> Option<Summary> {
+    pub(super) fn summary(&self, now: Time) -> Option<HeldUpSummary> {
         let state = lock(&self.0);
         let late = || state.birds.iter().filter(|(_, bird)| bird.is_late(now));
         let ((first, _), bird) = late().min_by_key(|(_, bird)| bird.since)?;
-        Some(Summary { birds: late().count(), first: first.clone(), why: bird.why() })
+        Some(HeldUpSummary { birds: late().count(), first: first.clone(), why: bird.why() })
     }
 }
 
-impl Cause {
+impl IsolationCause {
     pub(crate) const fn error(&self) -> Option<&StoreError> {
         match self {
             Self::Error(error) => Some(error),
@@ -105,13 +106,13 @@ impl Cause {
 
 impl Bird {
     fn is_late(&self, now: Time) -> bool {
-        now.since(self.since) >= PATIENCE
+        now.since(self.since) >= RETRY_WINDOW
     }
 
     fn why(&self) -> String {
         match &self.cause {
-            Cause::Error(error) => error.to_string(),
-            Cause::Size(bytes) => format!(
+            IsolationCause::Error(error) => error.to_string(),
+            IsolationCause::Size(bytes) => format!(
                 "a commit of {} takes long. Change less in one turn, or use a faster link or disk",
                 Size(*bytes)
             ),

@@ -15,13 +15,15 @@ use bytes::Bytes;
 use flock_proto::Time;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A name with more receipts gets its filter from `key_listing`, because each key makes its wake cost more.
+/// Up to this many keys are read together with a bird's row, since each key makes the wake more expensive. A bird
+/// with more receipts gets its filter from `key_listing`.
 pub(super) const MOST_KEYS: usize = 16;
 
-/// A filter with this many keys takes 10 MiB, and lets one of 2,400 new keys be looked up after all.
+/// A filter with this many keys takes 10 MiB, and has a false positive for one in 2,400 new keys.
 pub(super) const MAX_KEYS: usize = 1_800_000;
 
-/// The receipts of the inbox, of keyed calls and of outboxes. Those of kept copies are too large to list.
+/// The range of keys that the filter covers: the receipts of the inbox, of keyed calls and of outboxes. The receipts
+/// that hold kept copies are too large to list.
 pub(super) const FILTERED: Range<&[u8]> = b"i".as_slice()..b"p".as_slice();
 
 /// The filter of a bird without a row expires after this time. A rival may have written a receipt and a
@@ -63,14 +65,14 @@ impl KeyFilter {
     }
 
     /// Whether the filter will never exclude a key again.
-    pub(crate) fn is_spent(&self, now: impl Fn() -> Time) -> bool {
+    pub(crate) fn is_exhausted(&self, now: impl Fn() -> Time) -> bool {
         self.is_full() || (!self.is_lasting && now().since(self.read_at) > LIFE_WITHOUT_ROW)
     }
 
     /// Whether the bird surely has no receipt with this key. `has_row` says whether the store has confirmed a
     /// row that can't expire.
     pub(crate) fn excludes(&mut self, key: &[u8], has_row: bool, now: impl Fn() -> Time) -> bool {
-        if self.is_spent(now) {
+        if self.is_exhausted(now) {
             return false;
         }
         self.is_lasting |= has_row;

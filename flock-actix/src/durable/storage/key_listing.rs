@@ -1,7 +1,8 @@
-//! Makes a filter for a bird that has woken with too many keys to get one with its row.
+//! Builds the key filter of a bird that has too many receipts to read their keys together with its row.
 //!
-//! The keys are listed in the background, a page at a time. Each page is paid for by look-ups that a filter
-//! would have saved. So a bird with a million keys that wakes for one call lists none.
+//! The keys are listed in the background, a page at a time. The next page is read only after a number of look-ups
+//! have found nothing, which a filter would have saved. So the listing costs about as much as those look-ups, and a
+//! bird with a million keys that wakes for one call lists none.
 //!
 //! The pages needn't be one snapshot. A receipt of this instance was either committed before the listing
 //! began, or is added to the filter directly. Whoever else writes a receipt changes the row's stamp.
@@ -16,16 +17,17 @@ use crate::durable::storage::key_filter::{FILTERED, KeyFilter, MAX_KEYS};
 use crate::runtime::tasks;
 use crate::store::Capabilities;
 
-/// The price of a page in look-ups. The store sends the receipts' values, too, so large ones cost more.
+/// How many look-ups must miss before the next page is read. The store also sends the receipts' values, so each
+/// `BYTES_PER_LOOK_UP` in the last page adds one more.
 const LOOK_UPS_PER_PAGE: usize = 16;
 const BYTES_PER_LOOK_UP: usize = 16 << 10;
 
-/// The price of another attempt after a page has failed.
+/// How many look-ups must miss before a page is read again after a failure.
 const LOOK_UPS_AFTER_FAILURE: usize = 1024;
 
 pub(crate) struct KeyListing {
     /// How many more look-ups must find nothing before the next page is read.
-    price: usize,
+    look_ups_left: usize,
     progress: Option<Progress>,
 }
 
@@ -49,8 +51,8 @@ impl Default for KeyListing {
 }
 
 impl KeyListing {
-    pub(crate) const fn after_look_ups(price: usize) -> Self {
-        Self { price, progress: None }
+    pub(crate) const fn after_look_ups(look_ups_left: usize) -> Self {
+        Self { look_ups_left, progress: None }
     }
 
     /// Call this for each receipt that the instance writes.
@@ -62,19 +64,20 @@ impl KeyListing {
         self.progress.as_ref().map_or(0, |progress| progress.filter.weight())
     }
 
-    /// Goes on after this many look-ups have found nothing. Returns the filter once it has all keys.
+    /// Counts `misses` more look-ups that have found nothing, and reads the next page if they are enough. Returns the
+    /// filter once it has all keys.
     pub(crate) fn advance<'a>(
         &mut self,
-        in_vain: usize,
+        misses: usize,
         uncommitted: impl Iterator<Item = &'a Bytes>,
         gate: &Arc<Gate>,
     ) -> Option<KeyFilter> {
         if self.take_page() {
             return self.progress.take().map(|progress| progress.filter);
         }
-        self.price = self.price.saturating_sub(in_vain);
+        self.look_ups_left = self.look_ups_left.saturating_sub(misses);
         let storage = gate.storage();
-        if self.price == 0
+        if self.look_ups_left == 0
             && gate.has_lasting_row()
             && storage.store.capabilities().contains(Capabilities::COPIES)
         {
@@ -92,18 +95,18 @@ impl KeyListing {
     fn take_page(&mut self) -> bool {
         let Some(progress) = &mut self.progress else { return false };
         if progress.filter.is_full() {
-            // Enough keys may have expired by then.
+            // The bird has too many keys. Start again much later, when enough of them may have expired.
             *self = Self::after_look_ups(MAX_KEYS);
             return false;
         }
         match progress.page.as_mut().map(oneshot::Receiver::try_recv) {
             None | Some(Err(TryRecvError::Empty)) => return false,
-            Some(Err(TryRecvError::Closed)) => self.price = LOOK_UPS_AFTER_FAILURE,
+            Some(Err(TryRecvError::Closed)) => self.look_ups_left = LOOK_UPS_AFTER_FAILURE,
             Some(Ok(Page { keys, bytes })) => {
                 let Some(last) = keys.last() else { return true };
                 progress.after = last.clone();
                 keys.iter().for_each(|key| progress.filter.add(key));
-                self.price = LOOK_UPS_PER_PAGE + bytes / BYTES_PER_LOOK_UP;
+                self.look_ups_left = LOOK_UPS_PER_PAGE + bytes / BYTES_PER_LOOK_UP;
             }
         }
         progress.page = None;
@@ -115,7 +118,7 @@ fn read_page(gate: Arc<Gate>, after: Bytes) -> oneshot::Receiver<Page> {
     let (sender, page) = oneshot::channel();
     tasks::spawn_local(async move {
         let reads = &gate.storage().reads;
-        match reads.list_receipts_at_leisure(gate.name(), (&after, FILTERED.end)).await {
+        match reads.list_receipts_in_background(gate.name(), (&after, FILTERED.end)).await {
             Ok(receipts) => {
                 let bytes = receipts.iter().map(|(_, receipt)| receipt.value.len()).sum();
                 let keys = receipts.into_iter().map(|(key, _)| key).collect();

@@ -21,7 +21,7 @@ pub(super) struct Outage([Condition; 2]);
 
 #[derive(Debug, Default)]
 struct Condition {
-    /// The last error, and when the first of the errors in a row occurred.
+    /// The last error, and when the first of these consecutive errors occurred.
     error: Option<(StoreError, Time)>,
     /// How many operations have no result yet.
     running: usize,

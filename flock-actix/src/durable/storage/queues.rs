@@ -1,8 +1,8 @@
 //! The gates that have something to commit. Each is here at most once, which bounds the queues.
 //!
-//! One large or failing write must not hold up the small writes of other birds. So there are four
-//! *lanes*: two for writes of up to 64 KiB, one for larger ones, and one for those that exceed
-//! 2 MiB or fail while the store works.
+//! One large or failing write must not hold up the small writes of other birds. So there are four lanes, each of
+//! which runs one commit at a time: two for writes of up to 64 KiB, one for larger ones, and one for those that
+//! exceed 2 MiB or fail while the store works.
 //!
 //! The two small lanes let two processes of the database server work for one nest. The second
 //! begins only with a batch that is at least as large as the first's. Otherwise the same rows would
@@ -23,11 +23,12 @@ const MIN_ROWS_TO_OVERLAP: usize = 16;
 /// How long a change that nobody waits for may wait for another bird's commit.
 const LINGER_FOR: Duration = Duration::from_millis(20);
 
-/// It does so only for this long after an urgent commit. A quieter nest would wait in vain.
+/// Changes linger only for this long after an urgent commit. On a quieter nest, no other commit would come to share.
 const BUSY_FOR: Duration = Duration::from_millis(100);
 
-/// Transactions stop gathering if no further one arrives for this long. The others may be slow, or wait for their birds.
-const GATHERING_GAP: Duration = Duration::from_millis(3);
+/// Transactions stop lingering if no further one arrives for this long. The others may be slow, or wait for their
+/// birds.
+const MAX_TRANSACTION_GAP: Duration = Duration::from_millis(3);
 
 /// The greatest [weight](Write::weight) of a small write.
 const SMALL: usize = 64 << 10;
@@ -41,18 +42,18 @@ pub(crate) enum Lane {
     AlsoSmall,
     Large,
     /// Huge writes, and those that fail while the store works.
-    Apart,
+    Isolated,
 }
 
 /// Where a gate waits.
 #[derive(Clone, Copy)]
-pub(crate) enum Place {
+pub(crate) enum QueuePosition {
     First(Lane),
     Last(Lane),
     /// Last among the small writes, for a change that nobody waits for.
     Lingering,
     /// The same for a transaction that expects others to follow at once. It has arrived at this time.
-    Gathering(Instant),
+    LingeringTransaction(Instant),
 }
 
 pub(super) struct Queues<G> {
@@ -63,13 +64,13 @@ pub(super) struct Queues<G> {
     is_urgent: bool,
     busy_until: Option<Instant>,
     lingers_until: Option<Instant>,
-    gathering: Option<Gathering>,
+    arrivals: Option<TransactionArrivals>,
     is_closed: bool,
 }
 
-/// When the first and the last of the gathered transactions have arrived.
+/// When the first and the last of the lingering transactions have arrived.
 #[derive(Clone, Copy)]
-struct Gathering {
+struct TransactionArrivals {
     first: Instant,
     last: Instant,
 }
@@ -81,13 +82,13 @@ struct Queue<G> {
 }
 
 impl Lane {
-    pub(super) const ALL: [Self; 4] = [Self::Small, Self::AlsoSmall, Self::Large, Self::Apart];
+    pub(super) const ALL: [Self; 4] = [Self::Small, Self::AlsoSmall, Self::Large, Self::Isolated];
 
     /// The lane for a write of this weight, if it is too heavy for this one.
-    pub(super) const fn passes_on(self, weight: usize) -> Option<Self> {
+    pub(super) const fn heavier_lane(self, weight: usize) -> Option<Self> {
         match self {
-            Self::Apart => None,
-            _ if weight > Write::HUGE => Some(Self::Apart),
+            Self::Isolated => None,
+            _ if weight > Write::HUGE => Some(Self::Isolated),
             Self::Small | Self::AlsoSmall if weight > SMALL => Some(Self::Large),
             _ => None,
         }
@@ -101,7 +102,7 @@ impl Lane {
         match self {
             Self::Small | Self::AlsoSmall => 0,
             Self::Large => 1,
-            Self::Apart => 2,
+            Self::Isolated => 2,
         }
     }
 }
@@ -115,32 +116,36 @@ impl<G> Queues<G> {
             is_urgent: false,
             busy_until: None,
             lingers_until: None,
-            gathering: None,
+            arrivals: None,
             is_closed: false,
         }
     }
 
     /// Returns the lane to wake, or the gate if the nest shuts down.
-    pub(super) fn push(&mut self, gate: G, place: Place) -> Result<Option<Lane>, G> {
+    pub(super) fn push(&mut self, gate: G, position: QueuePosition) -> Result<Option<Lane>, G> {
         if self.is_closed {
             return Err(gate);
         }
-        let lane = match place {
-            Place::First(lane) | Place::Last(lane) => lane,
-            Place::Lingering | Place::Gathering(_) => Lane::Small,
+        let lane = match position {
+            QueuePosition::First(lane) | QueuePosition::Last(lane) => lane,
+            QueuePosition::Lingering | QueuePosition::LingeringTransaction(_) => Lane::Small,
         };
         let gates = &mut self.queues[lane.queue()].gates;
-        match place {
-            Place::First(_) => gates.push_front(gate),
-            Place::Last(_) | Place::Lingering | Place::Gathering(_) => gates.push_back(gate),
+        match position {
+            QueuePosition::First(_) => gates.push_front(gate),
+            QueuePosition::Last(_)
+            | QueuePosition::Lingering
+            | QueuePosition::LingeringTransaction(_) => gates.push_back(gate),
         }
-        match place {
-            Place::First(_) | Place::Last(_) => self.is_urgent |= lane.is_small(),
-            Place::Lingering => {}
-            Place::Gathering(last) => {
-                let first = self.gathering.map_or(last, |gathering| gathering.first);
-                let had_begun = self.gathering.replace(Gathering { first, last }).is_some();
-                // A lane has its timer set, or will look when its commit has ended.
+        match position {
+            QueuePosition::First(_) | QueuePosition::Last(_) => self.is_urgent |= lane.is_small(),
+            QueuePosition::Lingering => {}
+            QueuePosition::LingeringTransaction(last) => {
+                let first = self.arrivals.map_or(last, |arrivals| arrivals.first);
+                let had_begun =
+                    self.arrivals.replace(TransactionArrivals { first, last }).is_some();
+                // No lane needs waking: one has its timer set already, or will read the queue when its commit has
+                // ended.
                 if had_begun && self.len(lane) < MIN_ROWS_TO_OVERLAP {
                     return Ok(None);
                 }
@@ -162,7 +167,8 @@ impl<G> Queues<G> {
         Lane::ALL.into_iter().find(is_idle).filter(|idle| self.is_ready(*idle))
     }
 
-    /// If the lane should wait for an urgent write, counts it as idle, and returns the end of that wait.
+    /// Returns until when the lane should wait for more writes, or `None` if it should commit now. While it waits, it
+    /// counts as idle.
     pub(super) fn linger(&mut self, lane: Lane, now: Instant) -> Option<Instant> {
         if !lane.is_small() {
             return None;
@@ -174,8 +180,10 @@ impl<G> Queues<G> {
         if !(1..MIN_ROWS_TO_OVERLAP).contains(&self.len(lane)) {
             return None;
         }
-        let until = match self.gathering {
-            Some(Gathering { first, last }) => (first + LINGER_FOR).min(last + GATHERING_GAP),
+        let until = match self.arrivals {
+            Some(TransactionArrivals { first, last }) => {
+                (first + LINGER_FOR).min(last + MAX_TRANSACTION_GAP)
+            }
             None if self.busy_until? <= now => return None,
             None => *self.lingers_until.get_or_insert(now + LINGER_FOR),
         };
@@ -188,7 +196,7 @@ impl<G> Queues<G> {
         let beside = match lane {
             Lane::Small => self.under_way[Lane::AlsoSmall as usize],
             Lane::AlsoSmall => self.under_way[Lane::Small as usize],
-            Lane::Large | Lane::Apart => 0,
+            Lane::Large | Lane::Isolated => 0,
         };
         beside == 0 || self.len(lane) >= beside.max(MIN_ROWS_TO_OVERLAP)
     }
@@ -202,17 +210,18 @@ impl<G> Queues<G> {
         if lane.is_small() && count > 0 && count == gates.len() {
             self.is_urgent = false;
             self.lingers_until = None;
-            self.gathering = None;
+            self.arrivals = None;
         }
         (!self.is_closed).then(|| gates.drain(..count).collect())
     }
 
-    pub(super) fn narrow(&mut self, lane: Lane, rows: usize) {
+    pub(super) fn shrink_batches(&mut self, lane: Lane, rows: usize) {
         self.queues[lane.queue()].rows = rows.max(1);
     }
 
-    /// By less than a failure narrows it, so that most batches fit into a time limit of the server.
-    pub(super) fn widen(&mut self, lane: Lane) {
+    /// Raises the batch size after a success. It grows more slowly than a failure shrinks it, so that most batches
+    /// stay within any time limit that the server has.
+    pub(super) fn grow_batches(&mut self, lane: Lane) {
         let rows = &mut self.queues[lane.queue()].rows;
         *rows = (*rows + *rows / 4 + 1).min(MAX_ROWS);
     }
@@ -233,7 +242,7 @@ mod tests {
 
     /// Queues gates until a lane is ready, and returns the size of its batch.
     fn next_batch(queues: &mut Queues<()>) -> Option<usize> {
-        let mut pushes = (0..MAX_ROWS).map(|_| queues.push((), Place::Last(Lane::Small)));
+        let mut pushes = (0..MAX_ROWS).map(|_| queues.push((), QueuePosition::Last(Lane::Small)));
         let lane = pushes.find_map(|pushed| pushed.ok().flatten())?;
         queues.take(lane, false).map(|batch| batch.len())
     }
@@ -242,7 +251,7 @@ mod tests {
     fn a_second_commit_begins_once_its_batch_is_as_large_as_the_first_and_there_is_no_third() {
         for (first, second) in [(1, MIN_ROWS_TO_OVERLAP), (40, 40), (MAX_ROWS, MAX_ROWS)] {
             let mut queues = Queues::new();
-            (0..first).for_each(|_| _ = queues.push((), Place::Last(Lane::Small)));
+            (0..first).for_each(|_| _ = queues.push((), QueuePosition::Last(Lane::Small)));
             assert_eq!(queues.take(Lane::Small, false).map(|batch| batch.len()), Some(first));
             assert_eq!(next_batch(&mut queues), Some(second));
             assert_eq!(next_batch(&mut queues), None);
@@ -250,25 +259,25 @@ mod tests {
     }
 
     #[test]
-    fn transactions_gather_until_they_cease_to_arrive_or_one_is_urgent() {
+    fn transactions_linger_until_they_cease_to_arrive_or_one_is_urgent() {
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         let mut queues = Queues::new();
-        let mut arrive = |place, millis| {
-            _ = queues.push((), place);
+        let mut arrive = |position, millis| {
+            _ = queues.push((), position);
             queues.linger(Lane::Small, at(millis))
         };
-        assert_eq!(arrive(Place::Gathering(at(0)), 0), Some(at(3)));
-        assert_eq!(arrive(Place::Gathering(at(2)), 2), Some(at(5)));
-        assert_eq!(arrive(Place::Gathering(at(19)), 19), Some(at(20)));
-        assert_eq!(arrive(Place::Last(Lane::Small), 19), None);
+        assert_eq!(arrive(QueuePosition::LingeringTransaction(at(0)), 0), Some(at(3)));
+        assert_eq!(arrive(QueuePosition::LingeringTransaction(at(2)), 2), Some(at(5)));
+        assert_eq!(arrive(QueuePosition::LingeringTransaction(at(19)), 19), Some(at(20)));
+        assert_eq!(arrive(QueuePosition::Last(Lane::Small), 19), None);
     }
 
     #[test]
     fn the_lane_that_ends_last_takes_what_the_other_has_left() {
         let mut queues = Queues::new();
         assert_eq!([next_batch(&mut queues), next_batch(&mut queues)], [Some(1), Some(16)]);
-        _ = queues.push((), Place::Last(Lane::Small));
+        _ = queues.push((), QueuePosition::Last(Lane::Small));
         assert_eq!(queues.take(Lane::Small, false), Some(vec![]));
         assert_eq!(queues.take(Lane::AlsoSmall, false), Some(vec![()]));
     }

@@ -1,4 +1,4 @@
-//! Reads rows, maps and receipts. Each read is bounded in bytes, and small ones pass large ones.
+//! Reads rows, maps and receipts. Each read is bounded in bytes, and small ones overtake large ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,9 +11,9 @@ use tokio::sync::Semaphore;
 use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
-use crate::durable::storage::client::{Client, Effort, within};
+use crate::durable::storage::client::{Client, OperationClass, within};
 use crate::durable::storage::key_filter::{KeyFilter, MOST_KEYS};
-use crate::durable::storage::loader::{Id, Loader};
+use crate::durable::storage::loader::{BatchKey, Loader};
 use crate::durable::storage::outage::Operation;
 use crate::overload::gauge::Gauge;
 use crate::overload::load::Wait;
@@ -23,7 +23,8 @@ use crate::store::{
     Bounds, Preview, PreviewsWithKeys, Receipt, Row, Status, StoreError, StoreErrorKind,
 };
 
-/// What comes with the first read of a bird, which it shares with up to 255 others.
+/// The limits for what is read together with a waking bird's row. They are small, because up to 256 birds share that
+/// read.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
 
 /// The size of a batch of large rows, and of a batch of receipts.
@@ -39,32 +40,32 @@ const FIRST_PAGES: usize = 4;
 const LISTED_BYTES: usize = 1 << 20;
 
 /// The limits of a page that no caller waits for.
-const LEISURELY_PAGE: Bounds = Bounds::new(1024, LISTED_BYTES);
-const LEISURELY_WITHIN: Duration = Duration::from_secs(30);
+const BACKGROUND_PAGE: Bounds = Bounds::new(1024, LISTED_BYTES);
+const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) type Entries = Vec<(Bytes, Bytes)>;
 
 pub(crate) struct Reads {
     client: Arc<Client>,
-    rows: Loader<Small>,
-    birds: Loader<Waking>,
-    large_rows: Loader<Large>,
+    rows: Loader<SmallRow>,
+    birds: Loader<WakingBird>,
+    large_rows: Loader<LargeRow>,
     receipts: Loader<(BirdName, Bytes)>,
-    /// The wait for a turn to read a page of a map.
+    /// The wait for a permit to read a page of a map.
     maps: Gauge,
     first_pages: Semaphore,
     /// One large read at a time leaves a connection, and a share of the link, to the small ones.
     large: Semaphore,
-    leisurely: Semaphore,
+    background: Semaphore,
 }
 
 /// Asks for a row if it is small.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Small(BirdName);
+struct SmallRow(BirdName);
 
 /// Asks for the same, with a small map and the keys of a few receipts.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Waking(BirdName);
+struct WakingBird(BirdName);
 
 pub(crate) struct FirstRead {
     pub(crate) row: Option<Row>,
@@ -75,7 +76,7 @@ pub(crate) struct FirstRead {
 
 /// Asks for a row whose record had this size.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Large(BirdName, usize);
+struct LargeRow(BirdName, usize);
 
 impl Reads {
     pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
@@ -87,7 +88,7 @@ impl Reads {
             maps: Gauge::default(),
             first_pages: Semaphore::new(FIRST_PAGES),
             large: Semaphore::new(1),
-            leisurely: Semaphore::new(1),
+            background: Semaphore::new(1),
             client,
         })
     }
@@ -99,7 +100,7 @@ impl Reads {
         Loader::start(self, |reads| &reads.receipts, on);
     }
 
-    /// How long the slowest kind of read takes, with its wait for a batch or a turn.
+    /// How long the slowest kind of read takes, with its wait for a batch or a permit.
     pub(crate) fn wait(&self, now: Time) -> Wait {
         let Self { rows, birds, large_rows, receipts, maps, .. } = self;
         let gauges = [&rows.gauge, &birds.gauge, &large_rows.gauge, &receipts.gauge, maps];
@@ -168,40 +169,43 @@ impl Reads {
         let read = || {
             self.client.run_with(
                 Operation::Read,
-                Effort::Large(LISTED_BYTES),
+                OperationClass::Large(LISTED_BYTES),
                 move |store, flock| store.list_receipts(flock, name, keys, bounds),
             )
         };
-        self.client.patiently(read).await
+        self.client.with_retries(read).await
     }
 
-    /// Like [`Self::list_receipts`], for a read that only saves later ones. The nest makes one at a time, and
-    /// takes no failure for an outage.
-    pub(super) async fn list_receipts_at_leisure(
+    /// Like [`Self::list_receipts`], for a read that no caller waits for. The nest makes one such read at a time, and
+    /// its failure doesn't count as an outage.
+    pub(super) async fn list_receipts_in_background(
         &self,
         name: &BirdName,
         keys: (&[u8], &[u8]),
     ) -> Result<Vec<(Bytes, Receipt)>, String> {
         let Client { store, flock, .. } = &*self.client;
-        let _permit = self.leisurely.acquire().await;
-        within(LEISURELY_WITHIN, store.list_receipts(flock, name, keys, LEISURELY_PAGE)).await
+        let _permit = self.background.acquire().await;
+        within(BACKGROUND_TIMEOUT, store.list_receipts(flock, name, keys, BACKGROUND_PAGE)).await
     }
 
-    /// Like [`Self::load`], but tries again for as long as the client's patience lasts.
-    pub(crate) async fn load_patiently(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
-        tasks::erased(self.client.patiently(|| self.load(name))).await
+    /// Like [`Self::load`], but retries after a failure, as [`Client::with_retries`] does.
+    pub(crate) async fn load_with_retries(
+        &self,
+        name: &BirdName,
+    ) -> Result<Option<Row>, StoreError> {
+        tasks::erased(self.client.with_retries(|| self.load(name))).await
     }
 
     /// Reads a row, without its record if that is large.
     pub(crate) async fn preview(&self, name: &BirdName) -> Result<Option<Preview>, StoreError> {
-        self.rows.load(Small(name.clone())).await
+        self.rows.load(SmallRow(name.clone())).await
     }
 
     /// Returns the whole row. It may be newer than the preview.
     async fn complete(&self, preview: Preview) -> Result<Option<Row>, StoreError> {
         match preview.omitted {
             0 => Ok(Some(preview.row)),
-            bytes => self.large_rows.load(Large(preview.row.name, bytes)).await,
+            bytes => self.large_rows.load(LargeRow(preview.row.name, bytes)).await,
         }
     }
 
@@ -213,7 +217,7 @@ impl Reads {
         earlier: Option<Row>,
     ) -> Result<FirstRead, StoreError> {
         let read_at = self.client.clocks.now();
-        let (preview, keys) = self.birds.load(Waking(name.clone())).await?.unwrap_or_default();
+        let (preview, keys) = self.birds.load(WakingBird(name.clone())).await?.unwrap_or_default();
         let stamp = preview.as_ref().map(|preview| preview.row.stamp);
         let (row, entries) = match preview {
             None => (None, None),
@@ -264,17 +268,17 @@ impl Reads {
         let mut entries = Entries::new();
         let mut halvings = 0;
         loop {
-            let (permits, page, effort, after) = match entries.last() {
-                None => (&self.first_pages, FIRST_PAGE, Effort::Small(0), Bytes::new()),
+            let (permits, page, class, after) = match entries.last() {
+                None => (&self.first_pages, FIRST_PAGE, OperationClass::Small(0), Bytes::new()),
                 Some((key, _)) => {
-                    (&self.large, LATER_PAGE, Effort::Large(BATCH_BYTES), key.clone())
+                    (&self.large, LATER_PAGE, OperationClass::Large(BATCH_BYTES), key.clone())
                 }
             };
             let bounds = Bounds::new((page.entries >> halvings).max(1), page.bytes >> halvings);
             let timing = self.maps.begin(self.client.clocks.now());
             let _permit = permits.acquire().await;
             timing.succeed(self.client.clocks.now());
-            let read = self.client.run_with(Operation::Read, effort, |store, flock| {
+            let read = self.client.run_with(Operation::Read, class, |store, flock| {
                 store.entries_within(flock, name, &after, bounds)
             });
             match read.await {
@@ -293,7 +297,7 @@ impl Reads {
     }
 }
 
-impl Id for Small {
+impl BatchKey for SmallRow {
     type Found = Preview;
     type Owner = Reads;
 
@@ -306,7 +310,7 @@ impl Id for Small {
     }
 }
 
-impl Id for Waking {
+impl BatchKey for WakingBird {
     type Found = (Option<Preview>, Option<Vec<Bytes>>);
     type Owner = Reads;
 
@@ -327,7 +331,7 @@ impl Id for Waking {
     }
 }
 
-impl Id for Large {
+impl BatchKey for LargeRow {
     type Found = Row;
     type Owner = Reads;
 
@@ -337,11 +341,11 @@ impl Id for Large {
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Row>, StoreError> {
         let names = Vec::from_iter(ids.iter().map(|id| id.0.clone()).collect::<SortedSet<_>>());
-        let effort = Effort::Large(ids.iter().map(|id| id.1).sum());
+        let class = OperationClass::Large(ids.iter().map(|id| id.1).sum());
         let _permit = reads.large.acquire().await;
         let rows = reads
             .client
-            .run_with(Operation::Read, effort, |store, flock| store.load(flock, &names))
+            .run_with(Operation::Read, class, |store, flock| store.load(flock, &names))
             .await?;
         reads.client.counters.rows_read.fetch_add(rows.len() as u64, Ordering::Relaxed);
         let row_of = |id: &Self| rows.iter().find(|row| row.name == id.0).cloned();
@@ -350,7 +354,7 @@ impl Id for Large {
 }
 
 /// The name of a bird, and the key of one of its receipts.
-impl Id for (BirdName, Bytes) {
+impl BatchKey for (BirdName, Bytes) {
     type Found = Bytes;
     type Owner = Reads;
 

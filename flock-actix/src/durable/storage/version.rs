@@ -28,7 +28,8 @@ enum Content {
 }
 
 impl Version {
-    /// A bird with this status. Of `record` remains what such a bird keeps.
+    /// A bird with this status. If the bird is stopped or deleted, the version has only the parts of `record` that
+    /// such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
         let mut changes = match record.birth {
@@ -68,7 +69,7 @@ impl Version {
         Self { number, ..self }
     }
 
-    /// Says which views the version keeps up. Whoever changes the state or a map must call this.
+    /// Says which views the version keeps up to date. Whoever changes the state or a map must call this.
     pub(crate) fn keeping(mut self, views: Kept) -> Self {
         self.changes.views.kept = views;
         self
@@ -88,8 +89,10 @@ impl Version {
         Self { changes: earlier.changes, weight: earlier.weight + self.weight, ..self }
     }
 
-    /// What is written beside the row. A deletion leaves no copy, not even one from the same commit.
-    /// An empty receipt erases a piece of one.
+    /// Returns what is written beside the row.
+    ///
+    /// A deletion must leave no copy, so the copies that the same commit would write are dropped. Empty receipts
+    /// stay, because they erase the parts of earlier copies.
     pub(super) fn into_changes(mut self) -> Changes {
         if self.status == Status::Deleted {
             self.changes

@@ -1,8 +1,9 @@
-//! The pause of all work for which no caller waits, so that a copy of a store does nothing to the outside
-//! world. It is one of the `notes`, and names no species, so it also holds for those of later builds.
+//! Pauses all background work, which is the work that no caller waits for. A nest can then run on a clone of a store
+//! without any effect on the outside world. The pause is an entry in `metadata`. It names no species, so it also
+//! holds for the species of later builds.
 //!
-//! A nest reads it once, after it has entered the table of nests and before any bird runs. The answer holds
-//! until that nest ends. So the pause has no gap at the start, and can't reach a nest that already works.
+//! A nest reads it once, after it has entered the table of nests and before any bird runs. The value holds until that
+//! nest ends. So no work slips through while a nest starts, and a nest that is already running is never paused.
 //!
 //! | paused | where |
 //! |---|---|
@@ -14,16 +15,16 @@
 
 use bytes::Bytes;
 
-use crate::durable::storage::notes;
+use crate::durable::storage::metadata;
 use crate::store::{Store, StoreError};
 
 const KEY: Bytes = Bytes::from_static(b"w");
 
-/// The format 1, and that the work may go on. Any other value pauses it, also one of a later format.
+/// The value for "not paused", in format 1. Any other value pauses the work, also one of a later format.
 const RESUMED: [u8; 2] = [1, 0];
 
 pub(crate) async fn is_work_paused(store: &dyn Store, flock: &str) -> Result<bool, StoreError> {
-    let values = store.receipts(flock, &[(notes::owner(), KEY)]).await?;
+    let values = store.receipts(flock, &[(metadata::owner(), KEY)]).await?;
     Ok(values.iter().flatten().any(|value| **value != RESUMED))
 }
 
@@ -37,7 +38,8 @@ pub async fn set_work_paused(
     flock: &str,
     is_paused: bool,
 ) -> Result<(), StoreError> {
-    let note = notes::Note::new(KEY, vec![RESUMED[0], is_paused.into()].into(), is_paused);
-    let marker = store.load(flock, &[notes::owner()]).await?.pop();
-    notes::check_accepted(&store.commit(flock, &[notes::write(marker, vec![note])]).await?)
+    let entry =
+        metadata::MetadataEntry::new(KEY, vec![RESUMED[0], is_paused.into()].into(), is_paused);
+    let marker = store.load(flock, &[metadata::owner()]).await?.pop();
+    metadata::check_accepted(&store.commit(flock, &[metadata::write(marker, vec![entry])]).await?)
 }

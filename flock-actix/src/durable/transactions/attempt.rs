@@ -12,7 +12,7 @@ use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::scope;
 use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::error::CallError;
-use crate::overload::origin::Origin;
+use crate::overload::origin::CallOrigin;
 
 pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     membership: &mut Membership,
@@ -25,7 +25,7 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     if let Some(leases) = membership.leases() {
         timer.leases = leases;
     }
-    let body = Origin::Inside.of_task(body(Transaction(calls.clone())));
+    let body = CallOrigin::Internal.of_task(body(Transaction(calls.clone())));
     let body = async {
         tokio::select! {
             biased;

@@ -12,14 +12,14 @@ use tracing::Instrument as _;
 use crate::bird::Durable;
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::durable_call::KEYED_DEADLINE;
-use crate::durable::calls::claims::Encode as _;
+use crate::durable::calls::deduplication::Encode as _;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::coordinator::Coordinator;
 use crate::durable::transactions::plan::{BirdTarget, Key, Plan};
 use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::stats::Ending;
 use crate::error::CallError;
-use crate::overload::shedder::Pass;
+use crate::overload::shedder::CallPermit;
 use crate::spans;
 
 /// A transaction that hasn't begun. [`Transact`] makes one.
@@ -187,7 +187,7 @@ impl TransactionBuilder {
 }
 
 /// Asks the load shedder. A transaction that gets `None` is never shed.
-fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<Pass>, CallError> {
+fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<CallPermit>, CallError> {
     let Some(shedder) = &plane.shedder else { return Ok(None) };
     let pass = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());
     pass.inspect_err(|_| storage.transactions.stats.note_end(Ending::Shed))

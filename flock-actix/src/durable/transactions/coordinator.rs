@@ -23,7 +23,7 @@ use crate::durable::transactions::wire::not_stored;
 use crate::durable::transactions::{attempt, orphans, part_receipts, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
-use crate::overload::shedder::Pass;
+use crate::overload::shedder::CallPermit;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::tasks::BoxFuture;
@@ -55,7 +55,7 @@ enum Finished {
 }
 
 impl Coordinator {
-    pub(super) fn new(plan: Arc<Plan>, within: Duration, pass: Option<Pass>) -> Self {
+    pub(super) fn new(plan: Arc<Plan>, within: Duration, pass: Option<CallPermit>) -> Self {
         Self {
             timer: LeaseTimer::new(plan.plane.clone(), plan.plane.now() + within),
             joining: Joining::new(plan.clone(), pass),

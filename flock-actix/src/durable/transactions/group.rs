@@ -6,11 +6,11 @@ use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
 use crate::durable::storage::Storage;
-use crate::durable::storage::client::PATIENCE;
-use crate::durable::storage::entrant::Entrant;
-use crate::durable::storage::held_up::Cause;
-use crate::durable::storage::history::Lineage;
-use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::storage::client::RETRY_WINDOW;
+use crate::durable::storage::held_up::IsolationCause;
+use crate::durable::storage::pending_commit::PendingCommit;
+use crate::durable::storage::queues::{Lane, QueuePosition};
+use crate::durable::storage::rollback_detector::ConfirmedCommits;
 use crate::durable::transactions::limits::SEND_WITHIN;
 use crate::durable::transactions::wire::Verdict;
 use crate::error::{CallError, TransactionRefusal};
@@ -64,11 +64,11 @@ pub(super) async fn commit(
     names: Arc<[BirdName]>,
     writes: Vec<Write>,
     since: Time,
-    place: Place,
+    place: QueuePosition,
 ) -> Outcome {
     let (to, outcome) = oneshot::channel();
     let state = Mutex::new(State { coordinator: Some(to), ..State::default() });
-    let rollbacks = storage.history.rollbacks();
+    let rollbacks = storage.rollback_detector.rollbacks();
     let group = Group { storage: storage.clone(), names, writes, since, rollbacks, state };
     storage.committer.enqueue(Arc::new(group), place);
     outcome
@@ -103,13 +103,13 @@ impl Group {
     }
 }
 
-impl Entrant for Group {
+impl PendingCommit for Group {
     fn names(&self) -> &[BirdName] {
         &self.names
     }
 
     fn begin_commit(self: Arc<Self>, batch: &mut Vec<Write>) {
-        if let Some(why) = self.obstacle() {
+        if let Some(why) = self.reason_to_abort() {
             return self.give_up(why.into());
         }
         let group = Some(batch.len() as u64).filter(|_| !planted(Bug::SplitGroups));
@@ -120,8 +120,8 @@ impl Entrant for Group {
         Some(self.since)
     }
 
-    fn obstacle(&self) -> Option<&'static str> {
-        if self.rollbacks != self.storage.history.rollbacks() {
+    fn reason_to_abort(&self) -> Option<&'static str> {
+        if self.rollbacks != self.storage.rollback_detector.rollbacks() {
             return Some("the store has lost commits that it had confirmed");
         }
         self.is_older_than(SEND_WITHIN).then_some("the store was too slow for a transaction")
@@ -142,19 +142,19 @@ impl Entrant for Group {
         }
     }
 
-    fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: Place) {
+    fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: QueuePosition) {
         if let Some(error) = error {
             self.note_error(error);
-            if self.is_older_than(PATIENCE) {
+            if self.is_older_than(RETRY_WINDOW) {
                 return self.give_up(error.to_string());
             }
         }
         self.storage.committer.enqueue(self.clone(), place);
     }
 
-    fn set_apart(self: Arc<Self>, cause: Cause) {
-        let Cause::Error(error) = cause else {
-            return self.requeue(None, Place::Last(Lane::Apart));
+    fn isolate(self: Arc<Self>, cause: IsolationCause) {
+        let IsolationCause::Error(error) = cause else {
+            return self.requeue(None, QueuePosition::Last(Lane::Isolated));
         };
         if error.forbids_views && !lock(&self.state).is_in_doubt {
             return self.end(Err(TransactionRefusal::StoreLacks(error.to_string().into()).into()));
@@ -175,7 +175,7 @@ impl Entrant for Group {
     }
 
     /// Each bird's own nest remembers the write, to notice if the store loses it.
-    fn lineage(&self) -> Option<Lineage> {
+    fn confirmed_commits(&self) -> Option<ConfirmedCommits> {
         None
     }
 }

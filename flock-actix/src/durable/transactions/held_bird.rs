@@ -13,12 +13,12 @@ use crate::bird::handlers::Handlers;
 use crate::codec;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::builds::types::Part;
+use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope};
+use crate::delivery::hold_state::{HoldGuard, HoldState};
 use crate::delivery::reply::ReplyTo;
-use crate::delivery::tries::{Occupancy, Occupied};
-use crate::durable::calls::claims::Encode;
+use crate::durable::calls::deduplication::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::transactions::held_birds::{StepReceiver, StepRequest};
 use crate::durable::transactions::held_turns::HeldTurns;
@@ -33,9 +33,9 @@ use crate::durable::transactions::wire::{
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::Halt;
-use crate::durable::unique_values::participant::{Change, OWN};
+use crate::durable::unique_values::participant::{CHANGE_CLAIMS, Change};
 use crate::error::{CallError, TransactionRefusal};
-use crate::in_flight::{Flight, InFlight};
+use crate::in_flight::{InFlight, InFlightGuard};
 use crate::runtime::bugs::{Bug, planted};
 use crate::spans;
 use crate::store::Write;
@@ -53,9 +53,9 @@ pub(super) struct HeldBird {
     pub(super) dialect: Dialect,
     pub(super) steps: StepReceiver,
     pub(super) held: HeldTurns,
-    pub(super) occupied: Occupied,
+    pub(super) occupied: HoldGuard,
     /// Makes a move wait.
-    pub(super) _flight: Flight,
+    pub(super) _flight: InFlightGuard,
 }
 
 /// Passes what a held bird's method has returned to the coordinator.
@@ -141,7 +141,7 @@ impl HeldBird {
     ) -> Script {
         Script::act(move |actor| {
             let mut reply = PendingReply(Some(reply));
-            if MessageId(call.message) == OWN {
+            if MessageId(call.message) == CHANGE_CLAIMS {
                 reply.send(self.change_claims(member, outcomes, &call.payload));
                 return self.serve();
             }
@@ -179,13 +179,13 @@ impl HeldBird {
     ) {
         let Self { entry, handlers, in_flight, dialect, held, steps, .. } = self;
         let message = MessageId(call.message);
-        let payload = (Part::Message(call.message), &call.payload[..]);
+        let payload = (PayloadKind::Message(call.message), &call.payload[..]);
         // The bird moves when this round has freed it, and the next attempt finds it there.
         if entry.home.builds.differ() && !entry.suits_build(Some(payload)) {
             return reply.send::<()>(Err(STEP_REFUSED));
         }
         let Some(method) = handlers.with_id(message).filter(|method| method.is_method) else {
-            entry.home.note_unheard(handlers.species, message, steps.coordinator);
+            entry.home.note_unknown_message(handlers.species, message, steps.coordinator);
             return reply.send::<()>(Err(CallError::NotHeard));
         };
         let turn = match held.enter(member, outcomes) {
@@ -195,13 +195,13 @@ impl HeldBird {
         // From here on, a panic is this member's.
         let Some(reply) = reply.0.take() else { return };
         turn.has_used_context |= method.takes_context;
-        turn.has_side_effects |= method.leaves_traces && !planted(Bug::KeptPlainFields);
+        turn.has_side_effects |= method.has_irreversible_effects && !planted(Bug::KeptPlainFields);
         handlers.count(&entry.home, || message);
         let place = (&entry.home.name, &entry.name);
         let _span =
             spans::result(call.trace.as_ref(), place, handlers.shown_as, method.name).entered();
         // A panic fails only its transaction. One client's bad input must not ground a bird that all need.
-        let _excuse = in_flight.excuses.begin();
+        let _exemption = in_flight.crash_exemptions.begin();
         let info = CallInfo::new(steps.coordinator, handlers.id, message);
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
@@ -253,7 +253,7 @@ impl HeldBird {
                 return self.abort();
             }
         };
-        self.occupied.set(Occupancy::Committing);
+        self.occupied.set(HoldState::Committing);
         let entry = self.entry.clone();
         let pending_write =
             PendingWrite { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
@@ -275,7 +275,7 @@ impl HeldBird {
         receipts: Vec<KeyedAnswer>,
     ) -> Result<Write, CallError> {
         if !planted(Bug::NoWitness) {
-            self.turns.gate().storage().history.verify().await.map_err(not_stored)?;
+            self.turns.gate().storage().rollback_detector.verify().await.map_err(not_stored)?;
         }
         self.held.hand_over(outcomes, receipts, self.entry.home.settings.keep_keys_for)
     }
@@ -297,7 +297,7 @@ impl HeldBird {
     async fn obey(&self, verdict: Verdict, pending_write: PendingWrite) {
         // A held bird answers `ping_even_if_held` at once. From here on this bird may have to wait for the store, so such
         // pings must wait too. Otherwise transactions would acquire their other birds, and then wait for this one.
-        self.occupied.set(Occupancy::Free);
+        self.occupied.set(HoldState::Free);
         pending_write.settle(verdict, &self.held.deferred).await;
     }
 }

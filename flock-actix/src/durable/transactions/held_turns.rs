@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::durable::format::receipts::CallReceipt;
-use crate::durable::storage::gate::outlets::Loan;
+use crate::durable::storage::gate::hand_off::ReservedWrite;
 use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::members::{MemberOutcomes, Members};
 use crate::durable::transactions::wire::{KeyedAnswer, STEP_REFUSED};
@@ -23,7 +23,7 @@ pub(super) struct HeldTurns {
     first_turn: u64,
     open: Option<MemberTurn>,
     /// Keeps the sealed turns from the committer.
-    loan: Option<Loan>,
+    loan: Option<ReservedWrite>,
     /// Whether a turn that has ended had side effects, which an undo doesn't reverse.
     has_side_effects: bool,
     /// The number of a turn that was undone, but had side effects. No later member may see those.
@@ -145,7 +145,7 @@ impl HeldTurns {
         let last = self.undo_unless(outcomes.kept)?;
         self.seal(last, receipts, life)?;
         self.turns.publish();
-        self.loan.take().and_then(Loan::into_write).ok_or(STEP_REFUSED)
+        self.loan.take().and_then(ReservedWrite::into_write).ok_or(STEP_REFUSED)
     }
 
     fn check_not_failed(&self) -> Result<(), CallError> {
@@ -191,7 +191,7 @@ impl HeldTurns {
             self.failed_member = member;
             return sealed.and(Err(STEP_REFUSED));
         }
-        self.loan.get_or_insert_with(|| self.turns.gate().lend());
+        self.loan.get_or_insert_with(|| self.turns.gate().reserve_write());
         self.close_turn(member.map(Members::only).unwrap_or_default());
         Ok(())
     }

@@ -12,9 +12,9 @@ use flock_proto::MessageId;
 use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CallInfo, HOLD, TRY};
+use crate::delivery::call_info::{CallInfo, HOLD, TRY_HOLD};
 use crate::delivery::pending_calls::DecodeAnswer;
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{Terms, WRAPPED_CALL, Wrapped};
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
     ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
@@ -55,19 +55,19 @@ pub(super) enum Granted {
 
 /// Waits in the bird's mailbox.
 pub(super) fn acquire(plan: &Plan, bird: &BirdTarget, purpose: Purpose) -> Request {
-    ask(plan, bird, TERMS, purpose, Vec::new())
+    ask(plan, bird, WRAPPED_CALL, purpose, Vec::new())
 }
 
 /// Like [`try_acquire`], for a transaction that needs no shared round. The key's bird may answer with a receipt.
 pub(super) fn try_acquire_alone(plan: &Plan, bird: &BirdTarget) -> Request {
-    ask(plan, bird, TRY, Purpose::Alone, Vec::new())
+    ask(plan, bird, TRY_HOLD, Purpose::Alone, Vec::new())
 }
 
 /// Fails if the bird sleeps, or is held by a transaction that may still wait for others.
 ///
 /// `keys` are the members' idempotency keys whose receipts this bird stores.
 pub(super) fn try_acquire(plan: &Plan, bird: &BirdTarget, keys: Vec<Bytes>) -> Request {
-    ask(plan, bird, TRY, Purpose::Tried, keys)
+    ask(plan, bird, TRY_HOLD, Purpose::Tried, keys)
 }
 
 /// How long a try may take. A healthy bird may first have to read its row, or to finish two commits.

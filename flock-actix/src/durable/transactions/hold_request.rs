@@ -12,7 +12,7 @@ use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::{CallInfo, HOLD};
-use crate::delivery::tries::Occupied;
+use crate::delivery::hold_state::HoldGuard;
 use crate::durable::transactions::held_bird::HeldBird;
 use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
@@ -22,7 +22,7 @@ use crate::durable::transactions::wire::{
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
-use crate::durable::turns::receipts::Known;
+use crate::durable::turns::receipts::KnownReceipt;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
 
@@ -49,8 +49,8 @@ impl HoldRequest {
         let reply = request.into_reply();
         let receipt = match receipt_key.map(|key| self.turns.parts().receipts.get(&key)) {
             None => None,
-            Some(Some(Known::Value(receipt))) => receipt,
-            Some(Some(Known::Running)) => return reply.fail(CallError::KeyReused),
+            Some(Some(KnownReceipt::Value(receipt))) => receipt,
+            Some(Some(KnownReceipt::Running)) => return reply.fail(CallError::KeyReused),
             Some(None) => return reply.fail(CallError::Overloaded),
         };
         if let Some(receipt) = receipt {
@@ -60,7 +60,7 @@ impl HoldRequest {
             return self.turns.hold(self.turns.version(), Box::new(answer));
         }
         let flight = self.in_flight.begin_call(HOLD);
-        let occupied = Occupied::new(self.entry.clone());
+        let occupied = HoldGuard::new(self.entry.clone());
         let mut reply = PendingReply(Some(reply));
         actor.run_alone(Script::after(async move {
             if let Err(error) = self.finish_commits(&info).await {

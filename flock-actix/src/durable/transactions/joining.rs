@@ -23,7 +23,7 @@ use crate::durable::transactions::wait_queues::{LONG_WAIT, QueueKey, Reply, Wait
 use crate::durable::transactions::{optimistic, round_scheduler};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
-use crate::overload::shedder::Pass;
+use crate::overload::shedder::CallPermit;
 use crate::runtime::bugs::{Bug, planted};
 
 /// A transaction gets a round of its own after this many attempts in shared rounds.
@@ -39,7 +39,7 @@ const SHED_ANYWAY_FACTOR: u32 = 5;
 pub(super) struct Joining {
     plan: Arc<Plan>,
     ticket: u64,
-    pass: Option<Pass>,
+    pass: Option<CallPermit>,
     /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
     shed_after: Option<Duration>,
     is_first_attempt: bool,
@@ -71,7 +71,7 @@ struct QueueEntry<'a> {
 }
 
 impl Joining {
-    pub(super) fn new(plan: Arc<Plan>, pass: Option<Pass>) -> Self {
+    pub(super) fn new(plan: Arc<Plan>, pass: Option<CallPermit>) -> Self {
         Self {
             ticket: plan.storage.transactions.wait_queues.enter(&plan),
             shed_after: plan.plane.settings.shed_after.filter(|_| pass.is_some()),
@@ -222,8 +222,13 @@ impl Joining {
         for bird in
             plan.birds.iter().filter(|bird| !(is_first && wait_queues.has_just_answered(bird, now)))
         {
-            let ping =
-                wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+            let ping = wake::ping_even_if_held(
+                &plan.plane,
+                bird.name(),
+                bird.species,
+                plan.made(),
+                TAKE_WITHIN,
+            );
             // The bird that it queues for needn't answer. That one is woken only because nests don't remember the
             // `delete` of a sleeping bird.
             if !self.queues_for.contains(bird) {

@@ -7,7 +7,7 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::transactions::limits::LOOK_UP_WITHIN;
 use crate::durable::transactions::wire::KeyState;
 use crate::durable::turns::Turns;
-use crate::durable::turns::receipts::Known;
+use crate::durable::turns::receipts::KnownReceipt;
 
 /// Whether the bird is sure, without a read, that none of these keys has a receipt.
 pub(super) fn are_new(turns: &Turns, keys: &[Bytes]) -> bool {
@@ -33,8 +33,8 @@ fn state_of(turns: &Turns, receipt_key: &Bytes) -> KeyState {
         receipts.rule_out(receipt_key, turns.gate());
     }
     match receipts.get(receipt_key) {
-        Some(Known::Value(None)) => KeyState::New,
-        Some(Known::Value(Some(receipt))) => KeyState::Receipt(receipt),
-        Some(Known::Running) | None => KeyState::Unknown,
+        Some(KnownReceipt::Value(None)) => KeyState::New,
+        Some(KnownReceipt::Value(Some(receipt))) => KeyState::Receipt(receipt),
+        Some(KnownReceipt::Running) | None => KeyState::Unknown,
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::durable::storage::notes::{self, Note};
+use crate::durable::storage::metadata::{self, MetadataEntry};
 use crate::durable::transactions::limits::ORPHANS_LIVE_FOR;
 use crate::durable::transactions::nest_transactions::KnownNote;
 use crate::error::CallError;
@@ -57,7 +57,8 @@ async fn write_note(storage: &Storage) -> Result<(), StoreError> {
     let _alone = storage.transactions.writing_note.lock().await;
     if !is_announced(storage) {
         let renew_at = storage.clocks.now() + RENEW_AFTER;
-        notes::commit(storage, vec![Note { key: KEY, value: FORMAT, life: NOTE_LIFE }]).await?;
+        metadata::commit(storage, vec![MetadataEntry { key: KEY, value: FORMAT, life: NOTE_LIFE }])
+            .await?;
         *lock(&storage.transactions.note) =
             KnownNote { renew_at, exists: true, read_again_at: renew_at };
     }
@@ -85,7 +86,7 @@ async fn has_note(storage: &Storage) -> Result<bool, StoreError> {
     if now < known.read_again_at {
         return Ok(known.exists);
     }
-    let exists = notes::read(storage, KEY).await?.is_some();
+    let exists = metadata::read(storage, KEY).await?.is_some();
     let mut known = lock(&storage.transactions.note);
     known.exists = exists;
     known.read_again_at = now + if exists { RENEW_AFTER } else { ABSENT_FOR };
@@ -100,9 +101,10 @@ pub(crate) async fn note_clean_leave(storage: Arc<Storage>) {
     }
     let write = async {
         if has_note(&storage).await == Ok(true) {
-            let note = Note { key: key_of_leave(directory.id()), value: FORMAT, life: NOTE_LIFE };
+            let note =
+                MetadataEntry { key: key_of_leave(directory.id()), value: FORMAT, life: NOTE_LIFE };
             // If this fails, the birds commit a new stamp on their next nests, which is safe.
-            let _ = notes::commit(&storage, vec![note]).await;
+            let _ = metadata::commit(&storage, vec![note]).await;
         }
     };
     let _ = timeout(NOTE_LEAVE_WITHIN, write).await;
@@ -115,7 +117,7 @@ async fn have_left_cleanly(storage: &Storage, nests: &[Option<u64>]) -> Result<b
         if lock(known).contains(&id) {
             continue;
         }
-        if notes::read(storage, key_of_leave(id)).await? != Some(FORMAT) {
+        if metadata::read(storage, key_of_leave(id)).await? != Some(FORMAT) {
             return Ok(false);
         }
         let mut known = lock(known);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::delivery::send::Target;
-use crate::durable::format::receipts::{CallReceipt, FoundBirds, PartReceipt};
+use crate::durable::format::receipts::{CallReceipt, ChangedBirdReceipt, UnnamedBirdsReceipt};
 use crate::durable::transactions::members::Members;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::CallError;
@@ -21,9 +21,9 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
     // The birds' nests say how long keys are kept. A coordinator without species may have another setting.
     let own = CallReceipt::key(&key.bytes);
     let life = writes.iter().find_map(|(write, _)| Some(write.changes.receipts.get(&own)?.life));
-    let key = PartReceipt::key(plan.home.name(), &key.bytes);
+    let key = ChangedBirdReceipt::key(plan.home.name(), &key.bytes);
     let life = life.unwrap_or(plan.plane.settings.keep_keys_for);
-    let receipt = PartReceipt::encode(life);
+    let receipt = ChangedBirdReceipt::encode(life);
     let mut found = Vec::new();
     let mut at_home = None;
     for (Write { row, changes, .. }, changed_by) in writes {
@@ -37,7 +37,7 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
         }
     }
     if let Some(changes) = at_home.filter(|_| !found.is_empty()) {
-        changes.receipts.insert(key, FoundBirds(found).encode(life));
+        changes.receipts.insert(key, UnnamedBirdsReceipt(found).encode(life));
     }
 }
 
@@ -45,9 +45,11 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
 pub(super) async fn check(plan: &Plan) -> Result<Vec<BirdTarget>, CallError> {
     let mut birds = plan.birds.clone();
     let Some(key) = &plan.key else { return Ok(birds) };
-    let key = PartReceipt::key(plan.home.name(), &key.bytes);
+    let key = ChangedBirdReceipt::key(plan.home.name(), &key.bytes);
     let parts = read_standing(plan, &plan.names, &key).await?;
-    if let Some(FoundBirds(found)) = parts.iter().find_map(|part| FoundBirds::decode(part)) {
+    if let Some(UnnamedBirdsReceipt(found)) =
+        parts.iter().find_map(|part| UnnamedBirdsReceipt::decode(part))
+    {
         let names = Vec::from_iter(found.iter().map(|(name, _)| name.clone()));
         read_standing(plan, &names, &key).await?;
         for (name, species) in found {
@@ -66,7 +68,7 @@ async fn read_standing(
     let mut backoff = Backoff::CALLS;
     while !plan.plane.is_closed() {
         match plan.storage.reads.receipts_among(birds, key).await {
-            Ok(parts) if parts.iter().any(PartReceipt::is_discarded) => {
+            Ok(parts) if parts.iter().any(ChangedBirdReceipt::is_discarded) => {
                 return Err(CallError::Discarded);
             }
             Ok(parts) => return Ok(parts),

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::bird_entry::BirdEntry;
-use crate::durable::calls::admission::{LOOK_EVERY, Need, fail_calls};
+use crate::durable::calls::admission::{LOOK_EVERY, RequiredRead, fail_calls};
 use crate::durable::storage::client::READ_AGAIN_AFTER;
-use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::gate::{BaseRow, Gate};
 use crate::durable::storage::version::Version;
 use crate::durable::transactions::deferred_casts::DeferredCastsGuard;
 use crate::durable::transactions::wire::Verdict;
@@ -38,14 +38,14 @@ impl PendingWrite {
         };
         if !self.turns.gate().is_open() {
             // The next instance hasn't waited for this outcome, so it must check its row.
-            self.turns.gate().storage().client.trust.begin_epoch();
+            self.turns.gate().storage().client.read_lease.begin_epoch();
         }
         if has_landed {
-            self.turns.gate().on_lent_write_accepted();
+            self.turns.gate().on_reserved_write_accepted();
             deferred.iter().for_each(DeferredCastsGuard::release);
         } else {
             self.turns.end(End::Halt(Halt::Restarted));
-            self.turns.gate().on_lent_write_refused();
+            self.turns.gate().on_reserved_write_refused();
         }
     }
 
@@ -53,10 +53,10 @@ impl PendingWrite {
     async fn ask_store(&self) -> bool {
         let storage = self.turns.gate().storage();
         while !self.entry.home.is_closed() {
-            let row = match storage.reads.load_patiently(&self.entry.name).await {
+            let row = match storage.reads.load_with_retries(&self.entry.name).await {
                 Ok(row) => row,
                 Err(error) => {
-                    fail_calls(&self.entry, Need::Row, &error);
+                    fail_calls(&self.entry, RequiredRead::Row, &error);
                     continue;
                 }
             };
@@ -87,13 +87,13 @@ impl PendingWrite {
         };
         // The old gate would release the transaction's jobs and events.
         let gate =
-            Gate::with_stamps(stamps, storage, old.name().clone(), old.species(), Base::of(row));
+            Gate::with_stamps(stamps, storage, old.name().clone(), old.species(), BaseRow::of(row));
         let mut fence = pin!(gate.clone().commit_alone(Version::unchanged(row)));
         loop {
             if let Ok(verdict) = timeout(LOOK_EVERY, &mut fence).await {
                 return verdict.is_ok();
             }
-            gate.lasting_error().inspect(|error| fail_calls(&self.entry, Need::Row, error));
+            gate.lasting_error().inspect(|error| fail_calls(&self.entry, RequiredRead::Row, error));
         }
     }
 }

@@ -64,7 +64,7 @@ impl Plan {
                 "this nest has no store; set one with `Builder::store`".into(),
             )
         };
-        let storage = Storage::behind(&home.target).ok_or_else(no_store)?.clone();
+        let storage = Storage::of_bird(&home.target).ok_or_else(no_store)?.clone();
         birds.iter().try_for_each(|bird| bird.check_flock(&storage))?;
         // Of two references with one name, this one must stay.
         birds.retain(|bird| bird.name() != home.name());
@@ -145,7 +145,7 @@ impl Plan {
 impl BirdTarget {
     pub(super) fn check_flock(&self, storage: &Storage) -> Result<(), CallError> {
         self.target.home().ok_or(CallError::Unbound)?;
-        if Storage::behind(&self.target).is_none_or(|own| own.flock != storage.flock) {
+        if Storage::of_bird(&self.target).is_none_or(|own| own.flock != storage.flock) {
             return Err(TransactionRefusal::OtherFlock(self.name().as_str().into()).into());
         }
         Ok(())

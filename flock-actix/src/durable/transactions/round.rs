@@ -7,7 +7,7 @@ use flock_proto::Time;
 use tokio::sync::oneshot;
 
 use crate::durable::signals::wake;
-use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::storage::queues::{Lane, QueuePosition};
 use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::hold::{Hold, Purpose, RunToCompletion, all};
 use crate::durable::transactions::lease_timer::{LeaseTimer, Leases};
@@ -267,7 +267,8 @@ impl Closing {
         let plan = self.plan().clone();
         self.needed.iter_mut().for_each(|(hold, _)| hold.put_in_doubt());
         let names = writes.iter().map(|write| write.row.name.clone()).collect();
-        let place = self.sibling.take().map_or(Place::Last(Lane::Small), Sibling::into_place);
+        let place =
+            self.sibling.take().map_or(QueuePosition::Last(Lane::Small), Sibling::into_place);
         let outcome = group::commit(&plan.storage, names, writes, since, place).await;
         if let Err(CallError::NotStored { .. } | CallError::Transaction(_)) = outcome.result {
             self.round_state.set_bytes_in_store(None);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 
-use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::storage::queues::{Lane, QueuePosition};
 use crate::durable::transactions::plan::Plan;
 
 /// With fewer, the nest isn't busy enough to gain from a wait.
@@ -27,13 +27,13 @@ impl Sibling {
     }
 
     /// Where the transaction's writes wait. They hurry if another transaction of this nest needs one of its birds.
-    pub(super) fn into_place(self) -> Place {
+    pub(super) fn into_place(self) -> QueuePosition {
         let storage = &self.0.storage;
         let is_busy = storage.transactions.siblings.load(Relaxed) > MIN_SIBLINGS;
         if is_busy && storage.transactions.wait_queues.busiest(&self.0).is_none() {
-            Place::Gathering(Instant::now())
+            QueuePosition::LingeringTransaction(Instant::now())
         } else {
-            Place::Last(Lane::Small)
+            QueuePosition::Last(Lane::Small)
         }
     }
 }

@@ -134,7 +134,8 @@ async fn avoid_while_stuck(plan: Arc<Plan>, bird: BirdTarget) {
         return;
     }
     let end = plane.now() + TAKE_WITHIN;
-    let ping = || wake::knock(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+    let ping =
+        || wake::ping_even_if_held(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
     while ping().await.is_err_and(|error| error.is_transient())
         && plane.now() < end
         && !plane.is_closed()
@@ -149,6 +150,7 @@ async fn try_or_wake(plan: &Plan, bird: &BirdTarget) -> Result<Granted, CallErro
     if let Ok(granted) = hold::try_acquire(plan, bird, Vec::new()).await {
         return Ok(granted);
     }
-    wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN).await?;
+    wake::ping_even_if_held(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN)
+        .await?;
     hold::try_acquire(plan, bird, Vec::new()).await
 }

@@ -1,6 +1,10 @@
-//! The bird's kept copies as a participant of turns. `hatch` names the stored values that this build can't
-//! write back as they are, and the turn that overwrites one keeps it in the same commit. So does the turn
-//! with which a value stops fitting its way back or loses a field that this build doesn't know, and that of a patch.
+//! The participant of turns that keeps copies of old values, so that an operator can restore them. A copy is written
+//! in the same commit as the turn that overwrites the value. That happens in these cases:
+//!
+//! - `hatch` has found that this build can't write the stored value back as it was, and the turn overwrites it.
+//! - The turn strands the value: it can no longer be downgraded to its previous version.
+//! - The turn makes the value lose a field that this build doesn't know.
+//! - The turn applies an operator's patch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +44,7 @@ struct BeforePatch {
 }
 
 struct Watched {
-    /// Those of the bird when it was loaded.
+    /// The bird's effects on others at the time when it was loaded.
     effects: Effects,
     /// All that was loaded. Empty after the turn of `hatch`.
     loaded: Content,
@@ -116,9 +120,10 @@ impl Copies {
         self.watched.as_ref().is_some_and(|watched| watched.is_upgrading)
     }
 
-    /// Keeps the last values that fit their way back. `effects` are those of the bird before this turn.
+    /// Keeps the old values that this turn strands, which are the last that could be downgraded. `effects` are those
+    /// of the bird before this turn.
     #[cold]
-    pub(super) fn keep_left_behind(
+    pub(super) fn keep_before_stranding(
         &mut self,
         turn: Turn<'_>,
         parts: Vec<Part>,
@@ -126,7 +131,8 @@ impl Copies {
         changes: &mut Changes,
     ) {
         let upgrade = parts.iter().find_map(|part| match part {
-            // The turn itself is a change since the copy, so the bird must never have the digest `left`.
+            // `left` is the digest by which a restore sees that a bird is unchanged since its copy. This turn is
+            // already a change, so `left` gets a value that the bird won't have.
             Part::State(Some(old)) => {
                 Some(Reason::Upgrade { from: old.version, to: old.version + 1, left: 0 })
             }
@@ -136,7 +142,8 @@ impl Copies {
         copy.keep(turn, &mut self.mark, (upgrade.unwrap_or(Reason::ChangedType), parts), changes);
     }
 
-    /// Keeps the last values that have certain unknown fields. `effects` are as for [`Self::keep_left_behind`].
+    /// Keeps the old values that lose unknown fields in this turn. `effects` are as for
+    /// [`Self::keep_before_stranding`].
     #[cold]
     pub(super) fn keep_before_loss(
         &mut self,
@@ -193,7 +200,7 @@ impl Watched {
         Self { effects, loaded, is_upgrading: false, lossy: Content::default(), growing: None }
     }
 
-    /// Writes a copy, if the store can keep one. `mark` is that of the bird's record.
+    /// Writes a copy, if the store can keep one. `mark` is the value of [`Record::effects`].
     fn keep(
         &mut self,
         turn: Turn<'_>,
@@ -205,7 +212,8 @@ impl Watched {
             _ if parts.is_empty() => {}
             Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
             Ok(()) => {
-                // With a mark, the copy shows later whether an older build has written the record.
+                // The record and the copy get the same mark. Older builds drop it from the record, so a restore can
+                // tell whether one of them has written the record since.
                 mark.get_or_insert(
                     *self.effects.mark.get_or_insert(turn.gate.id().cast_unsigned()),
                 );

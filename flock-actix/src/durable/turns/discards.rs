@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// How many undone turns are remembered. An answer is looked at once the bird yields, which it does
-/// after far fewer messages.
+/// How many undone turns are remembered. An answer is checked against them as soon as the bird yields, and the bird
+/// yields after far fewer messages than this.
 const MAX_UNDONE: usize = 512;
 
 #[derive(Default)]
@@ -14,7 +14,7 @@ pub(crate) struct Discards {
     /// The number of the open turn. A waker reads it to learn in which turn an answer appeared.
     pub(crate) counter: Arc<AtomicU64>,
     undone: VecDeque<u64>,
-    /// The first and the last of the turns at the instance's end.
+    /// The first and the last of the turns that were discarded because the instance ended.
     last_turns: Option<(u64, u64)>,
     /// Whether a future may still hold a guard, and read through it after the instance has ended.
     has_guard: bool,

@@ -21,7 +21,7 @@ use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::check_size;
 use crate::store::Changes;
-use crate::versions::way_back;
+use crate::versions::downgrade;
 
 const MAX_KEY: usize = 512;
 
@@ -32,7 +32,7 @@ pub(crate) struct Entries<K, V> {
     is_cleared: bool,
     removed: Vec<K>,
     changed: BTreeSet<K>,
-    /// `None` if the species has no methods, and the values have no way back.
+    /// `None` if the species has no methods, and the values' type has no `downgrade`.
     undo: Option<UndoLog<K, V>>,
     /// Whether values have fields that this build doesn't know. An `insert` then counts as a removal, too.
     pub(crate) has_unknown: bool,
@@ -173,17 +173,18 @@ where
         gate: &Gate,
         mut unknown: Option<&mut UnknownFields>,
     ) -> Result<Changes, Unsealed> {
-        // Mutably, so that `keep` can't fail.
+        // Borrowed mutably, although nothing changes here. This proves that no guard is held, so that `keep` can't
+        // fail.
         let map = self.try_borrow_mut().or(Err(Unsealed::Guarded))?;
         let mut changes = Changes { clears_entries: map.is_cleared, ..Changes::default() };
-        // A key that can't be stored was added in this turn.
+        // A removed key that can't be encoded was added in this same turn, so the store doesn't have it.
         changes.entries.extend(map.removed.iter().flat_map(encode_key).map(|key| (key, None)));
         for (key, value) in map.changed.iter().filter_map(|key| map.all.get_key_value(key)) {
             let key = encode_key(key).map_err(unstorable)?;
             let unknown = unknown.as_deref_mut().filter(|unknown| unknown.has(&key));
             let merged = unknown.and_then(|unknown| unknown.write_entry(&key, value, &changes));
             let value =
-                merged.map_or_else(|| way_back::encode("a value", Format::Extended, value), Ok);
+                merged.map_or_else(|| downgrade::encode("a value", Format::Extended, value), Ok);
             let value = value
                 .and_then(|bytes| within(map.max_value, bytes, "a value"))
                 .map_err(unstorable)?;
@@ -206,7 +207,7 @@ where
         let before = undo.before.iter().filter_map(|(key, value)| {
             let key = encode_key(key).ok().filter(|key| keys.contains(key))?;
             let value = (undo.decode)(value.as_ref()?.as_ref().ok()?).ok()?;
-            Some((key, way_back::encode("a value", Format::Extended, &value).ok()?))
+            Some((key, downgrade::encode("a value", Format::Extended, &value).ok()?))
         });
         before.collect()
     }
@@ -220,7 +221,7 @@ where
         let mut next = None::<V>;
         let is_changed = editor.edit(value, &mut next)?;
         let Some(next) = next.filter(|_| is_changed) else { return Ok(None) };
-        let old = (encode_key(key)?, way_back::encode("a value", Format::Extended, value)?);
+        let old = (encode_key(key)?, downgrade::encode("a value", Format::Extended, value)?);
         // In place, which keeps the fields that this build doesn't know.
         *filled(map.get_mut(&key.clone())) = next;
         Ok(Some(old))

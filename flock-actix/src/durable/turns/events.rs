@@ -19,9 +19,8 @@ pub(crate) struct Events {
     pub(crate) item_listener: Option<Rc<ItemListener>>,
 }
 
-/// Learns of each item that a turn appends to a log.
-/// Takes the log, the position and the value, which is `None` for the last of many items that
-/// have come at once.
+/// Is called for each item that a turn appends to a log, with the log's name, the item's position and its value. If
+/// many items are appended at once, it is called for the last one with `None` as the value.
 pub(crate) type ItemListener = dyn Fn(&str, u64, Option<Bytes>, &Rc<Turns>);
 
 impl Events {

@@ -1,7 +1,7 @@
 //! Keeps one turn open for all calls of a transaction.
 //!
-//! The actor runs nothing else meanwhile. But tasks beside it can reach its turns, too, and their changes must
-//! not share the transaction's fate.
+//! The actor runs nothing else meanwhile. But other tasks on its thread can change the bird, too, and their changes
+//! must not be committed or undone with the transaction.
 
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
@@ -44,15 +44,16 @@ impl Turns {
         }
     }
 
-    /// Ends the instance. No answer leaves that has appeared since this turn.
+    /// Ends the instance. Answers that were produced in `first_turn` or later are never sent.
     pub(crate) fn restart_without(&self, first_turn: u64) {
         self.machine.borrow_mut().discards.all_from(first_turn);
         self.end(End::Halt(Halt::Restarted));
     }
 
-    /// A task of the user's changes a held bird, and may have read what isn't committed. Neither change is kept.
+    /// Handles a change that a task of the user's makes while a transaction holds the bird. The task may have read
+    /// uncommitted changes, so the instance ends, and both its change and the transaction's are discarded.
     #[cold]
-    pub(super) fn on_intrusion(&self) {
+    pub(super) fn on_change_while_held(&self) {
         if self.stop.get() == Stop::EndsBird {
             tracing::warn!(
                 bird = %self.gate.name(),

@@ -33,7 +33,8 @@ pub(crate) struct Machine {
     version: u64,
     /// Whether the end of the open turn has anything to do.
     is_dirty: bool,
-    /// These share the fate of the open turn.
+    /// The answers that wait for the open turn. They are held for its commit if it is sealed, and fail if it is
+    /// discarded.
     waiters: Vec<HeldAnswer>,
     unpublished: Option<Box<Unpublished>>,
     pub(crate) discards: Discards,
@@ -56,8 +57,8 @@ impl Identity {
 enum Phase {
     Hatching,
     Running,
-    /// A future has held a guard since this turn. The open turn can't be sealed until the guard is
-    /// dropped, so it takes in all that happens meanwhile.
+    /// A future has held a borrow guard of the state or of a map since this turn. The open turn can't be sealed until
+    /// the guard is dropped, so it takes in all that happens meanwhile.
     Guarded {
         since: u64,
     },
@@ -73,9 +74,9 @@ enum Phase {
 /// Why an instance can't go on, although its code hasn't panicked.
 #[derive(Clone, Debug)]
 pub(crate) enum Halt {
-    /// The gate is closed: another instance has written the bird's row, or the store has gone back.
+    /// The gate is closed: another instance has written the bird's row, or the store has lost commits.
     Superseded,
-    /// A turn has left a state that can't be stored. `is_reported` if a caller got this error.
+    /// A turn has left a state that can't be stored. `is_reported` is set if a caller got this error.
     NotEncodable { why: String, is_reported: bool },
     /// The bird has deleted itself.
     Deleted,
@@ -125,7 +126,7 @@ pub(crate) enum Outcome {
     Closed,
 }
 
-/// What the turns since the last output have left.
+/// What the turns have produced since the last call of [`Machine::take_output`].
 #[derive(Default)]
 struct Unpublished {
     has_version: bool,
@@ -181,7 +182,7 @@ impl Machine {
             gate,
             version: self.version + 1,
             has_changes: self.parts.change_bird(),
-            is_unborn: !self.parts.row.exists(),
+            is_uncreated: !self.parts.row.exists(),
             is_first: self.discards.turn() <= 1,
             is_method: false,
             deletes: self.parts.row.deletes(),
@@ -223,7 +224,8 @@ impl Machine {
     pub(super) fn keep_open(&mut self) -> u64 {
         let since = self.discards.turn();
         self.phase = Phase::Held { since };
-        // Keeps the answers of its methods from the short way for reads.
+        // Keeps the answers of the transaction's methods off the fast path for reads, which would send them past the
+        // transaction.
         self.is_dirty = true;
         since
     }
@@ -258,10 +260,15 @@ impl Machine {
         let mut changes = Changes::default();
         let makes_version = turn.has_changes || self.parts.receipts.has_changes();
         let changes_jobs = self.parts.jobs.has_changes();
-        let left_behind = self.parts.left_behind();
-        if !left_behind.is_empty() {
+        let last_before_stranding = self.parts.last_before_stranding();
+        if !last_before_stranding.is_empty() {
             let effects = Effects::of(&self.sealed_record());
-            self.parts.copies.keep_left_behind(turn, left_behind, effects, &mut changes);
+            self.parts.copies.keep_before_stranding(
+                turn,
+                last_before_stranding,
+                effects,
+                &mut changes,
+            );
         }
         let losing_fields = self.parts.losing_fields();
         if !losing_fields.is_empty() && !turn.deletes {
@@ -283,7 +290,7 @@ impl Machine {
         out.held.extend(
             take(&mut self.waiters).into_iter().map(|waiter| HeldAnswer { needs, ..waiter }),
         );
-        // While a reminder fires, the end of each turn must look whether its handler has finished.
+        // While a reminder fires, the end of each turn must check whether its handler has finished.
         self.is_dirty = self.parts.reminders.is_firing();
         let was_guarded = self.is_guarded();
         self.phase = if turn.deletes { Phase::Halted(Halt::Deleted) } else { Phase::Running };
@@ -387,7 +394,7 @@ impl Machine {
         record
     }
 
-    pub(super) fn blame_call(&mut self) -> Option<String> {
+    pub(super) fn note_failed_call(&mut self) -> Option<String> {
         let (Phase::Halted(halt) | Phase::Closed(Some(halt))) = &mut self.phase else {
             return None;
         };

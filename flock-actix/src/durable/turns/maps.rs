@@ -22,8 +22,8 @@ use crate::durable::warnings;
 use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
+use crate::versions::downgrade::Downgrader;
 use crate::versions::stranded_entries::StrandedEntries;
-use crate::versions::way_back::WayBack;
 
 /// A bird reads all its maps before it hatches, and a deletion erases them in one commit. Both must
 /// end well within the time limits of calls and of the store.
@@ -59,7 +59,7 @@ struct Map {
     sizes: HashMap<u64, usize>,
     is_changed: bool,
     prepared: Option<Changes>,
-    /// Set if the values have a way back.
+    /// Set if the values' type has a `downgrade`.
     stranded: Option<Box<StrandedEntries>>,
     unknown: Option<Box<UnknownFields>>,
 }
@@ -86,13 +86,13 @@ impl Maps {
         &mut self,
         space: KeySpace,
         entries: Rc<dyn AnyEntries>,
-        way_back: Option<WayBack>,
+        downgrader: Option<Downgrader>,
         unknown: Option<Box<UnknownFields>>,
     ) -> MapId {
         let loaded = self.loaded.remove(&space).unwrap_or_default();
         let sizes =
             loaded.iter().map(|(key, value)| (xxh3_64(key), key.len() + value.len())).collect();
-        let stranded = way_back.map(|way_back| StrandedEntries::new(way_back, &loaded));
+        let stranded = downgrader.map(|downgrader| StrandedEntries::new(downgrader, &loaded));
         // Most birds have one map, and a nest has many birds.
         self.open.reserve_exact(1);
         self.open.push(Map {
@@ -122,9 +122,9 @@ impl Maps {
     }
 
     /// Makes the open turn write the entries of this map that have changed.
-    pub(crate) fn write(&mut self, MapId(place): MapId) {
+    pub(crate) fn write(&mut self, MapId(index): MapId) {
         self.is_changed = true;
-        self.open.get_mut(place).into_iter().for_each(|map| map.is_changed = true);
+        self.open.get_mut(index).into_iter().for_each(|map| map.is_changed = true);
     }
 
     /// Lets the editor replace a value in the open turn. If it does, returns the old entry.
@@ -133,11 +133,11 @@ impl Maps {
         space: &KeySpace,
         editor: &mut Editor<'_>,
     ) -> Result<Option<Part>, String> {
-        let place = self.open.iter().position(|map| map.space == *space);
-        let place = place.ok_or_else(|| format!("the bird doesn't have {space}"))?;
-        let Some((key, old)) = self.open[place].entries.edit(editor)? else { return Ok(None) };
-        self.write(MapId(place));
-        let whole = self.open[place].unknown.as_ref().and_then(|unknown| unknown.whole_entry(&key));
+        let index = self.open.iter().position(|map| map.space == *space);
+        let index = index.ok_or_else(|| format!("the bird doesn't have {space}"))?;
+        let Some((key, old)) = self.open[index].entries.edit(editor)? else { return Ok(None) };
+        self.write(MapId(index));
+        let whole = self.open[index].unknown.as_ref().and_then(|unknown| unknown.whole_entry(&key));
         Ok(Some(Part::Entry(space.stored_key(&key), whole.or(Some(old)))))
     }
 
@@ -159,13 +159,13 @@ impl Maps {
         Ok(clears_all || changes.clears_entries)
     }
 
-    /// The ways back that sealed entries don't fit.
-    pub(crate) fn stranded(&self) -> impl Iterator<Item = WayBack> {
+    /// The downgrade of each map that has stranded entries, which are sealed entries that can't be downgraded.
+    pub(crate) fn stranded(&self) -> impl Iterator<Item = Downgrader> {
         self.open.iter().filter_map(|map| map.stranded.as_ref()?.any())
     }
 
-    /// Adds the last values of the entries that stop fitting their way back with the prepared changes.
-    pub(super) fn add_left_behind(&self, parts: &mut Vec<Part>) {
+    /// Adds the old values of the entries that the prepared changes strand.
+    pub(super) fn add_last_before_stranding(&self, parts: &mut Vec<Part>) {
         for map in &self.open {
             let (Some(stranded), Some(changes)) = (&map.stranded, &map.prepared) else { continue };
             let before = map.entries.before_turn(&stranded.added_by(changes)).into_iter();
@@ -176,7 +176,7 @@ impl Maps {
         }
     }
 
-    /// The sealed entries that lose a field with the prepared changes, which this build doesn't know.
+    /// The sealed entries from which the prepared changes drop a field that this build doesn't know.
     pub(super) fn losing_fields(&self) -> impl Iterator<Item = Part> {
         self.open.iter().filter(|map| map.prepared.is_some()).flat_map(|map| {
             let values = map.unknown.iter().flat_map(|unknown| unknown.to_copy());
@@ -257,7 +257,7 @@ impl Participant for Maps {
         for map in &mut self.open {
             if let Some(own) = map.prepared.take() {
                 map.keep(&own);
-                changes.absorb(if self.has_named { map.space.confine(own) } else { own });
+                changes.absorb(if self.has_named { map.space.to_store_changes(own) } else { own });
             }
         }
     }

@@ -8,14 +8,14 @@ use bytes::Bytes;
 use crate::durable::format::record::Record;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::key_filter::KeyFilter;
-use crate::durable::views::kept::SpeciesViews;
+use crate::durable::views::nest_views::SpeciesViews;
 use crate::store::{Changes, Row};
 
 /// One part of a bird. It keeps the changes of the open turn apart from what is sealed.
 ///
 /// A turn ends in two steps: all participants prepare, and then all seal or all discard.
 pub(crate) trait Participant {
-    /// Takes its share of what the store has.
+    /// Creates the participant, and takes its own part out of what was loaded from the store.
     fn load(bird: &mut Committed) -> Self
     where
         Self: Sized;
@@ -48,12 +48,12 @@ pub(crate) struct Committed {
     pub(crate) entries: Vec<(Bytes, Bytes)>,
     /// The newest items of its logs, with their keys.
     pub(crate) items: Vec<(Bytes, Bytes)>,
-    /// The keys of its receipts, if the store has told them.
+    /// The keys of its receipts, if they were read with the row.
     pub(crate) keys: Option<KeyFilter>,
     /// Whether the bird exists in the store.
     pub(crate) has_row: bool,
     /// The stopped row or the deletion marker of an earlier bird of this name.
-    pub(crate) remains: Option<Row>,
+    pub(crate) previous_row: Option<Row>,
     pub(crate) views: Option<Arc<SpeciesViews>>,
 }
 
@@ -63,10 +63,10 @@ pub(crate) struct Turn<'a> {
     pub(crate) gate: &'a Gate,
     /// The number that the bird's next version gets. A turn without changes makes no version.
     pub(crate) version: u64,
-    /// Whether any participant has changes. Receipts don't count while the bird `is_unborn`.
+    /// Whether any participant has changes. Receipts don't count while the bird `is_uncreated`.
     pub(crate) has_changes: bool,
     /// Whether no earlier turn has given the bird a row.
-    pub(crate) is_unborn: bool,
+    pub(crate) is_uncreated: bool,
     /// Whether this is the turn of `hatch` and `started`.
     pub(crate) is_first: bool,
     /// Whether the turn is ending as that of a method, and so may yet be undone.

@@ -48,17 +48,20 @@ participants! {
 }
 
 impl Participants {
-    /// The last values of all that stops fitting its way back with the prepared turn.
-    pub(super) fn left_behind(&self) -> Vec<Part> {
+    /// The old values of the state and of the entries that the prepared turn strands, so that they can't be
+    /// downgraded.
+    pub(super) fn last_before_stranding(&self) -> Vec<Part> {
         let mut parts = Vec::new();
         if !self.copies.is_upgrading() {
-            parts.extend(self.state.left_behind().map(|state| Part::State(Some(state.clone()))));
-            self.maps.add_left_behind(&mut parts);
+            parts.extend(
+                self.state.last_before_stranding().map(|state| Part::State(Some(state.clone()))),
+            );
+            self.maps.add_last_before_stranding(&mut parts);
         }
         parts
     }
 
-    /// The last values of all that loses an unknown field with the prepared turn.
+    /// The old values of the state and of the entries that lose an unknown field with the prepared turn.
     pub(super) fn losing_fields(&self) -> Vec<Part> {
         let state = self.state.losing_fields().map(|state| Part::State(Some(state)));
         state.into_iter().chain(self.maps.losing_fields()).collect()

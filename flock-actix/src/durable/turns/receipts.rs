@@ -49,7 +49,7 @@ struct Recent {
 }
 
 /// What an instance knows of one receipt.
-pub(crate) enum Known {
+pub(crate) enum KnownReceipt {
     Value(Option<Bytes>),
     Running,
 }
@@ -69,7 +69,7 @@ impl Receipts {
     pub(crate) fn rule_out(&mut self, key: &Bytes, gate: &Gate) -> bool {
         // During an outage, the message waits for its look-up. If it ran, its uncommitted change would block
         // the bird's reads.
-        if gate.storage().history.is_in_question() {
+        if gate.storage().rollback_detector.needs_check() {
             return false;
         }
         let Some(filter) = &mut self.filter else { return false };
@@ -97,17 +97,18 @@ impl Receipts {
 
     /// Takes the results of a look-up.
     pub(crate) fn learn(&mut self, keys: Vec<Bytes>, values: Vec<Option<Bytes>>, gate: &Arc<Gate>) {
-        self.filter.take_if(|filter| filter.is_spent(|| gate.storage().clocks.now()));
+        self.filter.take_if(|filter| filter.is_exhausted(|| gate.storage().clocks.now()));
         if self.filter.is_none() {
-            let in_vain = values.iter().filter(|value| value.is_none()).count();
+            let misses = values.iter().filter(|value| value.is_none()).count();
             let mut listing = self.listing.take().unwrap_or_default();
-            self.filter = listing.advance(in_vain, self.recent().written.keys(), gate);
+            self.filter = listing.advance(misses, self.recent().written.keys(), gate);
             self.listing = self.filter.is_none().then_some(listing);
         }
         self.recent().found.extend(keys.into_iter().zip(values));
     }
 
-    /// Frees the hashes. The bird looks up each key for a while, and then lists those that haven't expired.
+    /// Drops the key filter to free its memory. The bird then looks up each key for a while, and afterwards builds a
+    /// new filter from the keys that haven't expired.
     pub(crate) fn forget_keys(&mut self) {
         self.listing = Some(Box::new(KeyListing::after_look_ups(self.weight())));
         self.filter = None;
@@ -119,20 +120,20 @@ impl Receipts {
             + self.listing.as_deref().map_or(0, KeyListing::weight)
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<KnownReceipt> {
         let recent = self.recent.as_ref()?;
         if recent.running.contains(key) {
-            return Some(Known::Running);
+            return Some(KnownReceipt::Running);
         }
         let written = recent.written.get(key).map(|(value, _)| Some(value.clone()));
-        written.or_else(|| recent.found.get(key).cloned()).map(Known::Value)
+        written.or_else(|| recent.found.get(key).cloned()).map(KnownReceipt::Value)
     }
 
     /// The receipt, if it is known to exist and its handler doesn't run.
     pub(crate) fn value(&self, key: &[u8]) -> Option<Bytes> {
         match self.get(key)? {
-            Known::Value(value) => value,
-            Known::Running => None,
+            KnownReceipt::Value(value) => value,
+            KnownReceipt::Running => None,
         }
     }
 
@@ -164,7 +165,7 @@ impl Receipts {
     /// if that row is gone.
     pub(crate) fn require_row(&mut self, row: RowId) {
         self.take_row(row);
-        // This check would also hide the bugs of receipts.
+        // The store's check of the row would mask these planted bugs, so it is skipped with them.
         if ![Bug::GoneRows, Bug::ForgottenRows, Bug::HastyFilter].into_iter().any(planted) {
             self.recent().required.push(row);
         }

@@ -13,15 +13,15 @@ use crate::store::{Changes, Row, Status};
 pub(crate) struct RowPart {
     pub(crate) status: Status,
     /// Set until a turn creates the row.
-    unborn: Option<Box<Unborn>>,
+    before_creation: Option<Box<BeforeCreation>>,
     deletes: bool,
-    vacates: bool,
+    removes_row: bool,
 }
 
 #[derive(Default)]
-struct Unborn {
+struct BeforeCreation {
     birth: Option<Birth>,
-    remains: Option<Row>,
+    previous_row: Option<Row>,
     /// Set if `hatch` has learnt that the name has never had a bird: when it asked.
     took_over_at: Option<Time>,
 }
@@ -29,19 +29,26 @@ struct Unborn {
 impl RowPart {
     /// Whether the bird is in the store, or will be with its next commit.
     pub(crate) const fn exists(&self) -> bool {
-        self.unborn.is_none()
+        self.before_creation.is_none()
     }
 
     /// The version of a bird that has written only receipts. The name's row stays as it is, but gets a new
     /// stamp, so that no rival can handle the same key. `None` if the bird exists.
     pub(super) fn version_without_bird(&self, number: u64) -> Option<Version> {
-        Some(Version::unchanged(self.unborn.as_ref()?.remains.as_ref()).numbered(number))
+        Some(
+            Version::unchanged(self.before_creation.as_ref()?.previous_row.as_ref())
+                .numbered(number),
+        )
     }
 
-    /// Takes the record that the earlier bird's row has now. `sleepers` removes its delivered messages.
-    pub(crate) fn follow_remains(&mut self, record: Bytes, now: i64) {
-        let remains = self.unborn.as_mut().and_then(|unborn| unborn.remains.as_mut());
-        if let Some(row) = remains.filter(|row| row.record != record) {
+    /// Updates the row of the earlier bird of this name to the record that the store has now. That record changes
+    /// when `sleepers` removes the outbox messages that it has delivered.
+    pub(crate) fn update_previous_row(&mut self, record: Bytes, now: i64) {
+        let previous_row = self
+            .before_creation
+            .as_mut()
+            .and_then(|before_creation| before_creation.previous_row.as_mut());
+        if let Some(row) = previous_row.filter(|row| row.record != record) {
             let wake_at =
                 Record::decode(&record).ok().and_then(|record| record.wake_at(row.status, || now));
             row.wake_at = wake_at.map(WakeAt::encode);
@@ -51,24 +58,27 @@ impl RowPart {
 
     /// Whether the store has no state under the name, not even that of a stopped bird.
     pub(crate) fn is_blank(&self) -> bool {
-        self.unborn
-            .as_ref()
-            .is_some_and(|unborn| unborn.remains.iter().all(|row| row.status == Status::Deleted))
+        self.before_creation.as_ref().is_some_and(|before_creation| {
+            before_creation.previous_row.iter().all(|row| row.status == Status::Deleted)
+        })
     }
 
     /// Makes the turn that creates the row note that the name has had its first bird.
     pub(crate) fn note_take_over(&mut self, asked_at: Time) {
-        self.unborn.iter_mut().for_each(|unborn| unborn.took_over_at = Some(asked_at));
+        self.before_creation
+            .iter_mut()
+            .for_each(|before_creation| before_creation.took_over_at = Some(asked_at));
     }
 
     pub(crate) const fn delete(&mut self) {
         self.deletes = true;
     }
 
-    /// A turn that ends vacant leaves a deletion marker, and the instance goes on as a bird without a row.
-    /// Only for a bird on demand that has nothing but a state, which this turn resets.
-    pub(crate) const fn set_vacant(&mut self, is_vacant: bool) {
-        self.vacates = is_vacant;
+    /// If set, the open turn replaces the row by a deletion marker, and the instance goes on as a bird without a row.
+    ///
+    /// Use this only for a bird on demand that has nothing but a state, in a turn that resets that state.
+    pub(crate) const fn set_removes_row(&mut self, removes_row: bool) {
+        self.removes_row = removes_row;
     }
 
     pub(crate) const fn deletes(&self) -> bool {
@@ -79,9 +89,12 @@ impl RowPart {
 impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
         let birth = Some(bird.record.birth);
-        let unborn = || Unborn { birth, remains: bird.remains.take(), took_over_at: None }.into();
-        let unborn = (!bird.has_row).then(unborn);
-        Self { status: Status::Live, unborn, deletes: false, vacates: false }
+        let before_creation = || {
+            BeforeCreation { birth, previous_row: bird.previous_row.take(), took_over_at: None }
+                .into()
+        };
+        let before_creation = (!bird.has_row).then(before_creation);
+        Self { status: Status::Live, before_creation, deletes: false, removes_row: false }
     }
 
     fn has_changes(&self) -> bool {
@@ -89,20 +102,21 @@ impl Participant for RowPart {
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
-        if let Some(unborn) = self.unborn.take_if(|_| turn.has_changes) {
-            if let Some(Birth::Start(key)) = unborn.birth {
+        if let Some(before_creation) = self.before_creation.take_if(|_| turn.has_changes) {
+            if let Some(Birth::Start(key)) = before_creation.birth {
                 changes.absorb(RequestReceipt::Start(key).changes());
             }
-            if let Some(asked_at) = unborn.took_over_at {
-                // A bird that `hatch` has left unchanged has taken nothing, however long ago it asked.
+            if let Some(asked_at) = before_creation.took_over_at {
+                // The age of the look-up matters only if `hatch` has acted on it. If a later turn creates the row,
+                // `hatch` has changed nothing, and so has imported no state.
                 if turn.is_first {
                     turn.gate.rely_on_look_up(asked_at);
                 }
                 changes.absorb(RequestReceipt::TakeOver.changes());
             }
         }
-        if std::mem::take(&mut self.vacates) {
-            self.unborn = Some(Box::default());
+        if std::mem::take(&mut self.removes_row) {
+            self.before_creation = Some(Box::default());
         }
         if std::mem::take(&mut self.deletes) {
             self.status = Status::Deleted;
@@ -111,7 +125,7 @@ impl Participant for RowPart {
 
     fn discard(&mut self) -> Result<(), String> {
         self.deletes = false;
-        self.vacates = false;
+        self.removes_row = false;
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
-//! The bird's state as a participant of turns. A turn that writes encodes all of it, and undoing
-//! decodes the last sealed bytes. Those are in the previous version if the state has a way back, and
-//! each turn then encodes the state before its change, too.
+//! The bird's state as a participant of turns. A turn that writes encodes all of it, and undoing decodes the last
+//! sealed bytes. If the state's type has a `downgrade`, those bytes are in the previous version. Each turn then also
+//! encodes the state before it changes it, so that it can be undone.
 
 use std::any::Any;
 use std::cell::{Ref, RefCell};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format, Kept};
+use crate::codec::{self, Format, StorableValue};
 use crate::durable::format::copies::Part;
 use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
@@ -22,7 +22,7 @@ use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::Size;
 use crate::store::Changes;
-use crate::versions::way_back::WayBack;
+use crate::versions::downgrade::Downgrader;
 
 /// Decodes a value when a turn is undone. Only a species with methods needs one.
 pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;
@@ -49,7 +49,7 @@ pub(crate) struct Typed<T> {
     pub(crate) version: u32,
     pub(crate) max_bytes: usize,
     pub(crate) decode: Option<Decode<T>>,
-    pub(crate) way_back: Option<WayBack>,
+    pub(crate) downgrader: Option<Downgrader>,
 }
 
 trait Value {
@@ -62,7 +62,7 @@ trait Value {
     /// Follows a successful call of `encode`. Returns the state in its previous version, if it fits.
     fn downgraded(&self) -> Option<State>;
     fn version(&self) -> u32;
-    fn way_back(&self) -> Option<WayBack>;
+    fn downgrader(&self) -> Option<Downgrader>;
     fn can_restore(&self) -> bool;
     /// Follows a successful call of `encode`.
     fn any(&self) -> Ref<'_, dyn Any>;
@@ -93,17 +93,21 @@ impl StatePart {
         self.sealed.as_ref()
     }
 
-    /// The way back, if the sealed state doesn't fit it.
-    pub(crate) fn stranded(&self) -> Option<WayBack> {
+    /// The state's downgrade, if the sealed state is stranded, which means that it can't be downgraded.
+    pub(crate) fn stranded(&self) -> Option<Downgrader> {
         let stored = self.sealed.as_ref()?.version;
-        self.value.as_ref()?.way_back().filter(|way_back| way_back.strands(stored))
+        self.value.as_ref()?.downgrader().filter(|downgrader| downgrader.strands(stored))
     }
 
-    /// The sealed state, if the prepared one is the first that doesn't fit the way back.
-    pub(super) fn left_behind(&self) -> Option<&State> {
+    /// The sealed state, if the prepared one is the first that can't be downgraded.
+    pub(super) fn last_before_stranding(&self) -> Option<&State> {
         let next = self.prepared.as_ref()?.version;
         let last = self.sealed.as_ref().filter(|sealed| sealed.version < next)?;
-        self.value.as_ref()?.way_back().filter(|way_back| way_back.strands(next)).map(|_| last)
+        self.value
+            .as_ref()?
+            .downgrader()
+            .filter(|downgrader| downgrader.strands(next))
+            .map(|_| last)
     }
 
     /// The sealed state, if the prepared one loses a field that this build doesn't know.
@@ -216,10 +220,10 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
     ) -> Result<(State, bool), Unsealed> {
         let state = self.value.try_borrow().or(Err(Unsealed::Guarded))?;
         let kept = codec::refuse_inner_versions(&*state)
-            .and_then(|()| codec::keep(Format::Extended, &*state));
+            .and_then(|()| codec::encode_for_storage(Format::Extended, &*state));
         let own = match kept {
-            Ok(Kept { bytes, flaw: None }) => bytes,
-            Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
+            Ok(StorableValue { bytes, round_trip_error: None }) => bytes,
+            Ok(StorableValue { round_trip_error: Some(why), .. }) | Err(why) => {
                 let why = format!("the bird's state can't be stored, and {UNDONE}: {why}");
                 return Err(Unsealed::Unstorable(why));
             }
@@ -232,9 +236,9 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
     }
 
     fn downgraded(&self) -> Option<State> {
-        let way_back = self.way_back?;
-        let value = way_back.encode(&*self.value.borrow(), Format::Extended)?;
-        let version = way_back.previous_version();
+        let downgrader = self.downgrader?;
+        let value = downgrader.encode(&*self.value.borrow(), Format::Extended)?;
+        let version = downgrader.previous_version();
         (value.len() <= self.max_bytes).then_some(State { version, value })
     }
 
@@ -242,8 +246,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
         self.version
     }
 
-    fn way_back(&self) -> Option<WayBack> {
-        self.way_back
+    fn downgrader(&self) -> Option<Downgrader> {
+        self.downgrader
     }
 
     fn any(&self) -> Ref<'_, dyn Any> {

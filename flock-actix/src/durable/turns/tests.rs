@@ -17,7 +17,7 @@ use crate::durable::format::record::{Birth, Record};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
-use crate::durable::storage::gate::{Base, Gate, Haste, HeldAnswer};
+use crate::durable::storage::gate::{BaseRow, Gate, HeldAnswer, Urgency};
 use crate::durable::turns::Committed;
 use crate::durable::turns::entries::Entries;
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome};
@@ -57,11 +57,11 @@ struct Bird {
     receipts: BTreeSet<Bytes>,
 }
 
-/// The dice, and a store that applies the machine's output.
+/// The source of randomness, and a store that applies the machine's output.
 #[derive(Default)]
 struct World {
     seed: u64,
-    throws: u64,
+    draws: u64,
     seen: BTreeSet<&'static str>,
     row: Option<(Status, Record)>,
     entries: BTreeMap<Bytes, Bytes>,
@@ -83,17 +83,17 @@ struct Instance<'a> {
     event: Option<Arc<AtomicBool>>,
     /// The ids of those who wait for the open turn, and of earlier ones with the version that each needs.
     waiting: Vec<u64>,
-    fates: BTreeMap<u64, Option<u64>>,
+    outcomes: BTreeMap<u64, Option<u64>>,
 }
 
 impl World {
     fn below(&mut self, limit: u64) -> u64 {
-        self.throws += 1;
-        xxh3_64_with_seed(&self.throws.to_le_bytes(), self.seed) % limit
+        self.draws += 1;
+        xxh3_64_with_seed(&self.draws.to_le_bytes(), self.seed) % limit
     }
 
     fn text(&mut self) -> String {
-        if self.below(16) == 0 { "x".repeat(MAX_BYTES) } else { self.throws.to_string() }
+        if self.below(16) == 0 { "x".repeat(MAX_BYTES) } else { self.draws.to_string() }
     }
 
     fn stored(&self) -> Bird {
@@ -120,11 +120,11 @@ impl World {
 impl<'a> Instance<'a> {
     fn hatch(world: &'a mut World) -> Self {
         let storage = Storage::in_memory();
-        let gate = Gate::new(storage, name(0), "owl".into(), Base::of(None));
+        let gate = Gate::new(storage, name(0), "owl".into(), BaseRow::of(None));
         let (status, record) = world.row.clone().unzip();
         let bird = world.stored();
-        let remains = world.row.as_ref().filter(|(status, _)| *status != Status::Live);
-        let remains = remains.map(|(status, record)| {
+        let previous_row = world.row.as_ref().filter(|(status, _)| *status != Status::Live);
+        let previous_row = previous_row.map(|(status, record)| {
             Row::new(name(0), "owl".into(), 1, *status, None, record.encode())
         });
         let mut machine = Machine::new(Committed {
@@ -133,7 +133,7 @@ impl<'a> Instance<'a> {
             record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),
-            remains,
+            previous_row,
             views: None,
         });
         let decode = || Some(Box::new(|bytes: &[u8]| codec::decode::<String>(bytes)) as _);
@@ -143,7 +143,7 @@ impl<'a> Instance<'a> {
             version: 1,
             max_bytes: MAX_BYTES,
             decode: decode(),
-            way_back: None,
+            downgrader: None,
         });
         let maps = [0, 1, 2].map(|n| {
             let space = MAPS[n].map(|name| KeySpace::named(name).unwrap()).unwrap_or_default();
@@ -152,7 +152,7 @@ impl<'a> Instance<'a> {
             (machine.parts.maps.attach(space, map.clone(), None, None), map)
         });
         machine.on_hatched(&gate);
-        let (deletes, event, waiting, fates) = Default::default();
+        let (deletes, event, waiting, outcomes) = Default::default();
         Self {
             world,
             gate,
@@ -164,7 +164,7 @@ impl<'a> Instance<'a> {
             deletes,
             event,
             waiting,
-            fates,
+            outcomes,
         }
     }
 
@@ -192,7 +192,7 @@ impl<'a> Instance<'a> {
 
     fn change(&mut self) {
         let (kind, name) = (self.world.below(14), name(self.world.below(3)));
-        let (id, Self { machine, gate, open, .. }) = (self.world.throws, &mut *self);
+        let (id, Self { machine, gate, open, .. }) = (self.world.draws, &mut *self);
         let unique = Bytes::from(format!("k{id}"));
         match kind {
             0 | 1 => machine.change(gate, |parts, turn| {
@@ -216,7 +216,7 @@ impl<'a> Instance<'a> {
                 machine.await_open_turn(HeldAnswer {
                     since: id,
                     needs: 0,
-                    haste: Haste::Urgent,
+                    urgency: Urgency::Urgent,
                     release: Box::new(drop),
                 });
                 self.event = Some(machine.change(gate, |parts, _| parts.events.add()));
@@ -290,13 +290,16 @@ impl<'a> Instance<'a> {
             "stop" => {
                 self.sealed.reminders.clear();
                 // The answers since the last commit wait for the stop, too.
-                self.fates.values_mut().flatten().for_each(|needs| *needs = self.machine.version());
+                self.outcomes
+                    .values_mut()
+                    .flatten()
+                    .for_each(|needs| *needs = self.machine.version());
             }
             _ => {}
         }
         (self.open, self.deletes) = (self.sealed.clone(), false);
         let needs = matches!(what, "kept" | "deleted").then_some(self.machine.version());
-        self.fates.extend(self.waiting.drain(..).map(|id| (id, needs)));
+        self.outcomes.extend(self.waiting.drain(..).map(|id| (id, needs)));
         assert!(self.event.take().is_none_or(|flag| flag.load(Ordering::Acquire) == is_undone));
         assert_eq!(self.machine.is_halted(), !is_undone && what != "kept", "{what}");
         if !self.machine.is_halted() {
@@ -310,10 +313,10 @@ impl<'a> Instance<'a> {
 
     /// Applies the machine's output to the store, which must then hold what the model has sealed.
     fn commit(&mut self) {
-        let (world, mut fates) = (&mut *self.world, BTreeMap::new());
+        let (world, mut outcomes) = (&mut *self.world, BTreeMap::new());
         if let Some(output) = self.machine.take_output() {
-            fates.extend(output.held.iter().map(|held| (held.since, Some(held.needs))));
-            fates.extend(output.failed.iter().map(|(held, _)| (held.since, None)));
+            outcomes.extend(output.held.iter().map(|held| (held.since, Some(held.needs))));
+            outcomes.extend(output.failed.iter().map(|(held, _)| (held.since, None)));
             if let Some(version) = output.version {
                 world.row = Record::decode(&version.columns(|| 0).1)
                     .ok()
@@ -332,7 +335,7 @@ impl<'a> Instance<'a> {
                 world.receipts.extend(changes.receipts.into_keys().filter(|key| key[0] == b'k'));
             }
         }
-        assert_eq!(fates, std::mem::take(&mut self.fates));
+        assert_eq!(outcomes, std::mem::take(&mut self.outcomes));
         assert_eq!(world.stored(), self.sealed);
     }
 }

@@ -1,7 +1,7 @@
 //! The stored fields of a state, or of one map's entries, that this build doesn't know. Each turn that
 //! writes such a value puts them back. `codec/unknown/merge.rs` says where a field can stay.
 //!
-//! If a field's place is lost, the same commit keeps a copy of the value, and the nest reports the field.
+//! If a field can't be put back, the same commit keeps a copy of the value, and the nest reports the field.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -34,7 +34,8 @@ pub(crate) struct UnknownFields {
 
 struct Stored {
     unknown: Unknown,
-    /// One copy has all the fields that the value can lose later.
+    /// Whether a copy of the value was kept. One is enough, because it has all the fields that the value can lose
+    /// later.
     has_copy: bool,
 }
 
@@ -98,7 +99,7 @@ impl UnknownFields {
         changes: &Changes,
     ) -> Option<Bytes> {
         if changes.clears_entries || changes.entries.contains_key(key) {
-            // The new value may be a changed clone of the old one, but nothing tells.
+            // The new value may be a changed clone of the old one, but that can't be known.
             let lost = self.sealed.get(key)?.unknown.all_lost();
             self.prepared.push((key.clone(), lost));
             return None;

@@ -1,4 +1,4 @@
-//! [`Claim`], the bird of one unique value.
+//! [`ClaimBird`], the bird of one unique value.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::durable::unique_values::name::PREFIX;
 pub(crate) const IDLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Hatch)]
-pub(crate) struct Claim {
+pub(crate) struct ClaimBird {
     owner: Stored<Option<String>>,
 }
 
 #[species("flock.claim" in crate)]
-impl Claim {
+impl ClaimBird {
     pub(super) fn owner(&self) -> Option<String> {
         self.owner.read().clone()
     }
@@ -39,15 +39,16 @@ impl Claim {
     }
 }
 
-impl Claim {
+impl ClaimBird {
     fn set_owner(&mut self, owner: Option<String>) {
-        // `Stored::delete` would end the bird, and turn away the next claim.
-        self.owner.turns.change(|parts, _| parts.row.set_vacant(owner.is_none()));
+        // A vacant row becomes a tombstone, while the instance goes on. `Stored::delete` would end the instance, and so
+        // reject the next claim.
+        self.owner.turns.change(|parts, _| parts.row.set_removes_row(owner.is_none()));
         *self.owner.write() = owner;
     }
 }
 
-impl OnDemand for Claim {
+impl OnDemand for ClaimBird {
     fn args(name: &str) -> Option<()> {
         name.starts_with(PREFIX).then_some(())
     }

@@ -11,9 +11,11 @@ use crate::durable::format::record::WITH_CLAIMS;
 use crate::durable::storage::warned::Pattern;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::scope;
-use crate::durable::unique_values::bird::{Claim, ClaimCalls as _};
-use crate::durable::unique_values::owner::{BirdId, ClaimOwner, FromOwner, Given, StoredOwner};
-use crate::durable::unique_values::participant::{Change, OWN};
+use crate::durable::unique_values::bird::{ClaimBird, ClaimBirdCalls as _};
+use crate::durable::unique_values::owner::{
+    BirdId, ClaimOwner, FromOwner, OwnerArgument, StoredOwner,
+};
+use crate::durable::unique_values::participant::{CHANGE_CLAIMS, Change};
 use crate::durable::unique_values::{look_up, name};
 use crate::error::{CallError, RequestError, Taken, TransactionRefusal};
 use crate::runtime::lock;
@@ -73,7 +75,7 @@ impl Transaction {
         new: impl Serialize,
         owner: impl ClaimOwner,
     ) -> Result<(), Taken> {
-        let owner = self.or_fail(given(owner)).await;
+        let owner = self.or_fail(checked_owner(owner)).await;
         let old = self.or_fail(bird_of(self, kind, old)).await;
         let new = self.or_fail(bird_of(self, kind, new)).await;
         if let Some(new) = &new {
@@ -102,7 +104,7 @@ impl Transaction {
         value: impl Serialize,
         owner: impl ClaimOwner,
     ) -> bool {
-        let owner = self.or_fail(given(owner)).await;
+        let owner = self.or_fail(checked_owner(owner)).await;
         let Some(claim) = self.or_fail(bird_of(self, kind, value)).await else { return false };
         free(self, &claim, &owner).await
     }
@@ -132,16 +134,16 @@ impl Transaction {
     }
 }
 
-/// This and `free` have a box, or each user's program would compile them.
+/// This and `free` return boxed futures, so that they are compiled once, and not again in each user's program.
 fn take<'a>(
     tx: &'a Transaction,
-    claim: &'a BirdRef<Claim>,
-    owner: &'a Given,
+    claim: &'a BirdRef<ClaimBird>,
+    owner: &'a OwnerArgument,
 ) -> BoxFuture<'a, Result<(), ()>> {
     Box::pin(async move {
         let text = match owner {
-            Given::Text(text) => text.clone(),
-            Given::Bird(target, bird) => add_to_list(tx, target, bird, claim.name()).await,
+            OwnerArgument::Text(text) => text.clone(),
+            OwnerArgument::Bird(target, bird) => add_to_list(tx, target, bird, claim.name()).await,
         };
         let current = tx.call(claim.owner()).await.filter(|current| *current != text);
         if let Some(current) = current.map(StoredOwner::new) {
@@ -160,13 +162,13 @@ fn take<'a>(
 
 fn free<'a>(
     tx: &'a Transaction,
-    claim: &'a BirdRef<Claim>,
-    owner: &'a Given,
+    claim: &'a BirdRef<ClaimBird>,
+    owner: &'a OwnerArgument,
 ) -> BoxFuture<'a, bool> {
     Box::pin(async move {
         let text = match owner {
-            Given::Text(text) => Some(text.clone()),
-            Given::Bird(target, bird) => {
+            OwnerArgument::Text(text) => Some(text.clone()),
+            OwnerArgument::Bird(target, bird) => {
                 change_list(tx, target, bird, &Change::Remove { claim: claim.name().clone() }).await
             }
         };
@@ -184,7 +186,7 @@ fn free<'a>(
     })
 }
 
-/// Returns the state that the claim must get.
+/// Adds the claim to its owner's list. Returns the text that the claim must store as its owner.
 async fn add_to_list(tx: &Transaction, target: &Target, bird: &BirdId, claim: &BirdName) -> String {
     let proposed = bird.write(tx.storage().random());
     let change = Change::Add { claim: claim.clone(), owner: proposed.clone() };
@@ -202,7 +204,7 @@ async fn change_list(
     if let Some(nest) = tx.storage().nest_before_format(WITH_CLAIMS) {
         return tx.or_fail(Err(TransactionRefusal::OldNest(nest.as_str().into()).into())).await;
     }
-    tx.call_built_in(target, bird.species, OWN, change).await
+    tx.call_built_in(target, bird.species, CHANGE_CLAIMS, change).await
 }
 
 async fn is_valid(tx: &Transaction, claim: &BirdName, owner: &StoredOwner) -> bool {
@@ -210,7 +212,7 @@ async fn is_valid(tx: &Transaction, claim: &BirdName, owner: &StoredOwner) -> bo
     if owner.bird.is_none() || lock(tx.new_claims()).iter().any(is_new) {
         return true;
     }
-    // The store lacks the claims of earlier members of the round.
+    // This reads the store, which lacks the uncommitted claims of earlier transactions in the same round.
     scope::note_query();
     let storage = tx.storage().clone();
     let claim = claim.clone();
@@ -230,7 +232,7 @@ async fn is_valid(tx: &Transaction, claim: &BirdName, owner: &StoredOwner) -> bo
     tx.or_fail(is_valid).await
 }
 
-fn given(owner: impl ClaimOwner) -> Result<Given, CallError> {
+fn checked_owner(owner: impl ClaimOwner) -> Result<OwnerArgument, CallError> {
     Ok(owner.to_owner().checked()?)
 }
 
@@ -238,7 +240,7 @@ fn bird_of(
     tx: &Transaction,
     kind: &str,
     value: impl Serialize,
-) -> Result<Option<BirdRef<Claim>>, CallError> {
+) -> Result<Option<BirdRef<ClaimBird>>, CallError> {
     let Some(name) = name::of(kind, value)? else { return Ok(None) };
     if has_only_older_hosts(&tx.plane().view()) {
         return Err(TransactionRefusal::NoNestForClaims.into());
@@ -249,13 +251,13 @@ fn bird_of(
 // With no host at all, the transaction waits for one as usual.
 fn has_only_older_hosts(view: &View) -> bool {
     let mut profiles = view.members().iter().flat_map(|member| &member.profile);
-    !view.is_durable(SpeciesId::of(Claim::SPECIES))
+    !view.is_durable(SpeciesId::of(ClaimBird::SPECIES))
         && profiles.any(|profile| !profile.durable.is_empty())
 }
 
 // This only warns, because the old value may have been stored before the program began to use claims.
 fn warn_of_unclaimed(tx: &Transaction, kind: &'static str) {
-    if tx.storage().warned.insert(Claim::SPECIES.into(), Pattern::UnclaimedValue { kind }) {
+    if tx.storage().warned.insert(ClaimBird::SPECIES.into(), Pattern::UnclaimedValue { kind }) {
         tracing::warn!(
             kind,
             "`change_claim` has released nothing, because the owner hadn't claimed the old value; \

@@ -8,7 +8,7 @@ use crate::bird::SpeciesInfo as _;
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
-use crate::durable::unique_values::bird::Claim;
+use crate::durable::unique_values::bird::ClaimBird;
 use crate::durable::unique_values::owner::StoredOwner;
 use crate::error::RequestError;
 use crate::store::{Row, Status};
@@ -63,7 +63,8 @@ pub(super) async fn page(
     storage: &Storage,
     after: Option<&BirdName>,
 ) -> Result<Page, RequestError> {
-    let listed = storage.client.read(|store, flock| store.list(flock, Claim::SPECIES, after, PAGE));
+    let listed =
+        storage.client.read(|store, flock| store.list(flock, ClaimBird::SPECIES, after, PAGE));
     let listed = listed.await.map_err(RequestError::Store)?;
     let names = Vec::from_iter(listed.into_iter().map(|bird| bird.name));
     let mut claims = Vec::with_capacity(names.len());

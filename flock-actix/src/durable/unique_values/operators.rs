@@ -1,4 +1,5 @@
-//! Finds the claims that an erasure can't free, because a text owns them. The id 7 may be that of a user or a team.
+//! Finds the claims that an erasure can't free, because their owner is a plain id and not a bird. Flock can't tell
+//! whose id that is: 7 may mean a user or a team.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,8 @@ pub(crate) async fn left_by(
     left
 }
 
-/// Returns whether it has come to the end. It skips the rest of a kind once a whole page of that belongs to birds.
+/// Returns whether it has reached the last claim. Once birds own a whole page of one kind, it assumes that no id owns a
+/// claim of that kind, and skips the rest of it.
 async fn search(
     plane: &Arc<DataPlane>,
     storage: &Storage,

@@ -42,9 +42,9 @@ pub trait FromOwner: Sized {
 }
 
 /// An owner as a program has given it.
-pub struct Owner(pub(super) Given);
+pub struct Owner(pub(super) OwnerArgument);
 
-pub(super) enum Given {
+pub(super) enum OwnerArgument {
     Text(String),
     Bird(Target, BirdId),
 }
@@ -74,7 +74,7 @@ pub(super) struct BirdId {
 
 impl<T: Display> ClaimOwner for T {
     fn to_owner(&self) -> Owner {
-        Owner(Given::Text(self.to_string()))
+        Owner(OwnerArgument::Text(self.to_string()))
     }
 }
 
@@ -84,7 +84,7 @@ impl<B: Durable> ClaimOwner for BirdRef<B> {
         let prefix = B::ID_PREFIX.filter(|prefix| name.as_str().starts_with(prefix));
         let species = const { SpeciesId::of(B::SPECIES) };
         let id = BirdId { name, species, id_offset: prefix.map_or(0, str::len) };
-        Owner(Given::Bird(self.to.clone(), id))
+        Owner(OwnerArgument::Bird(self.to.clone(), id))
     }
 }
 
@@ -112,9 +112,9 @@ impl<B: Durable> FromOwner for BirdRef<B> {
 }
 
 impl Owner {
-    pub(super) fn checked(self) -> Result<Given, TransactionRefusal> {
+    pub(super) fn checked(self) -> Result<OwnerArgument, TransactionRefusal> {
         match &self.0 {
-            Given::Text(text)
+            OwnerArgument::Text(text)
                 if !(1..=MAX_TEXT).contains(&text.len()) || text.starts_with(OF_BIRD) =>
             {
                 Err(TransactionRefusal::BadClaimOwner)
@@ -124,9 +124,9 @@ impl Owner {
     }
 }
 
-impl Given {
-    /// A text stands for each bird with that id or name. So two builds of a program agree while one passes ids,
-    /// and the other birds.
+impl OwnerArgument {
+    /// Whether this is the stored owner. A text matches any bird with that id or name, so that two builds of a program
+    /// agree while one passes ids and the other passes birds.
     pub(super) fn matches(&self, stored: &StoredOwner) -> bool {
         match (self, &stored.bird) {
             (Self::Text(text), None) => *text == stored.text,
@@ -157,7 +157,8 @@ impl StoredOwner {
 }
 
 impl BirdId {
-    /// The state of this bird's claims. `random` tells it from other birds of its name.
+    /// The text that this bird's claims store as their owner. `random` distinguishes it from earlier and later birds
+    /// with the same name.
     pub(super) fn write(&self, random: u64) -> String {
         let Self { name, species: SpeciesId(species), id_offset } = self;
         format!("{OF_BIRD}{random:016x}:{species:016x}:{id_offset}:{}", name.as_str())

@@ -9,13 +9,14 @@ use crate::durable::unique_values::stored::OwnedClaims;
 use crate::error::CallError;
 use crate::store::Changes;
 
-/// The message of a [`Change`], which a held bird takes as a call of its transaction.
-pub(crate) const OWN: MessageId = MessageId::of("flock.own");
+/// The message that carries a [`Change`]. A bird handles it as a call of the transaction that holds it.
+pub(crate) const CHANGE_CLAIMS: MessageId = MessageId::of("flock.own");
 
-/// Each commit of the owner writes their names.
+/// Limited because the names of all its claims are in the owner's record, which each of its commits writes.
 const MAX_CLAIMS: usize = 256;
 
-/// Answered with the text that the bird's claims have as their owner, if it has had any.
+/// A change to a bird's list of claims. The answer is the text that these claims store as their owner, or `None` if the
+/// bird has no list.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Change {
     /// `owner` counts only if the bird has no claim yet.

@@ -10,6 +10,7 @@ use crate::durable::unique_values::{look_up, name};
 use crate::error::{RequestError, TransactionRefusal};
 use crate::flock::Flock;
 
+/// # Unique values
 impl Flock {
     /// Returns who has [claimed](crate::transactions::Transaction::claim) a value, as last committed. This only
     /// reads the store. Within a transaction, use [`Transaction::owner_of`](crate::transactions::Transaction::owner_of).

@@ -12,7 +12,8 @@ const RELEASE: &str = "Release";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnedClaims {
-    /// The state of these claims. It tells this bird from earlier and later birds of its name.
+    /// The text that these claims store as their owner. It distinguishes this bird from earlier and later birds with
+    /// the same name.
     pub(super) owner: String,
     pub(super) names: Vec<BirdName>,
 }
@@ -42,7 +43,7 @@ impl OwnedClaims {
             suspicion: None,
             version: 0,
         };
-        // The owner's text has a random part.
+        // A new outbox needs a random id. The owner's text has a random part, so its hash serves.
         let outbox = outbox.get_or_insert_with(|| Outbox::new(flock_proto::hash64(&self.owner)));
         outbox.skip_numbers(now);
         self.names.into_iter().for_each(|claim| outbox.push(claim, message.clone()));

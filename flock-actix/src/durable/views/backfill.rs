@@ -1,17 +1,18 @@
-//! Gives the stored rows of a table the optional columns of this build.
+//! Adds this build's optional columns to the stored rows of a table.
 //!
-//! Builds that differ only in such columns share the table's id and rows. No column goes stale, because a
-//! table replaces its rows with each write of their source. But a row lacks the columns that its writer lacks.
+//! Builds that differ only in optional columns share the table's id and rows. No column goes stale, because a table
+//! replaces its rows whenever their source is written. But a row has only the columns of the build that wrote it.
 //!
-//! So each set of columns has a *backfill*: a view without rows, whose scan and gaps tell which birds another
-//! build has written. Its fill writes into the table. No query depends on it.
+//! So each set of columns has a backfill, which the store sees as a further view without rows. Its scan and its gaps
+//! track the birds that another build has written, and its fill writes their rows into the table. No query depends on
+//! it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use crate::durable::views::column_change::ColumnChange;
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::kept::KeptView;
+use crate::durable::views::nest_views::MaintainedView;
 use crate::durable::views::recompute::Recompute;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -25,38 +26,45 @@ pub(crate) fn name_for(table: &str) -> String {
     format!("{table}.columns")
 }
 
-/// The backfill of a table, as a view for the upkeep.
+/// Returns the table's backfill in the form of a view, so that `maintenance` declares and fills it like any other.
 pub(super) fn of(table: &OwnView) -> Option<OwnView> {
-    let own = &table.kept.declaration;
+    let own = &table.maintained.declaration;
     let declaration = Declaration {
-        id: table.kept.backfill?.id,
+        id: table.maintained.backfill?.id,
         name: interned(name_for(own.name)),
         extends: Vec::new(),
         ..own.clone()
     };
-    let kept = Arc::new(KeptView { declaration, ..KeptView::clone(&table.kept) });
-    Some(OwnView { kept, backfilled: Some(own.clone()), ..table.clone() })
+    let maintained =
+        Arc::new(MaintainedView { declaration, ..MaintainedView::clone(&table.maintained) });
+    Some(OwnView { maintained, backfilled: Some(own.clone()), ..table.clone() })
 }
 
 /// Whether this is the backfill of a table that has never had an optional column.
 pub(super) fn is_needless(view: &OwnView, all: &[ListedView]) -> bool {
     view.backfilled.is_some()
-        && view.kept.backfill.is_some_and(|backfill| !backfill.has_optional_columns)
-        && all.iter().all(|listed| listed.name != view.kept.declaration.name)
+        && view.maintained.backfill.is_some_and(|backfill| !backfill.has_optional_columns)
+        && all.iter().all(|listed| listed.name != view.maintained.declaration.name)
 }
 
-/// A fill leaves no gaps in other views. So a backfill waits while another build's fill could undo its work,
-/// and until each backfill whose work it would undo is removed.
+/// Whether a backfill must not write yet. It waits for the end of the table's scan, and until the backfills of all
+/// other builds are removed.
+///
+/// Unlike a commit, a fill leaves no gaps in other views. So two fills that write the same table could overwrite each
+/// other's columns, and neither would notice.
 pub(super) fn must_wait(view: &OwnView, all: &[ListedView]) -> bool {
     let Some(table) = &view.backfilled else { return false };
-    let own = &view.kept.declaration;
+    let own = &view.maintained.declaration;
     let active = || all.iter().filter(|listed| listed.is_active);
-    let has_rival = active().any(|listed| listed.name == own.name && listed.id != own.id);
-    has_rival && !planted(Bug::RivalBackfills)
+    let has_other_version = active().any(|listed| listed.name == own.name && listed.id != own.id);
+    has_other_version && !planted(Bug::RivalBackfills)
         || !active().any(|listed| listed.id == table.id && listed.scanned_to.is_none())
 }
 
-/// Call this after taking a fill's basis. A later gap in the table then makes that basis fail.
+/// Whether the fill may write now. A backfill may not while it [must wait](must_wait), or while its table has a gap.
+///
+/// Call this after reading the bird's stamp or claiming its gap. A commit that leaves a gap in the table after this
+/// call then makes the store refuse the write.
 pub(super) async fn may_write(source: &Recompute) -> Result<bool, StoreError> {
     let Some(table) = source.rows_in() else { return Ok(true) };
     let views = source.views()?;
@@ -65,13 +73,14 @@ pub(super) async fn may_write(source: &Recompute) -> Result<bool, StoreError> {
         && views.gaps(flock, table, "", 1).await?.is_empty())
 }
 
-/// Whether the table has optional columns, and the store knows of no build with just these.
+/// Whether the table has optional columns, and no build with exactly these columns has declared it yet.
 pub(crate) fn is_new(table: &OwnView, all: &[ListedView]) -> bool {
-    let backfill = table.kept.backfill.filter(|backfill| backfill.has_optional_columns);
+    let backfill = table.maintained.backfill.filter(|backfill| backfill.has_optional_columns);
     backfill.is_some_and(|own| all.iter().all(|listed| listed.id != own.id))
 }
 
-/// Why this build can't share the table's rows. A column with another type or name would be `NULL` in them.
+/// Returns the reason if this build can't share the table's stored rows. A column that was renamed or has another type
+/// would be `NULL` in them.
 pub(crate) async fn obstacle(
     views: &dyn ViewStore,
     flock: &str,
@@ -80,7 +89,7 @@ pub(crate) async fn obstacle(
     if !table.is_table || !is_new(table, &views.list(flock).await?) {
         return Ok(None);
     }
-    let Declaration { id, name, columns, .. } = table.kept.declaration;
+    let Declaration { id, name, columns, .. } = table.maintained.declaration;
     let change = ColumnChange::new(views.columns(flock, id).await?, columns);
     let unfit = columns
         .iter()

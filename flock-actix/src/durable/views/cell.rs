@@ -21,7 +21,7 @@ pub enum Cell<'a> {
 }
 
 impl Cell<'_> {
-    /// SQLite would round a larger number in JSON.
+    /// A number beyond `i64` becomes text, because SQLite would round it when reading the JSON.
     pub(super) fn numeric(number: impl TryInto<i64> + ToString + Copy) -> Self {
         number.try_into().map_or_else(|_| Self::Text(number.to_string().into()), Self::Integer)
     }

@@ -1,7 +1,8 @@
-//! Compares the rows that a view makes of all birds with those of a version in the store, for the check.
+//! Compares the rows that this build's view computes with those of a version in the store. The check before a deploy
+//! uses this to offer or verify `continues` and `extends`.
 //!
-//! The flock may keep running. So a bird's rows differ only if its stamp is still the same after both sides
-//! have been read.
+//! The flock may keep running, and change a bird between the two reads. So a difference counts only if the bird's stamp
+//! is still the same after both sides have been read.
 //!
 //! - `stored_rows`: reads the version in the store.
 
@@ -31,23 +32,26 @@ pub(crate) struct Comparison<'a> {
     stored_fields: Option<StoredFields>,
     columns: ColumnChange,
     made_fields: BTreeSet<String>,
-    birds: SortedMap<BirdName, Balance>,
+    birds: SortedMap<BirdName, RowChecksums>,
 }
 
+/// The checksums of one bird. Computed rows are added and stored rows are subtracted, so zero means that they are
+/// equal.
 #[derive(Default)]
-struct Balance {
+struct RowChecksums {
     stamp: i64,
-    /// The hashes of the rows that were made, less those of the stored rows.
+    /// Covers whole rows.
     whole: Wrapping<u64>,
-    /// The same for only the fields that both sides have.
+    /// Covers only the fields that both sides have.
     shared: Wrapping<u64>,
-    /// The same for only the [defaulted](StoredFields::defaulted) fields.
+    /// Covers only the [defaulted](StoredFields::defaulted) fields.
     defaulted: Wrapping<u64>,
     has_other_fields: bool,
 }
 
-impl Balance {
-    /// A withdrawn build may have left its values of a new field, which queries would return.
+impl RowChecksums {
+    /// The checksum that covers the fields of the bird's stored rows. If these have all of the view's fields, whole
+    /// rows must match: a rolled-back build may have left its values in a new field, and queries would return them.
     const fn of_stored_fields(&self) -> Wrapping<u64> {
         if self.has_other_fields { self.shared } else { self.whole }
     }
@@ -70,7 +74,7 @@ impl<'a> Comparison<'a> {
     pub(crate) async fn begin(view: &'a OwnView, with: StoredRows<'a>) -> Result<Self, StoreError> {
         let stored_columns = with.views.columns(with.flock, with.version).await?;
         Ok(Self {
-            columns: ColumnChange::new(stored_columns, view.kept.declaration.columns),
+            columns: ColumnChange::new(stored_columns, view.maintained.declaration.columns),
             view,
             with,
             stored_fields: with.fields(view).await?,
@@ -88,22 +92,24 @@ impl<'a> Comparison<'a> {
 
     /// Call this for each bird of the view's species, before its rows.
     pub(crate) fn add_bird(&mut self, row: &Row) {
-        self.birds.insert(row.name.clone(), Balance { stamp: row.stamp, ..Balance::default() });
+        self.birds
+            .insert(row.name.clone(), RowChecksums { stamp: row.stamp, ..RowChecksums::default() });
     }
 
     pub(crate) fn add_rows(&mut self, bird: &BirdName, rows: Vec<StoredRow>) {
-        let Some(balance) = self.birds.get_mut(bird) else { return };
+        let Some(checksums) = self.birds.get_mut(bird) else { return };
         for StoredRow { position, value, .. } in rows {
             self.made_fields.extend(codec::field_digests(&value).into_keys());
-            balance.whole += hash(&position, &value);
+            checksums.whole += hash(&position, &value);
             if let Some(stored) = &self.stored_fields {
-                balance.shared += hash_of_fields(&position, &value, &stored.in_all_rows);
-                balance.defaulted += hash_of_fields(&position, &value, &stored.defaulted);
+                checksums.shared += hash_of_fields(&position, &value, &stored.in_all_rows);
+                checksums.defaulted += hash_of_fields(&position, &value, &stored.defaulted);
             }
         }
     }
 
-    /// Says so if a table's new column has a default, and a bird has already stored another value.
+    /// Returns an error text if old rows would show the default for a table's new column, although a bird has stored
+    /// another value in that field.
     pub(crate) async fn misleading_default(
         &mut self,
         store: &dyn Store,
@@ -121,8 +127,9 @@ impl<'a> Comparison<'a> {
         if !self.with.each(subtract).await? {
             return Ok(None);
         }
-        let Outcome::Differs(why) =
-            self.judge(store, &SortedSet::new(), |balance| balance.defaulted).await?
+        let Outcome::Differs(why) = self
+            .compare_checksums(store, &SortedSet::new(), |checksums| checksums.defaulted)
+            .await?
         else {
             return Ok(None);
         };
@@ -137,14 +144,17 @@ impl<'a> Comparison<'a> {
         };
         let whole = match columns.describe() {
             Some(difference) => Outcome::Differs(difference),
-            None => self.judge(store, &with_rows, |balance| balance.whole).await?,
+            None => self.compare_checksums(store, &with_rows, |checksums| checksums.whole).await?,
         };
         let (Outcome::Differs(difference), Some(stored), None) =
             (&whole, &self.stored_fields, columns.retyped())
         else {
             return Ok(whole);
         };
-        let busy = match self.judge(store, &with_rows, Balance::of_stored_fields).await? {
+        let busy = match self
+            .compare_checksums(store, &with_rows, RowChecksums::of_stored_fields)
+            .await?
+        {
             Outcome::Same { busy } => busy,
             other => return Ok(other),
         };
@@ -161,19 +171,19 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    async fn judge(
+    async fn compare_checksums(
         &self,
         store: &dyn Store,
         with_rows: &SortedSet<BirdName>,
-        sum: fn(&Balance) -> Wrapping<u64>,
+        sum: fn(&RowChecksums) -> Wrapping<u64>,
     ) -> Result<Outcome, StoreError> {
-        let unequal = self.birds.iter().filter(|(_, balance)| sum(balance).0 != 0);
+        let unequal = self.birds.iter().filter(|(_, checksums)| sum(checksums).0 != 0);
         let unequal: Vec<_> = unequal.map(|(name, _)| name.clone()).collect();
         for names in unequal.chunks(STAMPS_AT_ONCE) {
             let rows = store.preview(self.with.flock, names, Bounds::new(0, 0)).await?;
             let rows = rows.into_iter().map(|preview| preview.row);
             let is_unchanged = |row: &Row| {
-                self.birds.get(&row.name).is_some_and(|balance| balance.stamp == row.stamp)
+                self.birds.get(&row.name).is_some_and(|checksums| checksums.stamp == row.stamp)
             };
             if let Some(bird) = rows.filter(is_unchanged).map(|row| row.name).min() {
                 return Ok(Outcome::Differs(format!(
@@ -190,7 +200,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the known birds that have stored rows. `None` if the version lacks birds.
+    /// Subtracts the stored rows from the checksums. Returns the added birds that have stored rows, or `None` if the
+    /// stored version is incomplete.
     async fn subtract_stored_rows(&mut self) -> Result<Option<SortedSet<BirdName>>, StoreError> {
         let shared =
             self.stored_fields.as_ref().map(|fields| &fields.in_all_rows & &self.made_fields);
@@ -212,15 +223,16 @@ fn hash(position: &[u8], value: &[u8]) -> u64 {
     xxh3_64_with_seed(position, codec::digest(value))
 }
 
-/// Leaves out the row's number, which can depend on the other fields.
+/// Hashes the named fields and the position. Leaves out the sequence number at the end of the position, because it can
+/// depend on the other fields.
 fn hash_of_fields(position: &[u8], value: &[u8], names: &BTreeSet<String>) -> u64 {
-    let place = &position[..position.len().saturating_sub(size_of::<u16>())];
+    let unnumbered = &position[..position.len().saturating_sub(size_of::<u16>())];
     let fields = codec::field_digests(value);
     if fields.is_empty() {
-        return hash(place, value);
+        return hash(unnumbered, value);
     }
     let wanted = fields.iter().filter(|(name, _)| names.contains(*name));
-    wanted.fold(xxh3_64_with_seed(place, 0), |hash, (name, digest)| {
+    wanted.fold(xxh3_64_with_seed(unnumbered, 0), |hash, (name, digest)| {
         xxh3_64_with_seed(name.as_bytes(), hash ^ digest.unwrap_or(0))
     })
 }

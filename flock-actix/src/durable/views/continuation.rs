@@ -1,18 +1,20 @@
-//! `continues` in `#[view]`: a view writes the rows of an earlier version, in place of rows of its own.
+//! The options `continues` and `extends` of `#[view]`, which let a changed view reuse the rows of an earlier version.
 //!
-//! With `extends`, it has rows of its own, and its commits write the earlier version as well. That one stays
-//! complete, and answers queries while the new one isn't. The fill adds no columns there: an old instance
-//! skips a write that leaves its own columns unchanged, so they would go stale.
+//! With `continues`, the view takes the earlier version's id, and has no rows of its own.
 //!
-//! Only the check can tell that the rows are the same, so it makes the text. That text is bound to the
-//! view's code, so that it can't outlast a change that makes other rows.
+//! With `extends`, it has rows of its own, and each commit writes the earlier version as well. That one stays complete,
+//! and answers queries until the new one is. The fill doesn't add the new columns to the earlier version. They would go
+//! stale there, because an instance of the old build skips a write that leaves its own columns unchanged.
+//!
+//! Only the check before a deploy can tell that the rows are the same, so it generates the option's text. The text
+//! contains a hash of the view's code, and so becomes invalid when the view changes again.
 
 use std::fmt;
 
 use crate::durable::views::key::shape;
 use crate::store::views::ViewId;
 
-/// The parts of the text.
+/// The parsed text of a `continues` or an `extends`.
 #[derive(Clone, Copy, Debug)]
 pub struct Continuation {
     /// The id of the version in the store.
@@ -60,8 +62,11 @@ impl Continues {
     }
 }
 
-/// The versions that these texts of `extends` name, the latest first. `None` if the view has changed since the
-/// last text. That text vouches for the earlier ones, because its version has extended theirs.
+/// Returns the versions that these texts of `extends` name, the latest first. `None` if the view has changed since the
+/// last text was generated.
+///
+/// Only the last text must match the view's code. The earlier ones stay valid, because the version that it names has
+/// extended theirs.
 pub(super) fn extended(all: &[Continuation], flock: &str, code: u64) -> Option<Vec<ViewId>> {
     let is_current = |text: &Continuation| text.code == code as u32;
     let is_vouched_for =

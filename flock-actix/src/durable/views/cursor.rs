@@ -1,4 +1,4 @@
-//! [`Cursor`], the place after a page.
+//! [`Cursor`], which marks the end of a page.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! [`View`], and a view's function without its types.
+//! [`View`], and a view's function with its types erased.
 
 use std::any::{Any, type_name};
 use std::collections::BTreeSet;
@@ -18,8 +18,8 @@ use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::continuation::{self, Continuation, Continues};
 use crate::durable::views::field::warnings::FieldType;
-use crate::durable::views::kept::{Backfill, Function, KeptView, Source};
 use crate::durable::views::key::shape;
+use crate::durable::views::nest_views::{Backfill, Function, MaintainedView, Source};
 use crate::durable::views::row::{Keys, Rows, ViewRow};
 use crate::durable::views::spelling::{Fields, Spelling};
 use crate::store::Store;
@@ -54,7 +54,7 @@ type Typed<K, V, R> = fn(&BirdName, &K, &V) -> Result<Rows<R>, String>;
 
 pub(super) type Decoded = Result<Box<dyn Any>, String>;
 
-/// Decodes what the function takes, without the bird.
+/// Decodes the arguments of the view's function from stored bytes, without hatching the bird.
 #[derive(Clone, Copy)]
 pub(super) struct Decoders {
     pub(super) rules: FieldRules,
@@ -77,7 +77,7 @@ pub struct Definition {
     indexes: &'static [Index],
     id_column: Option<&'static str>,
     field_types: fn() -> Vec<FieldType>,
-    /// A hash of all that decides the rows, as far as Flock can see it.
+    /// A hash of everything that determines the rows, as far as Flock can see it. The view's id is derived from it.
     shape: u64,
     /// The same without the optional columns.
     required_shape: u64,
@@ -108,15 +108,15 @@ pub(super) struct Widening {
     pub(super) columns: Vec<&'static str>,
 }
 
-/// Where a view is kept.
+/// The flock and the store in which a view is stored. Its id depends on both.
 #[derive(Clone, Copy)]
-pub(crate) struct Home<'a> {
+pub(crate) struct ViewLocation<'a> {
     pub(crate) flock: &'a str,
     /// Whether the store [backfills](crate::store::views::ViewStore::backfills).
     pub(crate) backfills: bool,
 }
 
-impl<'a> Home<'a> {
+impl<'a> ViewLocation<'a> {
     pub(crate) fn new(flock: &'a str, store: &dyn Store) -> Self {
         Self { flock, backfills: store.views().is_some_and(|views| views.backfills()) }
     }
@@ -130,14 +130,14 @@ impl<'a> Home<'a> {
 /// A view of this nest.
 #[derive(Clone)]
 pub(crate) struct OwnView {
-    pub(crate) kept: Arc<KeptView>,
+    pub(crate) maintained: Arc<MaintainedView>,
     pub(super) decoders: Decoders,
     /// See [`Definition::shape`].
     pub(crate) shape: u64,
     pub(crate) continues: Continues,
     pub(crate) has_outdated_extends: bool,
     pub(crate) is_table: bool,
-    /// If this is a backfill, its table.
+    /// Set if this is a table's backfill: the table into which it writes.
     pub(super) backfilled: Option<Declaration>,
     pub(super) define: fn() -> Definition,
 }
@@ -194,7 +194,8 @@ impl Definition {
         };
         let rules = field_rules::of::<B>();
         let version = codec::own_version::<V>().unwrap_or(1);
-        // A fill upgrades in memory, so the rows of a faulty upgrade must not outlive its repair.
+        // A fill upgrades old states in memory. So the upgrade's code is part of the id: fixing a faulty upgrade must
+        // replace the rows that it has produced.
         let code =
             versioned::code_of::<V>().map_or(code, |upgrade| shape("upgrade", &[code, upgrade]));
         Self {
@@ -264,18 +265,18 @@ impl Definition {
         self
     }
 
-    pub(super) const fn shares_rows(&self, home: Home<'_>) -> bool {
-        self.is_table && home.backfills
+    pub(super) const fn shares_rows(&self, location: ViewLocation<'_>) -> bool {
+        self.is_table && location.backfills
     }
 
-    const fn shape(&self, home: Home<'_>) -> u64 {
-        if self.shares_rows(home) { self.required_shape } else { self.shape }
+    const fn shape(&self, location: ViewLocation<'_>) -> u64 {
+        if self.shares_rows(location) { self.required_shape } else { self.shape }
     }
 
-    pub(super) fn id(&self, home: Home<'_>) -> ViewId {
-        match Continues::of(self.continues, home.flock, self.shape(home)) {
+    pub(super) fn id(&self, location: ViewLocation<'_>) -> ViewId {
+        match Continues::of(self.continues, location.flock, self.shape(location)) {
             Continues::Version(id) => id,
-            _ => self.widening.id.unwrap_or_else(|| home.id_of(self.shape(home))),
+            _ => self.widening.id.unwrap_or_else(|| location.id_of(self.shape(location))),
         }
     }
 
@@ -295,7 +296,8 @@ impl Definition {
         })
     }
 
-    /// Gives the widened ones among these columns their type. A text of the check doesn't say which they are.
+    /// Marks the columns that were widened as [`ColumnType::Widened`]. A `continues` or `extends` only says that some
+    /// column was, so then each `Numeric` column is marked.
     fn widened(&self, columns: &'static [Column]) -> &'static [Column] {
         let may_all_be = self.continues.iter().chain(self.extends).any(|text| text.is_widened);
         let widen = |column: &Column| {
@@ -307,44 +309,44 @@ impl Definition {
     }
 
     /// `None` if `extends` is outdated.
-    pub(super) fn extended(&self, home: Home<'_>) -> Option<Vec<ViewId>> {
-        continuation::extended(self.extends, home.flock, self.shape(home))
+    pub(super) fn extended(&self, location: ViewLocation<'_>) -> Option<Vec<ViewId>> {
+        continuation::extended(self.extends, location.flock, self.shape(location))
     }
 
-    pub(super) fn backfill(&self, home: Home<'_>) -> Option<Backfill> {
-        self.shares_rows(home).then(|| Backfill {
-            id: Backfill::id_for(self.id(home), self.shape),
+    pub(super) fn backfill(&self, location: ViewLocation<'_>) -> Option<Backfill> {
+        self.shares_rows(location).then(|| Backfill {
+            id: Backfill::id_for(self.id(location), self.shape),
             has_optional_columns: self.has_optional_columns,
         })
     }
 
-    pub(crate) fn at(self, home: Home<'_>) -> Result<OwnView, String> {
+    pub(crate) fn at(self, location: ViewLocation<'_>) -> Result<OwnView, String> {
         let Self { name, is_table, .. } = self;
         (self.field_types)().iter().for_each(|field| field.warn(name));
-        if is_table && !home.backfills {
+        if is_table && !location.backfills {
             tracing::warn!(
                 "a new column will make the queries of the table {name} fail during its deploy. Implement \
                  `ViewStore::backfills`, or pass it on to the store that you wrap"
             );
         }
-        self.into_view(home)
+        self.into_view(location)
     }
 
     /// Like [`Self::at`], without its warnings.
-    pub(super) fn into_view(self, home: Home<'_>) -> Result<OwnView, String> {
+    pub(super) fn into_view(self, location: ViewLocation<'_>) -> Result<OwnView, String> {
         let Self { name, species, decoders, is_table, define, .. } = self;
         let columns = self.widened(self.columns);
         let indexes = self.indexes.iter().map(|index| Index::of(self.widened(index.columns)));
         let indexes = leaked_if_changed(self.indexes, indexes.collect());
-        let shape = self.shape(home);
-        let continues = Continues::of(self.continues, home.flock, shape);
-        let extends = self.extended(home);
+        let shape = self.shape(location);
+        let continues = Continues::of(self.continues, location.flock, shape);
+        let extends = self.extended(location);
         let has_outdated_extends = extends.is_none();
         let extends = extends.unwrap_or_default();
         let is_of_log = matches!(&self.source, Ok(Source::Entries(space)) if space.is_log());
-        let kept = Arc::new(KeptView {
+        let maintained = Arc::new(MaintainedView {
             declaration: Declaration {
-                id: self.id(home),
+                id: self.id(location),
                 name,
                 species,
                 columns,
@@ -353,12 +355,12 @@ impl Definition {
                 is_of_log,
                 extends,
             },
-            backfill: self.backfill(home),
+            backfill: self.backfill(location),
             source: self.source?,
             function: (self.function)(columns).into(),
         });
         Ok(OwnView {
-            kept,
+            maintained,
             decoders,
             shape,
             continues,

@@ -123,7 +123,7 @@ impl<T: Serialize + DeserializeOwned> Field<T> {
     }
 }
 
-/// PostgreSQL would refuse the whole batch.
+/// Replaces each NUL character. PostgreSQL can't store one in JSON, and would refuse the whole batch.
 fn without_nul(value: Value) -> Value {
     let clean =
         |text: String| if text.contains('\0') { text.replace('\0', "\u{fffd}") } else { text };
@@ -146,10 +146,10 @@ pub trait AsJson<T> {
     /// A column of JSON.
     const FIELD: Field<T> = Field::by_serde(ColumnType::Json, 0);
 
-    /// Only `Deserialize` could tell.
+    /// Does nothing, because only a type with `Deserialize` can be probed.
     const READ: fn(Probe<'_>) -> Option<()> = |_| None;
 
-    /// Only a key has the names of its variants in its column.
+    /// Finds nothing, because only the column of a [`ViewKey`] can have variant names that differ from serde's.
     const RENAMED_VARIANT: fn() -> Option<RenamedVariant> = || None;
 }
 

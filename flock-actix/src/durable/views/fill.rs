@@ -1,12 +1,15 @@
-//! Fills one view from stored birds: first by its scan, and then gap by gap, for as long as the nest is its filler.
+//! Fills one view from stored birds, for as long as this nest holds the lease to fill it.
 //!
-//! Most birds are filled in batches, on condition of their stamps. A bird that is large, or too busy for
-//! that, is filled `alone` under a claim. A fill changes no stamp, so it supersedes no instance.
+//! The fill first scans all birds. Then it keeps closing gaps, which mark the birds whose rows may be out of date.
 //!
-//! On PostgreSQL, a filler looks every 5 s whether a dump has left out the rows or the gaps. If so,
-//! it begins all scans again.
+//! Most birds are filled in batches, and the store accepts a bird's rows only if its stamp hasn't changed since it was
+//! read. `single_bird` fills a bird that is too large or too busy for that. A fill changes no stamp, so it never makes
+//! the commit of a running bird fail.
+//!
+//! On PostgreSQL, the filling nest checks every 5 s whether the database was restored from a dump without the rows or
+//! the gaps. If so, it begins all scans again.
 
-mod alone;
+mod single_bird;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +18,10 @@ use flock_proto::BirdName;
 use tokio::time::{Instant, sleep};
 
 use crate::collections::SortedMap;
-use crate::durable::views::kept::Trouble;
+use crate::durable::views::nest_views::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
-use crate::durable::views::withdrawn::{self, Made};
+use crate::durable::views::unknown_fields::{self, ComputedRows};
 use crate::durable::views::{backfill, left_out, sample};
 use crate::error::advice::Advice;
 use crate::error::amounts::Count;
@@ -34,7 +37,7 @@ const WEIGHT_AT_ONCE: usize = 32 << 10;
 const COUNTED_AT_ONCE: usize = 4096;
 
 /// The pause between two passes.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// The pauses before failing birds are tried again.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
@@ -42,12 +45,12 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 /// After this many failed passes in a row, the nest's health says so.
 const FAILURES_TO_REPORT: u32 = 10;
 
-/// What the store's list says about a view.
+/// What [`ViewStore::list`](crate::store::views::ViewStore::list) last said about a view.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Situation {
+pub(super) struct ViewStatus {
     pub(super) has_scan: bool,
     /// Whether a running nest has another version.
-    pub(super) has_rival: bool,
+    pub(super) has_other_version: bool,
     /// Whether a version was added after this one.
     pub(super) has_later_version: bool,
     /// See [`backfill::must_wait`].
@@ -58,10 +61,10 @@ pub(super) struct Fill {
     source: Arc<Recompute>,
     throttle: Arc<Throttle>,
     nest: i64,
-    /// Set by the upkeep, which lists the views anyway.
-    situation: Arc<Watched<Situation>>,
-    had_rival: bool,
-    /// Where this nest has left the scan, and how many birds came after that.
+    /// Set by `maintenance`, which lists the views anyway.
+    status: Arc<Watched<ViewStatus>>,
+    had_other_version: bool,
+    /// The name at which this nest last saw the scan, and how many birds came after it. This saves counting them again.
     counted: Option<(String, u64)>,
     retry_at: Instant,
     backoff: Backoff,
@@ -75,14 +78,14 @@ impl Fill {
         source: Recompute,
         throttle: Arc<Throttle>,
         nest: i64,
-        situation: Arc<Watched<Situation>>,
+        status: Arc<Watched<ViewStatus>>,
     ) -> Self {
         Self {
             source: Arc::new(source),
             throttle,
             nest,
-            situation,
-            had_rival: false,
+            status,
+            had_other_version: false,
             counted: None,
             retry_at: Instant::now(),
             backoff: BACKOFF,
@@ -99,12 +102,12 @@ impl Fill {
             let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
             let advice = "it can't be filled. Remove the error's cause, and the fill goes on.";
             self.report(Trouble::FillFails, lasting.map(|error| Advice::with_error(advice, error)));
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
         }
     }
 
     async fn pass(&mut self) -> Result<(), StoreError> {
-        if self.situation.borrow().must_wait {
+        if self.status.borrow().must_wait {
             return Ok(());
         }
         if let Some(from) = self.scanned_to().await? {
@@ -130,14 +133,15 @@ impl Fill {
 
     /// Where the scan is, unless it is over.
     async fn scanned_to(&self) -> Result<Option<String>, StoreError> {
-        if !self.situation.borrow().has_scan {
+        if !self.status.borrow().has_scan {
             return Ok(None);
         }
         let listed = self.source.views()?.list(self.flock()).await?;
         Ok(listed.into_iter().find(|view| view.id == self.id()).and_then(|view| view.scanned_to))
     }
 
-    /// Returns false if the store refuses a step: it has lost earlier ones, or the view has another filler.
+    /// Runs the scan to its end. Returns false if the store refuses a step, because it has lost earlier steps or
+    /// another nest has taken over the lease.
     async fn scan(&mut self, mut from: String) -> Result<bool, StoreError> {
         let mut left = match self.counted.clone() {
             Some((at, left)) if at == from => left,
@@ -195,14 +199,15 @@ impl Fill {
     async fn close_gaps(&mut self) -> Result<bool, StoreError> {
         let mut after = String::new();
         let mut outcome = Ok(());
-        let Situation { has_rival, has_later_version, .. } = *self.situation.borrow();
-        let has_lost_rival = std::mem::replace(&mut self.had_rival, has_rival) && !has_rival;
-        let retries = Instant::now() >= self.retry_at || has_lost_rival;
+        let ViewStatus { has_other_version, has_later_version, .. } = *self.status.borrow();
+        let other_version_has_gone =
+            std::mem::replace(&mut self.had_other_version, has_other_version) && !has_other_version;
+        let retries = Instant::now() >= self.retry_at || other_version_has_gone;
         let left_out = if retries { left_out::flagged(&self.source) } else { Vec::new() };
         let has_left_out = !left_out.is_empty();
         for flagged in left_out {
-            outcome =
-                outcome.and(self.throttle.step(left_out::take_in(&self.source, flagged)).await);
+            outcome = outcome
+                .and(self.throttle.step(left_out::include_again(&self.source, flagged)).await);
         }
         loop {
             let most = BIRDS_AT_ONCE * self.throttle.scale();
@@ -212,8 +217,8 @@ impl Fill {
             after = last.name.as_str().into();
             let mut names = Vec::new();
             for gap in gaps.into_iter().filter(|gap| retries || !gap.has_error) {
-                // After an error, the usual fill reports the cause.
-                let is_left_out = gap.has_error && !has_rival && {
+                // If `leave_out` fails, the bird goes on to the normal fill below, which reports the cause.
+                let is_left_out = gap.has_error && !has_other_version && {
                     let leave_out = left_out::leave_out(&self.source, &gap.name, has_later_version);
                     self.throttle.step(leave_out).await == Ok(true)
                 };
@@ -229,7 +234,7 @@ impl Fill {
                     .zip(accepted)
                     .filter(|(_, is_accepted)| !is_accepted)
                 {
-                    let filled = self.fill_alone(&name).await;
+                    let filled = self.fill_single_bird(&name).await;
                     outcome = outcome.and(filled.map_err(|error| {
                         StoreError::new(error.kind(), format!("{name}: {error}"))
                     }));
@@ -247,7 +252,7 @@ impl Fill {
         outcome.map(|()| !after.is_empty())
     }
 
-    /// Makes the fills of as many of the first birds as fit into one write.
+    /// Reads birds and computes their rows. Returns as many of the first names as fit into one write.
     async fn read(&self, names: Vec<BirdName>) -> Result<Vec<BirdFill>, StoreError> {
         let found = match self.source.previews(&names).await {
             Err(error) if error.may_be_due_to_batch() => Vec::new(),
@@ -276,18 +281,19 @@ impl Fill {
             }
             (birds, found)
         };
-        let (mut birds, found) = self.source.apart(make).await?;
+        let (mut birds, found) = self.source.on_job_thread(make).await?;
         let mut made = Vec::new();
         for bird in birds.iter_mut().filter(|bird| bird.rows_in.is_some()) {
             if let Some(preview) = found.get(&bird.name) {
-                made.extend(Made::of_bird(preview, &mut bird.rows));
+                made.extend(ComputedRows::of_bird(preview, &mut bird.rows));
             }
         }
-        withdrawn::keep_fields(&self.source, made).await?;
+        unknown_fields::keep_fields(&self.source, made).await?;
         Ok(birds)
     }
 
-    /// If the store refuses a row, all birds of the batch get gaps, and so are filled alone later.
+    /// Writes a batch. If the store refuses one of its rows, all birds of the batch get gaps, and are later filled one
+    /// by one.
     async fn write(
         &self,
         birds: &[BirdFill],

@@ -1,8 +1,8 @@
-//! Builds a view's indexes, and the statistics of its columns. The view's filler does this, and no query
+//! Builds a view's indexes, and the statistics of its columns. The nest that fills the view does this, and no query
 //! waits for it.
 //!
-//! Health lists only an index that the view asks for. For the rest, a warning is enough, because a program
-//! may never use SQL.
+//! A failure shows in the nest's health only for an index that the view has asked for. For the id's index and the
+//! statistics, a warning is enough, because a program may never use SQL.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::durable::storage::Storage;
-use crate::durable::views::kept::Trouble;
+use crate::durable::views::nest_views::Trouble;
 use crate::durable::views::recompute::views_of;
 use crate::error::advice::Advice;
 use crate::runtime::backoff::Backoff;
@@ -21,15 +21,15 @@ use crate::store::views::{Declaration, Index};
 const LACKS_INDEX: &str = "SQL lacks an index that it asks for, so queries read all its rows. \
                            Remove the error's cause, and the nest tries again.";
 
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-const LOOK_WHEN_DONE_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(5);
+const POLL_WHEN_DONE_EVERY: Duration = Duration::from_secs(60);
 
 /// A build that fails may have read the whole table, so the pause after it grows.
-const BACKOFF: Backoff = Backoff::new(LOOK_EVERY, Duration::from_secs(600));
+const BACKOFF: Backoff = Backoff::new(POLL_EVERY, Duration::from_secs(600));
 
 /// Lets a nest build one index at a time.
 #[derive(Clone, Default)]
-pub(super) struct BuildTurn(Arc<Mutex<()>>);
+pub(super) struct BuildLock(Arc<Mutex<()>>);
 
 /// What the store builds for SQL.
 #[derive(Clone, Copy, Debug)]
@@ -42,43 +42,43 @@ enum Target {
 pub(super) struct Indexer {
     storage: Arc<Storage>,
     view: Declaration,
-    turn: BuildTurn,
+    build_lock: BuildLock,
     build_at: Instant,
     backoff: Backoff,
-    /// What the log has said that the view lacks.
+    /// The missing things that have been logged, so that each is logged only once.
     warned_of: Vec<&'static str>,
 }
 
 impl Indexer {
-    pub(super) fn new(storage: Arc<Storage>, view: Declaration, turn: BuildTurn) -> Self {
+    pub(super) fn new(storage: Arc<Storage>, view: Declaration, build_lock: BuildLock) -> Self {
         let build_at = Instant::now();
-        Self { storage, view, turn, build_at, backoff: BACKOFF, warned_of: Vec::new() }
+        Self { storage, view, build_lock, build_at, backoff: BACKOFF, warned_of: Vec::new() }
     }
 
     pub(super) async fn run(mut self) {
         loop {
-            let pause = self.look().await.unwrap_or_else(|error| {
+            let pause = self.poll().await.unwrap_or_else(|error| {
                 // Queries and fills report a store that fails.
                 tracing::debug!("can't look for a view's indexes: {error}");
-                LOOK_EVERY
+                POLL_EVERY
             });
             sleep(pause).await;
         }
     }
 
-    /// Builds what is lacking, if that is due. Returns the pause before the next look.
-    async fn look(&mut self) -> Result<Duration, StoreError> {
+    /// Builds what is missing, unless it is backing off. Returns the pause before the next poll.
+    async fn poll(&mut self) -> Result<Duration, StoreError> {
         let lacking = self.lacking().await?;
         if !lacking.iter().any(|target| matches!(target, Target::RequestedIndex(_))) {
             self.report(None);
         }
         if lacking.is_empty() {
-            return Ok(LOOK_WHEN_DONE_EVERY);
+            return Ok(POLL_WHEN_DONE_EVERY);
         }
         if Instant::now() >= self.build_at {
             self.build(&lacking).await;
         }
-        Ok(LOOK_EVERY)
+        Ok(POLL_EVERY)
     }
 
     /// The statistics come first, so that the planner never chooses among indexes without them.
@@ -121,7 +121,7 @@ impl Indexer {
     }
 
     async fn build_one(&self, target: &Target) -> Result<(), StoreError> {
-        let _turn = self.turn.0.lock().await;
+        let _guard = self.build_lock.0.lock().await;
         let views = views_of(&*self.storage.store)?;
         match target {
             Target::Statistics => views.build_statistics(self.view.columns).await,

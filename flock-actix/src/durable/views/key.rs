@@ -119,7 +119,7 @@ impl Integer {
 pub(super) struct Text<'a>(pub(super) &'a str);
 
 impl Text<'_> {
-    /// UTF-8 has no byte `ff`, so adding 1 frees the zero for the end.
+    /// Adds 1 to each byte, so that zero can terminate the text. This can't overflow, because UTF-8 has no byte `ff`.
     pub(super) fn write_beginning(self, bytes: &mut Vec<u8>) {
         bytes.extend(self.0.bytes().map(|byte| byte + 1));
     }

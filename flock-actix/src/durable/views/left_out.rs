@@ -1,7 +1,8 @@
-//! Lets a view go on without the birds that only a withdrawn build can read.
+//! Excludes from a view the birds that only a rolled-back build can read.
 //!
-//! No call reaches such a bird in this build, and its gap would fail all queries for good. So the bird gets
-//! no rows and a flag. The filler keeps trying the flagged birds, and takes in each that it can read again.
+//! This build can't compute the rows of such a bird, so the view would stay incomplete, and all its queries would fail
+//! for good. No call reaches the bird in this build either. So the bird gets no rows, and is flagged. The fill keeps
+//! retrying the flagged birds, and includes each one again once it can be read.
 
 use std::sync::Arc;
 
@@ -22,9 +23,9 @@ use crate::versions::OldState;
 
 const ITEMS_AT_ONCE: usize = 1000;
 
-/// What this build makes of the values that a view takes from a bird.
+/// Whether this build can read the values that a view takes from a bird.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Reading {
+enum Readability {
     Readable,
     /// Another build may have written a value, such as a new variant. Or this build may be faulty.
     Unreadable,
@@ -32,16 +33,22 @@ enum Reading {
     Newer,
 }
 
-/// Leaves the bird out if it belongs to another build, and returns whether it has. No nest may run another
-/// version of the view. `was_rolled_back` says whether the store has a later version.
+/// Leaves the bird out of the view if another build has written values that this one can't read. Returns whether it has
+/// done so.
+///
+/// Call this only while no nest runs another version of the view. `was_rolled_back` says whether the store has a later
+/// version.
 pub(super) async fn leave_out(
     source: &Arc<Recompute>,
     name: &BirdName,
     was_rolled_back: bool,
 ) -> Result<bool, StoreError> {
     let is_backfill = source.rows_in().is_some();
-    let least = if was_rolled_back || is_backfill { Reading::Unreadable } else { Reading::Newer };
-    let Some((bird, _)) = read(source, name).await?.filter(|(_, reading)| *reading >= least) else {
+    let least =
+        if was_rolled_back || is_backfill { Readability::Unreadable } else { Readability::Newer };
+    let Some((bird, _)) =
+        read(source, name).await?.filter(|(_, readability)| *readability >= least)
+    else {
         return Ok(false);
     };
     let view = source.declaration();
@@ -57,7 +64,7 @@ pub(super) async fn leave_out(
             .accepted
             == [true]);
     }
-    // First, so that no crash leaves a view that lacks a bird in silence.
+    // The flag comes first, so that a crash can't leave a bird out of the view without one.
     let flagged = Flagged::new(Flag::LeftOutOfView, name, Subject::of_view(view));
     flags::stored::raise(&source.storage, flagged, view.species).await?;
     source.fill_one(name, Basis::Stamp(bird.row.stamp), Ok(Sources::new())).await
@@ -71,12 +78,18 @@ pub(super) fn flagged(source: &Recompute) -> Vec<Flagged> {
 }
 
 /// Gives a bird its rows and lowers its flag, if this build can read it now.
-pub(super) async fn take_in(source: &Arc<Recompute>, flagged: Flagged) -> Result<(), StoreError> {
-    let Some((bird, Reading::Readable)) = read(source, &flagged.bird).await? else { return Ok(()) };
+pub(super) async fn include_again(
+    source: &Arc<Recompute>,
+    flagged: Flagged,
+) -> Result<(), StoreError> {
+    let Some((bird, Readability::Readable)) = read(source, &flagged.bird).await? else {
+        return Ok(());
+    };
     let basis = Basis::Stamp(bird.row.stamp);
-    // A map may be too large for one write. An error leaves a gap, which the fill closes in parts.
+    // A map may be too large for one write. So this stores an error in place of its rows. That leaves a gap, which the
+    // fill then closes page by page.
     let rows = match source.map() {
-        None => source.apart(move |source| source.bird(&bird)).await?,
+        None => source.on_job_thread(move |source| source.bird(&bird)).await?,
         Some(_) => None,
     };
     let rows = rows.unwrap_or_else(|| Err("it is being taken in again".into()));
@@ -90,7 +103,7 @@ pub(super) async fn take_in(source: &Arc<Recompute>, flagged: Flagged) -> Result
 async fn read(
     source: &Arc<Recompute>,
     name: &BirdName,
-) -> Result<Option<(Preview, Reading)>, StoreError> {
+) -> Result<Option<(Preview, Readability)>, StoreError> {
     let reads = &source.storage.reads;
     let Some(row) = reads.load(name).await?.filter(|row| row.status != Status::Deleted) else {
         return Ok(None);
@@ -103,53 +116,58 @@ async fn read(
         let entries =
             if source.map().is_some() { reads.map(&row, None).await? } else { Some(Vec::new()) };
         let Some(entries) = entries else { return Ok(None) };
-        return judge(source, Preview::new(row, 0, Some(entries))).await.map(Some);
+        return with_readability(source, Preview::new(row, 0, Some(entries))).await.map(Some);
     };
     let mut rest = log.head.positions();
-    let mut worst = Reading::Readable;
-    while worst < Reading::Newer {
+    let mut worst = Readability::Readable;
+    while worst < Readability::Newer {
         let page = items::first(&source.storage, name, &log, rest.clone(), ITEMS_AT_ONCE).await?;
         let Some((last, _)) = page.last() else { break };
         rest.start = position_of(last) + 1;
-        worst = worst.max(judge(source, Preview::new(row.clone(), 0, Some(page))).await?.1);
+        worst =
+            worst.max(with_readability(source, Preview::new(row.clone(), 0, Some(page))).await?.1);
     }
     Ok(Some((Preview::new(row, 0, None), worst)))
 }
 
-async fn judge(source: &Arc<Recompute>, bird: Preview) -> Result<(Preview, Reading), StoreError> {
-    let judge = move |source: &Recompute| {
-        let reading = caught(|| reading_of(source, &bird)).unwrap_or(Reading::Unreadable);
-        (bird, reading)
+async fn with_readability(
+    source: &Arc<Recompute>,
+    bird: Preview,
+) -> Result<(Preview, Readability), StoreError> {
+    let classify = move |source: &Recompute| {
+        let readability =
+            caught(|| readability_of(source, &bird)).unwrap_or(Readability::Unreadable);
+        (bird, readability)
     };
-    source.apart(judge).await
+    source.on_job_thread(classify).await
 }
 
-fn reading_of(source: &Recompute, Preview { row, entries, .. }: &Preview) -> Reading {
+fn readability_of(source: &Recompute, Preview { row, entries, .. }: &Preview) -> Readability {
     let decode = source.view.decoders;
-    let judge = |version: u32, is_readable: bool| {
+    let classify = |version: u32, is_readable: bool| {
         if is_readable {
-            Reading::Readable
+            Readability::Readable
         } else if version > decode.version {
-            Reading::Newer
+            Readability::Newer
         } else {
-            Reading::Unreadable
+            Readability::Unreadable
         }
     };
     match (Record::decode(&row.record), source.map()) {
-        (Err(_), _) if row.record.first() > Some(&FORMAT) => Reading::Newer,
-        (Err(_), _) => Reading::Unreadable,
-        (Ok(record), None) => record.state.map_or(Reading::Readable, |state| {
-            judge(state.version, (decode.state)(OldState::new(state, source.decoder())).is_ok())
+        (Err(_), _) if row.record.first() > Some(&FORMAT) => Readability::Newer,
+        (Err(_), _) => Readability::Unreadable,
+        (Ok(record), None) => record.state.map_or(Readability::Readable, |state| {
+            classify(state.version, (decode.state)(OldState::new(state, source.decoder())).is_ok())
         }),
         (Ok(_), Some(map)) => {
             let own = entries.iter().flatten().filter(|(key, _)| KeySpace::split(key).0 == *map);
-            let readings = own.map(|(_, value)| {
-                judge(
+            let of_entries = own.map(|(_, value)| {
+                classify(
                     codec::split_version(value).0,
                     (decode.value)(&source.decoder(), value).is_ok(),
                 )
             });
-            readings.max().unwrap_or(Reading::Readable)
+            of_entries.max().unwrap_or(Readability::Readable)
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What operators read of views.
+//! The progress and the problems of views, for health, metrics and the admin API.
 
 #![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
 
@@ -18,10 +18,10 @@ pub(crate) fn troubles(storage: &Storage) -> Vec<(&'static str, Advice)> {
     lock(&storage.views.troubles).iter().map(|((view, _), why)| (*view, why.clone())).collect()
 }
 
-/// This nest's views, each with the birds that it lacked at the last count.
+/// This nest's views, each with the number of birds that were missing at the last count.
 pub(crate) fn missing(plane: &DataPlane, storage: &Storage) -> Vec<(&'static str, Option<u64>)> {
     let views = &storage.views;
-    // For the next call, so that none waits for the store.
+    // Refreshes the counts in the background for the next call, so that no call waits for the store.
     if views.declarations().next().is_some() {
         renew(plane, storage);
     }
@@ -32,14 +32,14 @@ pub(crate) fn missing(plane: &DataPlane, storage: &Storage) -> Vec<(&'static str
         .collect()
 }
 
-/// The progress of all views of the flock. Waits for a count no longer than `patience`.
+/// The progress of all views of the flock. Waits at most `timeout` for a count.
 pub(crate) async fn progress(
     plane: &DataPlane,
     storage: &Storage,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<SortedMap<ViewId, Progress>, String> {
     renew(plane, storage);
-    Ok(storage.views.progress.within(patience).await?.unwrap_or_default())
+    Ok(storage.views.progress.within(timeout).await?.unwrap_or_default())
 }
 
 /// Begins a count for `storage.views.progress`, if one is due.

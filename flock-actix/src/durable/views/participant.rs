@@ -1,8 +1,9 @@
-//! The bird's view rows as a participant of turns. They follow from what the state, the maps and the logs have prepared.
+//! Updates a bird's view rows as part of each turn. They are computed from the changes that the state, the maps and the
+//! logs have prepared.
 //!
-//! An instance never knows its stored rows. It replaces all rows of each source that a turn has written,
-//! and skips that only for a state whose rows it has written itself. A table never skips, because a
-//! backfill may since have added columns that this build lacks.
+//! An instance never reads its stored rows. So it replaces all rows of each state, entry or item that a turn has
+//! written. It skips that only if a state's rows equal those that this instance wrote last. A table never skips,
+//! because a backfill may since have added columns that this build lacks, and these would go stale.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::durable::turns::entries::Visit;
 use crate::durable::turns::maps::Maps;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::turns::state::StatePart;
-use crate::durable::views::kept::{Digest, Input, KeptView, Source, SpeciesViews};
+use crate::durable::views::nest_views::{Digest, Input, MaintainedView, Source, SpeciesViews};
 use crate::error::UNDONE;
 use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
@@ -25,9 +26,9 @@ use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges};
 const MAX_WEIGHT_PER_TURN: usize = 32 << 20;
 
 /// Boxed, so that a bird without views pays for one pointer.
-pub(crate) struct Views(Option<Box<Open>>);
+pub(crate) struct Views(Option<Box<InstanceViews>>);
 
-struct Open {
+struct InstanceViews {
     species: Arc<SpeciesViews>,
     digests: Box<[Digests]>,
     prepared: ViewChanges,
@@ -42,11 +43,11 @@ struct Digests {
     prepared: Option<Digest>,
 }
 
-/// One view's share of a turn.
-struct Run<'a> {
+/// Computes how one turn changes the rows of one view.
+struct ViewUpdate<'a> {
     turn: Turn<'a>,
-    view: &'a KeptView,
-    /// The weight of the rows that the turn has made so far, in all views.
+    view: &'a MaintainedView,
+    /// The size of the rows that the turn has made so far, in all views.
     weight: &'a mut usize,
 }
 
@@ -73,14 +74,15 @@ impl Views {
         let mut weight = 0;
         let mut erased = 0;
         for (view, digests) in open.species.views.iter().zip(&mut open.digests) {
-            let run = Run { turn, view, weight: &mut weight };
+            let update = ViewUpdate { turn, view, weight: &mut weight };
             let rows = match &view.source {
-                Source::State { version } => run.of_state(state, *version, &mut digests.prepared),
-                Source::Entries(space) if space.is_log() => {
-                    run.of_entries(space, |visit| logs.visit_pushed(space, visit).map(|()| false))
+                Source::State { version } => {
+                    update.of_state(state, *version, &mut digests.prepared)
                 }
+                Source::Entries(space) if space.is_log() => update
+                    .of_entries(space, |visit| logs.visit_pushed(space, visit).map(|()| false)),
                 Source::Entries(space) => {
-                    run.of_entries(space, |visit| maps.visit_prepared(space, visit))
+                    update.of_entries(space, |visit| maps.visit_prepared(space, visit))
                 }
             };
             let rows = rows.map_err(|why| {
@@ -99,8 +101,9 @@ impl Views {
     }
 }
 
-fn add_rows(changes: &mut ViewChanges, view: &KeptView, rows: RowChanges) {
-    // This removes the bird's gap, and with it the claim of a fill that has read an earlier state.
+fn add_rows(changes: &mut ViewChanges, view: &MaintainedView, rows: RowChanges) {
+    // This removes the bird's gap in the backfill. A fill that has claimed the gap, and read an earlier state, then
+    // can't overwrite the new rows.
     if let Some(backfill) = view.backfill.filter(|_| rows.is_whole) {
         changes.rows.insert(backfill.id, RowChanges { is_whole: true, ..RowChanges::default() });
     }
@@ -108,7 +111,7 @@ fn add_rows(changes: &mut ViewChanges, view: &KeptView, rows: RowChanges) {
     changes.rows.insert(view.declaration.id, rows);
 }
 
-impl Run<'_> {
+impl ViewUpdate<'_> {
     fn of_state(
         mut self,
         state: &StatePart,
@@ -168,7 +171,7 @@ impl Participant for Views {
     fn load(bird: &mut Committed) -> Self {
         Self(bird.views.take().map(|species| {
             let digests = vec![Digests::default(); species.views.len()].into();
-            Box::new(Open { species, digests, prepared: ViewChanges::default() })
+            Box::new(InstanceViews { species, digests, prepared: ViewChanges::default() })
         }))
     }
 

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::durable::transactions::scope;
 use crate::durable::views::cursor::Cursor;
-use crate::durable::views::definition::{Definition, Home, View};
+use crate::durable::views::definition::{Definition, View, ViewLocation};
 use crate::durable::views::key::{Text, ViewKey};
 use crate::durable::views::long_keys::{kept_if_shortened, shorten};
 use crate::durable::views::row::{FIRST_BYTE, ViewRow};
@@ -24,10 +24,10 @@ use crate::store::{StoreError, StoreErrorKind, StoreFuture};
 
 const MAX_ROWS: usize = 10_000;
 
-/// How often [`Query::filled`] looks. A look counts all gaps, so it pauses longer if there may be many.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-const LOOK_AT_MANY_EVERY: Duration = Duration::from_secs(1);
-const MANY: u64 = 10_000;
+/// How often [`Query::filled`] polls. Each poll counts all gaps, so it pauses longer if there may be many.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+const POLL_BACKLOG_EVERY: Duration = Duration::from_secs(1);
+const LARGE_BACKLOG: u64 = 10_000;
 
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
@@ -134,11 +134,12 @@ pub trait KeyRange<K>: RangeBounds<K> {}
 #[diagnostic::do_not_recommend]
 impl<K, R: RangeBounds<K>> KeyRange<K> for R {}
 
+/// # Querying views
 impl Flock {
     /// Begins a query of a [view](crate::views), which selects all its rows in the order of their keys.
     /// It reads the store, and wakes no bird. This nest needs neither the species nor the view.
     pub fn view<V: View>(&self) -> Query<V> {
-        let nest = self.without_keeper();
+        let nest = self.without_shutdown_guard();
         let positions = beginning_with(vec![FIRST_BYTE]);
         let selection = Selection {
             nest,
@@ -281,11 +282,11 @@ impl<V: View, Keys> Query<V, Keys> {
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
-        let home = self.home()?;
+        let location = self.location()?;
         self.find_version().await?;
         let definition = self.definition()?;
-        self.until_complete(definition.id(home)).await?;
-        match definition.backfill(home).filter(|backfill| backfill.has_optional_columns) {
+        self.until_complete(definition.id(location)).await?;
+        match definition.backfill(location).filter(|backfill| backfill.has_optional_columns) {
             Some(backfill) => self.until_complete(backfill.id).await,
             None => Ok(()),
         }
@@ -294,17 +295,17 @@ impl<V: View, Keys> Query<V, Keys> {
     async fn until_complete(&self, view: ViewId) -> Result<(), ViewError> {
         let nest = &self.selection.nest;
         // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
-        let look = |pause| async move {
+        let poll = |pause| async move {
             let progress =
                 ask(nest, pause, view, |views, flock, view| views.progress(flock, *view));
             progress.await?.map(|progress| progress.missing).ok_or(ViewError::Unknown(V::NAME))
         };
-        let mut last = look(Duration::ZERO).await?;
+        let mut last = poll(Duration::ZERO).await?;
         let mut unchanged = Duration::ZERO;
         let mut waited = Duration::ZERO;
-        while last > 0 && !self.answers_beside_rival(view, waited).await? {
-            let pause = if last < MANY { LOOK_EVERY } else { LOOK_AT_MANY_EVERY };
-            let missing = look(pause).await?;
+        while last > 0 && !self.answers_beside_other_version(view, waited).await? {
+            let pause = if last < LARGE_BACKLOG { POLL_EVERY } else { POLL_BACKLOG_EVERY };
+            let missing = poll(pause).await?;
             unchanged = if missing == last { unchanged + pause } else { Duration::ZERO };
             last = missing;
             waited += pause;
@@ -315,8 +316,9 @@ impl<V: View, Keys> Query<V, Keys> {
         Ok(())
     }
 
-    /// Whether queries work, while a nest has declared another version of `view` within this time.
-    async fn answers_beside_rival(
+    /// Whether queries work although `view` is incomplete, while a nest has declared another version of it within this
+    /// time. The other build's commits keep adding gaps, so waiting for `view` might never end.
+    async fn answers_beside_other_version(
         &self,
         view: ViewId,
         within: Duration,
@@ -325,10 +327,11 @@ impl<V: View, Keys> Query<V, Keys> {
             ask(&self.selection.nest, Duration::ZERO, (), |views, flock, ()| views.list(flock))
                 .await?;
         let name = all.iter().find(|listed| listed.id == view).map(|listed| &listed.name);
-        let has_rival = all
+        let has_other_version = all
             .iter()
             .any(|other| Some(&other.name) == name && other.id != view && other.age < within);
-        Ok(has_rival && self.read(Take::First(1)).await.is_ok_and(|found| found.missing == 0))
+        Ok(has_other_version
+            && self.read(Take::First(1)).await.is_ok_and(|found| found.missing == 0))
     }
 
     fn followed_by(&self, write: impl FnOnce(&mut Vec<u8>)) -> Range<Vec<u8>> {
@@ -337,7 +340,8 @@ impl<V: View, Keys> Query<V, Keys> {
         beginning_with(prefix)
     }
 
-    /// Notes a bound for the next key field, if that reaches into the part which long keys lack.
+    /// Remembers a bound for the next key field if it is longer than the part of a key that is stored exactly. Rows
+    /// with shortened keys can't be compared with such a bound.
     fn compared_with(mut self, bound: &[u8]) -> Self {
         let kept = kept_if_shortened(bound, self.selection.positions.start.len());
         self.selection.incomparable.extend(kept.map(<[u8]>::to_vec));
@@ -348,23 +352,23 @@ impl<V: View, Keys> Query<V, Keys> {
         Query { selection: Selection { positions, ..self.selection }, types: PhantomData }
     }
 
-    fn home(&self) -> Result<Home<'_>, ViewError> {
+    fn location(&self) -> Result<ViewLocation<'_>, ViewError> {
         let storage = self.selection.nest.storage().ok_or(ViewError::NoStore)?;
-        Ok(Home::new(&storage.flock, &*storage.store))
+        Ok(ViewLocation::new(&storage.flock, &*storage.store))
     }
 
     /// The view, with the narrower version that it shares if this nest knows of one.
     fn definition(&self) -> Result<Definition, ViewError> {
         let storage = self.selection.nest.storage().ok_or(ViewError::NoStore)?;
-        Ok(widening::as_queried(&storage.views, V::definition(), self.home()?))
+        Ok(widening::as_queried(&storage.views, V::definition(), self.location()?))
     }
 
-    /// Looks which version of the view the store has for this build. Returns whether there is one.
+    /// Finds the version of the view that the store has for this build. Returns whether there is one.
     async fn find_version(&self) -> Result<bool, ViewError> {
         let nest = &self.selection.nest;
         let listed = ask(nest, Duration::ZERO, (), |views, flock, ()| views.list(flock)).await?;
         let storage = nest.storage().ok_or(ViewError::NoStore)?;
-        Ok(widening::find_for_queries(&storage.views, &V::definition(), self.home()?, &listed))
+        Ok(widening::find_for_queries(&storage.views, &V::definition(), self.location()?, &listed))
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
@@ -388,8 +392,8 @@ impl<V: View, Keys> Query<V, Keys> {
     async fn read_within(&self, positions: Range<Vec<u8>>, take: Take) -> Result<Found, ViewError> {
         let is_partial = self.selection.is_partial;
         let positions = positions.start.into()..positions.end.into();
-        // Without a store, there is no outage that could end.
-        self.home()?;
+        // Returns early if there is no store, because that error must not count as a temporary outage below.
+        self.location()?;
         let found = async {
             match self.read_version(&positions, take).await? {
                 None if self.find_version().await? => self.read_version(&positions, take).await,
@@ -404,7 +408,7 @@ impl<V: View, Keys> Query<V, Keys> {
             }
             Some(found) => Ok(found),
         });
-        // All these errors can end with a deploy or with an outage.
+        // All these errors may be temporary: they can end when a deploy or an outage does.
         found.inspect_err(|error| match error {
             ViewError::Store(cause) => scope::note_outage(cause),
             error => scope::note_outage(error),
@@ -416,10 +420,10 @@ impl<V: View, Keys> Query<V, Keys> {
         positions: &Range<Bytes>,
         take: Take,
     ) -> Result<Option<Found>, ViewError> {
-        let home = self.home()?;
+        let location = self.location()?;
         let definition = self.definition()?;
-        let read = Read { view: definition.id(home), positions: positions.clone(), take };
-        let question = (read, definition.extended(home).unwrap_or_default());
+        let read = Read { view: definition.id(location), positions: positions.clone(), take };
+        let question = (read, definition.extended(location).unwrap_or_default());
         ask(&self.selection.nest, Duration::ZERO, question, |views, flock, (read, extended)| {
             Box::pin(read_best(views, flock, read, extended))
         })

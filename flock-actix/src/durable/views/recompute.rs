@@ -1,4 +1,4 @@
-//! Makes the rows of stored birds, without hatching them.
+//! Computes the rows of stored birds, without hatching them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, State};
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::kept::{Input, Source};
+use crate::durable::views::nest_views::{Input, Source};
 use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
 use crate::store::views::{
@@ -28,7 +28,7 @@ use crate::versions::OldState;
 /// A bird within these bounds is read together with others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
 
-/// One view, with the nest that reads birds for it.
+/// One view, with what is needed to read its birds and to write their rows.
 pub(super) struct Recompute {
     pub(super) view: OwnView,
     pub(super) plane: Arc<DataPlane>,
@@ -37,7 +37,7 @@ pub(super) struct Recompute {
 
 impl Recompute {
     pub(super) fn declaration(&self) -> &Declaration {
-        &self.view.kept.declaration
+        &self.view.maintained.declaration
     }
 
     /// The table that gets the rows, if this is a backfill.
@@ -62,8 +62,8 @@ impl Recompute {
         self.storage.store.preview(&self.storage.flock, names, bounds).await
     }
 
-    /// Runs the user's code on a thread on which it holds up no bird and no link.
-    pub(super) async fn apart<T: Send + 'static>(
+    /// Runs the user's code on a job thread, so that it blocks neither birds nor network links.
+    pub(super) async fn on_job_thread<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, StoreError> {
@@ -103,7 +103,7 @@ impl Recompute {
         })
     }
 
-    /// The keys among which the view's entries or items are. Trash lies outside.
+    /// The range of keys that has the view's entries or items. It excludes trimmed items that await removal.
     pub(super) fn keys(&self, record: &Record) -> Range<Bytes> {
         let keys = match self.map() {
             Some(log) if log.is_log() => {
@@ -116,7 +116,10 @@ impl Recompute {
         keys.unwrap_or_default()
     }
 
-    /// Fills a bird that had no entries. The claim survives a commit that adds the first, whose rows must stay.
+    /// Closes the gap of a bird that had no entries when it was read.
+    ///
+    /// A commit may add the first entry meanwhile, and the claim survives that. So this uses `fill_entries`, which
+    /// keeps the rows of existing entries, while `fill` would remove them.
     pub(super) async fn fill_empty(&self, name: &BirdName, claim: i64) -> Result<bool, StoreError> {
         let part = EntriesFill {
             name: name.clone(),
@@ -144,8 +147,9 @@ impl Recompute {
 }
 
 impl OwnView {
+    /// The map or the log from which the rows are computed. `None` for a view of the state.
     pub(crate) fn map(&self) -> Option<&KeySpace> {
-        match &self.kept.source {
+        match &self.maintained.source {
             Source::Entries(space) => Some(space),
             Source::State { .. } => None,
         }
@@ -159,7 +163,7 @@ impl OwnView {
     ) -> Result<Vec<StoredRow>, String> {
         guarded(|| {
             let state = (self.decoders.state)(OldState::new(state, decoder))?;
-            self.kept.rows(Input::of_state(name, &*state))
+            self.maintained.rows(Input::of_state(name, &*state))
         })
     }
 
@@ -173,7 +177,7 @@ impl OwnView {
         let fields = guarded(|| {
             let state = (self.decoders.state)(OldState::new(state, decoder))?;
             let values = || {
-                let rows = self.kept.rows(Input::of_state(name, &*state));
+                let rows = self.maintained.rows(Input::of_state(name, &*state));
                 rows.map(|rows| rows.into_iter().map(|row| row.value).collect::<Vec<_>>())
             };
             Ok(Supplied::all_of(&values()?, &values()?))
@@ -194,7 +198,7 @@ impl OwnView {
             guarded(|| {
                 let key = (self.decoders.key)(decoder, &key)?;
                 let value = (self.decoders.value)(decoder, value)?;
-                self.kept.rows(Input { name, source, key: &*key, value: &*value })
+                self.maintained.rows(Input { name, source, key: &*key, value: &*value })
             })
         })
     }

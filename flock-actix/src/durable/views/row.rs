@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 use crate::codec::{self, Format};
 use crate::durable::views::field::Json;
 use crate::durable::views::field::warnings::FieldType;
-use crate::durable::views::kept::{Digest, Input};
+use crate::durable::views::nest_views::{Digest, Input};
 use crate::durable::views::spelling::Spelling;
 use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
@@ -22,11 +22,11 @@ const MAX_ROW: usize = 8 << 10;
 const MAX_ROWS_OF_STATE: usize = 1000;
 const MAX_ROWS_OF_ENTRY: usize = 16;
 
-/// Begins each position, so that none is empty, and each prefix has a successor.
+/// The first byte of each position. It ensures that none is empty, and that each prefix has an upper bound.
 pub(super) const FIRST_BYTE: u8 = 1;
 
-/// After the key, a hash of the bird's name and the source tells rows apart. A cursor shows it, so it
-/// isn't the name itself. The row's number follows.
+/// In a position, the key is followed by a hash of the bird's name and the source, which tells equal keys apart. It is
+/// a hash because cursors expose positions, and must not reveal the name. The row's sequence number comes last.
 const HASH_BYTES: usize = 10;
 
 /// What [`StoredRow::position`] promises a store.
@@ -163,7 +163,8 @@ fn json(cells: Vec<Json>, keys: &[Keys]) -> Result<String, String> {
         let written = cell.and_then(|cell| serde_json::to_writer(&mut json, &cell));
         written.map_err(|why| format!("the field {key} doesn't fit its column: {why}"))?;
         if let Some(narrow) = narrow {
-            // A larger number would fail the cast in an older index, and with it the commit.
+            // The narrow key gets `null` for a number beyond `i64`. Such a number would fail the cast in an index of
+            // the narrower version, and with it the commit.
             let _ = write!(json, ",\"{narrow}\":{}", Value::from(integer));
         }
     }

@@ -1,5 +1,7 @@
-//! Compares a few birds with their stored rows. That finds a function whose helpers have changed
-//! without its version, and one that depends on more than its arguments.
+//! Recomputes the rows of a few birds, and compares them with the stored ones.
+//!
+//! That detects a view whose helper functions have changed although its `version` wasn't raised, and one whose function
+//! depends on more than its arguments.
 
 use std::sync::Arc;
 
@@ -19,7 +21,8 @@ use crate::store::views::{Found, Read, Take};
 /// The sample has this many of the first birds, and the birds of as many of the first and last rows.
 const OF_EACH: usize = 16;
 
-/// The error says what to do. `None` if the view has been incomplete meanwhile.
+/// The result of a comparison, whose error says what to do. `None` if the view was incomplete, so that it must be
+/// repeated.
 type Verdict = Option<Result<(), String>>;
 
 pub(super) async fn compare(
@@ -50,8 +53,8 @@ pub(super) async fn compare(
     Ok(Some(Ok(())))
 }
 
-/// Looks at these positions, and at the first of the bird's own. A bird that is large, or changes
-/// meanwhile, doesn't differ.
+/// Compares the rows at these positions, and the first four rows that the bird should have. Returns false for a bird
+/// that is too large to read at once, or that changes meanwhile.
 async fn differs(
     source: &Arc<Recompute>,
     name: &BirdName,
@@ -62,7 +65,7 @@ async fn differs(
     };
     let Some(before) = preview().await? else { return Ok(false) };
     let stamp = before.row.stamp;
-    let Some(Ok(rows)) = source.apart(move |source| source.bird(&before)).await? else {
+    let Some(Ok(rows)) = source.on_job_thread(move |source| source.bird(&before)).await? else {
         return Ok(false);
     };
     let rows: SortedMap<_, _> =
@@ -111,7 +114,8 @@ fn have_other_fields(stored: &[u8], made: &[u8]) -> bool {
     field_digests(stored).keys().ne(field_digests(made).keys())
 }
 
-/// A row's bytes in any order, because that of a `HashSet` or a `HashMap` differs each time.
+/// Sorts a row's bytes for a comparison that ignores their order, because a `HashSet` or a `HashMap` is encoded in
+/// another order each time.
 fn digest(value: &[u8]) -> Vec<u8> {
     let mut bytes = value.to_vec();
     bytes.sort_unstable();

@@ -1,12 +1,13 @@
-//! A row's type as it was hashed into the view's id, and the narrower types that it may have had before.
+//! Recognises a stored version of a view whose row type had narrower numbers.
 //!
-//! A store knows only the hash of an earlier build's row. So Flock tries narrower types until the hash is the
-//! same. That also proves that all else is unchanged, and it works for builds of any version of Flock.
+//! A view's id includes a hash of the source text of its row type, which a [`Spelling`] holds. The store has only the
+//! id of an earlier version, not its types. So Flock substitutes narrower types in the text until the hash matches. A
+//! match also proves that everything else is unchanged, and this works for builds of any version of Flock.
 
 use crate::durable::views::key::shape;
 use crate::store::views::{Column, ColumnType};
 
-/// Enough for any two of 60 columns of 64 bits, and for all of five.
+/// Enough to find any two widened columns among 60 of 64 bits, and any combination among five.
 const MAX_TRIES: usize = 100_000;
 
 /// Each type of integer, whether it is signed, and the bits of its greatest value. Likelier ones come first.
@@ -24,7 +25,7 @@ const INTEGERS: [(&str, bool, u8); 10] = [
     ("isize", true, 63),
 ];
 
-/// What the macro has hashed. Each token of a text is followed by a space.
+/// The source text of a row type, as the macro has hashed it. Each token is followed by a space.
 #[derive(Clone, Copy, Debug)]
 pub struct Spelling {
     /// The row's own attributes for serde.
@@ -60,7 +61,7 @@ struct Variant {
     kind: ColumnType,
 }
 
-/// Tries the rows that differ from a given one in ever more fields.
+/// Tries the row types that differ from a given one in one field, then in two, and so on.
 struct Search<'a> {
     /// The variants of each field. The first is the one that it has now.
     variants: Vec<Vec<Variant>>,

@@ -12,13 +12,14 @@ use crate::runtime::lock;
 /// The nest is idle once its birds have committed nothing for this long.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 
-/// The steps on an idle nest are so many times as large.
+/// On an idle nest, steps are larger by this factor.
 const IDLE_SCALE: usize = 16;
 
-/// Lets all fills of a nest together work for a third of the time. While the nest is idle, they don't rest.
+/// Limits all fills of a nest together to a third of the time, by pausing after each step. While the nest is idle, they
+/// don't pause.
 pub(super) struct Throttle {
     client: Arc<Client>,
-    turn: tokio::sync::Mutex<()>,
+    step_lock: tokio::sync::Mutex<()>,
     /// How many rows the birds have written, and when that number was first seen.
     written: Mutex<(u64, Instant)>,
 }
@@ -26,15 +27,15 @@ pub(super) struct Throttle {
 impl Throttle {
     pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
         let written = Mutex::new((0, Instant::now()));
-        Arc::new(Self { client, turn: Default::default(), written })
+        Arc::new(Self { client, step_lock: Default::default(), written })
     }
 
     pub(super) async fn step<T>(&self, work: impl Future<Output = T>) -> T {
-        let _turn = self.turn.lock().await;
+        let _guard = self.step_lock.lock().await;
         let begun = Instant::now();
         let result = work.await;
-        let rest = if self.is_idle() { Duration::ZERO } else { 2 * begun.elapsed() };
-        sleep(rest.min(Duration::from_secs(2))).await;
+        let pause = if self.is_idle() { Duration::ZERO } else { 2 * begun.elapsed() };
+        sleep(pause.min(Duration::from_secs(2))).await;
         result
     }
 
@@ -59,7 +60,7 @@ mod tests {
     use crate::durable::views::throttle::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_fill_rests_and_takes_small_steps_until_the_birds_have_been_idle_for_a_second() {
+    async fn a_fill_pauses_and_takes_small_steps_until_the_birds_have_been_idle_for_a_second() {
         let client = Storage::in_memory().client.clone();
         let throttle = Throttle::new(client.clone());
         let step = async || {

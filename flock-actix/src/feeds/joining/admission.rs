@@ -1,8 +1,8 @@
-//! Decides whether a follower stays, once its snapshot is there.
+//! Accepts or refuses a follower, once its snapshot is ready.
 //!
-//! A follower gets its place among the events when its handler returns, and its snapshot may come
-//! later. If that can refuse it, the follower is *on trial* meanwhile: it isn't present, and it can't
-//! read an event, because it lacks the answer to its call.
+//! A follower's position among the events is fixed when its handler returns, but its snapshot may come later. If
+//! that snapshot can be an `Err` that refuses the follower, the follower is provisional until then. It isn't in the
+//! presence list, and it can't read an event, because its call hasn't been answered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,15 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::error::CallError;
-use crate::feeds::publisher::held::Hold;
+use crate::feeds::publisher::held::Precondition;
 use crate::feeds::publisher::{Join, Joined, Publisher, Step};
 use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, Granted, Refusal, is_err};
 
-/// How long the feed waits for the snapshot of an old nest's follower. Such a nest learns of a refusal
-/// only if the follower has got no place. After this time, it fails to decode the refusal instead, which
-/// ends the follower, too.
+/// How long the feed waits for the snapshot of a follower on a nest of version 0.1.2 or 0.1.3.
+///
+/// Such a nest can't decode [`Refusal::Refused`], so its follower is refused through
+/// [`Publisher::refuse_old_nest`]. That works only if the follower hasn't been added to the feed yet. If the
+/// snapshot takes longer, the nest gets the refusal and fails to decode it, which also ends the follower.
 const WAIT_FOR_OLD_NEST: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
@@ -29,16 +31,16 @@ pub(super) struct Admission {
     join_id: u64,
     made: Hlc,
     granted: Option<Granted>,
-    is_on_trial: bool,
+    is_provisional: bool,
     /// The name under which a returning follower was present.
     former_name: Option<String>,
-    /// Tells the feed whether the follower of an old nest gets a place.
-    gets_place: Option<oneshot::Sender<bool>>,
+    /// Tells the feed whether to add the follower. Set only if the follower is provisional, and on an old nest.
+    decision: Option<oneshot::Sender<bool>>,
     joined: oneshot::Receiver<Result<Joined, Refusal>>,
 }
 
 impl Admission {
-    /// Asks the feed for a place behind the events that were published until now.
+    /// Asks the feed to add the follower, at the position after all events that were published until now.
     pub(super) fn begin(
         publisher: Arc<Publisher>,
         nest: Option<NestId>,
@@ -46,14 +48,22 @@ impl Admission {
         granted: Option<Granted>,
     ) -> Self {
         let FollowCall { join_id, replaces, presence, inherited, while_ok, extras, .. } = call;
-        let is_on_trial = publisher.checks_followers() || while_ok == Some(true);
+        let is_provisional = publisher.checks_followers() || while_ok == Some(true);
         let former_name = replaces.and(presence.as_ref()).map(|presence| presence.name.clone());
-        let (gets_place, hold) =
-            (is_on_trial && while_ok.is_none()).then(hold_for_snapshot).unzip();
+        let (decision, precondition) =
+            (is_provisional && while_ok.is_none()).then(wait_for_snapshot).unzip();
         let (to, joined) = oneshot::channel();
-        let join =
-            Join { nest, join_id, replaces, presence, is_on_trial, inherited, extras, joined: to };
-        publisher.take(Step::Join(Box::new(join)), || hold);
+        let join = Join {
+            nest,
+            join_id,
+            replaces,
+            presence,
+            is_provisional,
+            inherited,
+            extras,
+            joined: to,
+        };
+        publisher.take(Step::Join(Box::new(join)), || precondition);
         let made = publisher.plane().hlc();
         Self {
             publisher,
@@ -61,9 +71,9 @@ impl Admission {
             join_id,
             made,
             granted,
-            is_on_trial,
+            is_provisional,
             former_name,
-            gets_place,
+            decision,
             joined,
         }
     }
@@ -74,20 +84,20 @@ impl Admission {
         snapshot: Result<Bytes, CallError>,
     ) -> Result<FollowAnswer, CallError> {
         let Self { publisher, nest, join_id, made, granted, .. } = self;
-        let is_refused = self.is_on_trial && snapshot.as_deref().is_ok_and(is_err);
-        let is_old_nest = self.gets_place.is_some();
-        if let Some(gets_place) = self.gets_place {
+        let is_refused = self.is_provisional && snapshot.as_deref().is_ok_and(is_err);
+        let is_old_nest = self.decision.is_some();
+        if let Some(decision) = self.decision {
             // The send fails if the feed has stopped waiting.
-            let _ = gets_place.send(!is_refused);
+            let _ = decision.send(!is_refused);
         }
         let joined = self.joined.await.ok();
         if is_refused && let Some(name) = &self.former_name {
-            publisher.give_up_on(name);
+            publisher.stop_waiting_for(name);
         }
         let subscription = joined.iter().flatten().map(|joined| joined.subscription).next();
         let answer = snapshot.and_then(|snapshot| match (joined, nest) {
             (None, Some(nest)) if is_refused && is_old_nest => {
-                let session = Some(publisher.turn_away(nest, join_id));
+                let session = Some(publisher.refuse_old_nest(nest, join_id));
                 Ok(Ok(Accepted { session, made, snapshot, granted }))
             }
             _ if is_refused => Ok(Err(Refusal::Refused(snapshot))),
@@ -104,9 +114,9 @@ impl Admission {
     }
 }
 
-fn hold_for_snapshot() -> (oneshot::Sender<bool>, Hold) {
-    let (gets_place, told) = oneshot::channel();
-    let told = timeout(WAIT_FOR_OLD_NEST, told);
-    let verdict = Box::pin(async move { Ok(!matches!(told.await, Ok(Ok(false)))) });
-    (gets_place, Hold { turn: None, verdict })
+fn wait_for_snapshot() -> (oneshot::Sender<bool>, Precondition) {
+    let (decision, decided) = oneshot::channel();
+    let decided = timeout(WAIT_FOR_OLD_NEST, decided);
+    let should_apply = Box::pin(async move { Ok(!matches!(decided.await, Ok(Ok(false)))) });
+    (decision, Precondition { turn: None, should_apply })
 }

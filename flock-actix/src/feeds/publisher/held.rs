@@ -8,15 +8,15 @@ use std::sync::atomic::AtomicBool;
 use crate::error::CallError;
 use crate::feeds::publisher::Step;
 
-/// Resolves with whether to take the step, which is `false` if its turn was undone in place. After an
-/// error, the feed takes no further step.
-type Verdict = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
+/// Resolves with whether to apply the step. That is `false` if its turn was undone and the instance keeps running.
+/// After an error, the feed applies no further step.
+type ShouldApply = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
 
 /// What a step waits for.
-pub(crate) struct Hold {
-    /// The flag that the steps of one turn share. `None` unless the bird is durable.
+pub(crate) struct Precondition {
+    /// Identifies the step's turn: all steps of one turn share this `Arc`. `None` unless the bird is durable.
     pub(crate) turn: Option<Arc<AtomicBool>>,
-    pub(crate) verdict: Verdict,
+    pub(crate) should_apply: ShouldApply,
 }
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub(super) struct HeldSteps(VecDeque<Held>);
 struct Held {
     step: Step,
     turn: Option<Arc<AtomicBool>>,
-    verdict: Option<Verdict>,
+    should_apply: Option<ShouldApply>,
 }
 
 impl HeldSteps {
@@ -33,10 +33,11 @@ impl HeldSteps {
         self.0.is_empty()
     }
 
-    /// A recheck takes the place of the events that its turn has published before it. Without turns,
-    /// it takes that of all events that wait.
-    pub(super) fn push(&mut self, step: Step, hold: Option<Hold>) {
-        let (turn, verdict) = hold.map(|hold| (hold.turn, hold.verdict)).unzip();
+    /// Queues a step. A recheck replaces the events that its own turn has published before it, so that no follower
+    /// that is about to be refused gets them. For a bird that isn't durable, it replaces all events that wait.
+    pub(super) fn push(&mut self, step: Step, precondition: Option<Precondition>) {
+        let (turn, should_apply) =
+            precondition.map(|precondition| (precondition.turn, precondition.should_apply)).unzip();
         let turn = turn.flatten();
         if matches!(step, Step::Recheck) {
             let own = turn.as_ref().map(Arc::as_ptr);
@@ -47,15 +48,15 @@ impl HeldSteps {
                 }
             }
         }
-        self.0.push_back(Held { step, turn, verdict });
+        self.0.push_back(Held { step, turn, should_apply });
     }
 
     pub(super) fn has_recheck(&self) -> bool {
         self.0.iter().any(|held| matches!(held.step, Step::Recheck))
     }
 
-    pub(super) fn take_first_verdict(&mut self) -> Option<Verdict> {
-        self.0.front_mut()?.verdict.take()
+    pub(super) fn take_first_condition(&mut self) -> Option<ShouldApply> {
+        self.0.front_mut()?.should_apply.take()
     }
 
     pub(super) fn pop(&mut self) -> Option<Step> {

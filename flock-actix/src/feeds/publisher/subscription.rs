@@ -26,8 +26,8 @@ pub(super) struct Subscription {
 }
 
 pub(super) enum Sink {
-    Here(Arc<Replica>),
-    Elsewhere(Arc<PullServer>),
+    Local(Arc<Replica>),
+    Remote(Arc<PullServer>),
 }
 
 impl Subscription {
@@ -37,14 +37,14 @@ impl Subscription {
     }
 
     pub(super) fn server(&self) -> Option<&PullServer> {
-        if let Sink::Elsewhere(server) = &self.sink { Some(server) } else { None }
+        if let Sink::Remote(server) = &self.sink { Some(server) } else { None }
     }
 
     pub(super) fn nest(&self) -> Option<NestId> {
         self.server().map(|server| server.nest)
     }
 
-    /// How many records it has got. That is the position of the next one in the replica's ring.
+    /// How many records it has been sent. That is the position of the next one in the replica's ring buffer.
     pub(super) const fn records(&self) -> u64 {
         self.records
     }
@@ -73,8 +73,8 @@ impl Subscription {
 
     pub(super) fn send(&self, plane: &Arc<DataPlane>, item: Item) -> bool {
         match &self.sink {
-            Sink::Here(replica) => replica.apply(plane, [item]),
-            Sink::Elsewhere(server) => return server.push(self.id, item),
+            Sink::Local(replica) => replica.apply(plane, [item]),
+            Sink::Remote(server) => return server.push(self.id, item),
         }
         true
     }

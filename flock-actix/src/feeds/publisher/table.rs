@@ -20,8 +20,8 @@ const BATCH_EVERY: Duration = Duration::from_millis(50);
 pub(crate) struct Publishers {
     pub(super) by_name: Mutex<BTreeMap<BirdName, Arc<Publisher>>>,
     pub(super) by_subscription: Mutex<BTreeMap<u64, Arc<Publisher>>>,
-    /// Those with changes of presence to come, by their numbers.
-    pub(super) unsettled: Mutex<BTreeMap<u64, Arc<Publisher>>>,
+    /// The feeds with changes of presence that haven't been sent yet, by the number in their id.
+    pub(super) unflushed: Mutex<BTreeMap<u64, Arc<Publisher>>>,
     next_batch: Mutex<Time>,
 }
 
@@ -64,9 +64,9 @@ impl Publishers {
     }
 
     /// Passes on the signal of a follower on this nest (`None`) or another one.
-    pub(in crate::feeds) fn pass_on(&self, nest: Option<NestId>, signal: Signal) {
+    pub(in crate::feeds) fn forward_signal(&self, nest: Option<NestId>, signal: Signal) {
         if let Some(publisher) = self.of_subscription(signal.from.0) {
-            publisher.pass_on(nest, signal);
+            publisher.forward_signal(nest, signal);
         }
     }
 
@@ -99,8 +99,8 @@ impl Publishers {
         if *next_batch <= now {
             *next_batch = now + BATCH_EVERY;
             drop(next_batch);
-            let unsettled = std::mem::take(&mut *lock(&self.unsettled));
-            unsettled.values().for_each(|publisher| publisher.settle_presence(now));
+            let unflushed = std::mem::take(&mut *lock(&self.unflushed));
+            unflushed.values().for_each(|publisher| publisher.flush_presence(now));
         }
     }
 
@@ -110,6 +110,6 @@ impl Publishers {
         for publisher in named.values().chain(followed.values()) {
             publisher.apply(&mut lock(&publisher.state), Step::Close { is_stopped: false });
         }
-        lock(&self.unsettled).clear();
+        lock(&self.unflushed).clear();
     }
 }

@@ -5,10 +5,10 @@ use std::fmt;
 
 use flock_proto::{Event, NestName, Shown};
 
-use crate::delivery::builds::unread::{Gap, describe_gap, describe_stranded};
+use crate::delivery::builds::unread::{Mismatch, describe_mismatch, describe_stranded};
 use crate::delivery::dropped_fields::describe_drop;
 use crate::durable::flags::operators::Group;
-use crate::durable::strays::{Cause, Strays};
+use crate::durable::unreachable_birds::{Cause, UnreachableBirds};
 use crate::error::amounts::Count;
 use crate::memory::{Shortage, describe_excess};
 use crate::monitor::health::Problem;
@@ -93,8 +93,11 @@ impl Problem {
                 Wording::plain(describe_drop(species, field, last))
             }
             Self::MessageNotRead { species, method, field, error } => {
-                let gap = field.clone().map(Gap::Field).or_else(|| error.clone().map(Gap::Type));
-                Wording::plain(describe_gap(species, method, &gap.unwrap_or(Gap::Method)))
+                let gap = field
+                    .clone()
+                    .map(Mismatch::Field)
+                    .or_else(|| error.clone().map(Mismatch::Type));
+                Wording::plain(describe_mismatch(species, method, &gap.unwrap_or(Mismatch::Method)))
                     .quoting(error)
             }
             Self::LeftToOtherBuild { species, last, error } => {
@@ -218,12 +221,12 @@ impl Problem {
                 Shown(nest.as_str()),
                 Shown(job_type)
             )),
-            Self::UnknownStoredSpecies { species, example } => Wording::plain(Strays {
+            Self::UnknownStoredSpecies { species, example } => Wording::plain(UnreachableBirds {
                 species: species.clone(),
                 example: example.clone(),
                 cause: Cause::UnknownSpecies,
             }),
-            Self::BirdsWithoutId { species, example } => Wording::plain(Strays {
+            Self::BirdsWithoutId { species, example } => Wording::plain(UnreachableBirds {
                 species: species.clone(),
                 example: example.clone(),
                 cause: Cause::NoId,

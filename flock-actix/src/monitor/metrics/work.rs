@@ -38,7 +38,7 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     out.gauges("waiting_jobs", "Jobs in this nest's share that wait for a slot.", ["type"], rows)?;
     let now = storage.clocks.system_time();
     let age = |since: Option<i64>| since.map_or(0.0, |since| span(now - since).as_secs_f64());
-    let inbox = inbox::survey(storage);
+    let inbox = inbox::stats(storage);
     let rows = [(["waiting"], inbox.rows - inbox.failing), (["failing"], inbox.failing)];
     let help = "Rows in the inbox. Only the nest that reads it counts them.";
     out.gauges("inbox_rows", help, ["state"], rows)?;

@@ -1,10 +1,11 @@
-//! Tells whether the old build can hatch a bird once its upgrade is taken back.
+//! Tells whether the old build can hatch a bird once its upgrade is undone.
 //!
-//! No restore changes a bird's arguments or the items of its logs. If the old build can't read those, the
-//! bird would lose its changes for nothing.
+//! No restore changes a bird's arguments or the items of its logs. If the old build can't read those, the bird would
+//! lose its changes for nothing.
 //!
-//! A nest judges this by its own types. If it runs the new build or lacks these types, it leaves each bird
-//! alone in which such a value has a version above 1. `--stranded` puts these birds back all the same.
+//! A nest that runs the old build finds out by decoding these values. One that runs the new build, or lacks the types,
+//! can't. It therefore skips each bird in which such a value has a version above 1. `--stranded` restores the skipped
+//! birds all the same.
 
 use std::sync::Arc;
 
@@ -15,20 +16,25 @@ use crate::codec;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::operators::position_of;
 use crate::repair::restore::request::Refusal;
-use crate::repair::restore::target::Bird;
+use crate::repair::restore::target::BirdInStore;
 use crate::store::Status;
 
 /// The types of the species on this nest. `None` unless the nest runs the old build.
 pub(super) struct OldBuild(pub(super) Option<Arc<Reader>>);
 
 impl OldBuild {
-    /// For a bird that would lose changes. A value that the old build may not read is reason enough.
-    pub(super) fn check(&self, name: &BirdName, bird: &Bird) -> Result<(), Refusal> {
+    /// For a bird that would lose changes. Also refuses it if it is unknown whether the old build reads one of its
+    /// values.
+    pub(super) fn check(&self, name: &BirdName, bird: &BirdInStore) -> Result<(), Refusal> {
         self.check_assuming(None, name, bird)
     }
 
-    /// For a bird with nothing to take back. Refuses only one that surely wouldn't hatch.
-    pub(super) fn check_untouched(&self, name: &BirdName, bird: &Bird) -> Result<(), Refusal> {
+    /// For a bird with nothing to undo. Refuses it only if it certainly wouldn't hatch.
+    pub(super) fn check_untouched(
+        &self,
+        name: &BirdName,
+        bird: &BirdInStore,
+    ) -> Result<(), Refusal> {
         self.check_assuming(Some(true), name, bird)
     }
 
@@ -36,7 +42,7 @@ impl OldBuild {
         &self,
         reads_unknown: Option<bool>,
         name: &BirdName,
-        bird: &Bird,
+        bird: &BirdInStore,
     ) -> Result<(), Refusal> {
         let reader = self.0.as_deref();
         // A stopped bird has no arguments.

@@ -66,7 +66,8 @@ impl OldEntries {
                     Some(Ordering::Equal) if head.reason != Reason::Restore => {
                         _ = wanted.insert(key)
                     }
-                    // The entry was new here, or this version was taken back before. Older values are stale.
+                    // The entry didn't exist before this copy, or this version was undone once before. In both cases,
+                    // the values in older copies are stale.
                     _ => _ = found.without_copy.insert(key),
                 }
             }

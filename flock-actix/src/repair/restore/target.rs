@@ -1,11 +1,11 @@
-//! What a bird is, and what a restore makes of it.
+//! A bird as the store has it now, and as a restore would leave it.
 
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::collections::{SortedSet, btree_map};
 use crate::documents::repairs::Since;
-use crate::durable::calls::operators::{Standing, may_have_received};
+use crate::durable::calls::operators::{KeptCalls, may_have_received};
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::Effects;
@@ -40,7 +40,7 @@ const DAMAGED_AGAIN: &str = "The bird's record becomes the damaged one again.";
 
 /// What the store has under the name.
 #[derive(Default)]
-pub(super) struct Bird {
+pub(super) struct BirdInStore {
     pub(super) row: Option<Row>,
     /// `None` if the bird doesn't exist, or its record is damaged.
     pub(super) record: Option<Record>,
@@ -63,16 +63,16 @@ pub(super) enum Source {
 pub(super) struct Target {
     pub(super) species: String,
     status: Status,
-    /// Has all but the content. `Err` is a damaged record.
+    /// The record, whose state is replaced by that in `content` at the commit. `Err` has the bytes of a damaged record.
     pub(super) record: Result<Record, Bytes>,
     pub(super) content: Content,
     pub(super) effects: Since,
-    /// False only if the bird hasn't changed since the upgrade or the patch that the restore takes back.
+    /// False only if the bird hasn't changed since the upgrade or the patch that the restore undoes.
     pub(super) loses_changes: bool,
     pub(super) notes: Vec<&'static str>,
 }
 
-impl Bird {
+impl BirdInStore {
     pub(super) async fn read(
         storage: &Storage,
         name: &BirdName,
@@ -80,7 +80,7 @@ impl Bird {
     ) -> Result<Self, Refusal> {
         loop {
             let FirstRead { row, entries, .. } =
-                storage.client.patiently(|| storage.reads.bird(name, None)).await?;
+                storage.client.with_retries(|| storage.reads.bird(name, None)).await?;
             let Some(own) = row.as_ref().filter(|row| row.status != Status::Deleted) else {
                 return Ok(Self { row, ..Self::default() });
             };
@@ -163,10 +163,10 @@ impl Source {
         Ok(Self::Export { species, status, record, content, receipts })
     }
 
-    pub(super) const fn standing_calls(&self) -> Standing<'_> {
+    pub(super) const fn calls_to_keep(&self) -> KeptCalls<'_> {
         match self {
-            Self::Copy(head, _) => Standing::Before(head.made_at),
-            Self::Export { receipts, .. } => Standing::Listed(receipts),
+            Self::Copy(head, _) => KeptCalls::Before(head.made_at),
+            Self::Export { receipts, .. } => KeptCalls::Listed(receipts),
         }
     }
 
@@ -174,7 +174,7 @@ impl Source {
         &self,
         storage: &Storage,
         name: &BirdName,
-        now: &Bird,
+        now: &BirdInStore,
     ) -> Result<Target, Refusal> {
         let (species, status, record, content) = match self {
             Self::Copy(head, parts) => return Target::of_copy(head, parts, now),
@@ -223,7 +223,7 @@ fn notes_on_logs(record: &Record) -> Vec<&'static str> {
 }
 
 impl Target {
-    fn of_copy(head: &Head, parts: &[Part], now: &Bird) -> Result<Self, Refusal> {
+    fn of_copy(head: &Head, parts: &[Part], now: &BirdInStore) -> Result<Self, Refusal> {
         let row = now.own_row().ok_or(Refusal::NoSuchCopy)?;
         let why = "the bird's record is damaged, and a copy has only a part of it; restore it from an export";
         let own = now.record.as_ref().ok_or_else(|| Refusal::Impossible(why.into()))?;
@@ -264,7 +264,7 @@ impl Target {
     }
 
     /// Checks that the store and all its nests can keep what the bird gets.
-    pub(super) fn check_format(&self, storage: &Storage, now: &Bird) -> Result<(), Refusal> {
+    pub(super) fn check_format(&self, storage: &Storage, now: &BirdInStore) -> Result<(), Refusal> {
         let format = match &self.record {
             Ok(record) => self.with_content(record.clone()).format(),
             Err(_) => return Ok(()),
@@ -287,9 +287,9 @@ impl Target {
         Record { state, has_map, has_named_maps: self.has_named_maps(), ..record }
     }
 
-    /// The commit that turns `now` into this, together with other `changes`. It leaves a gap in each
-    /// view, which the view's fill closes.
-    pub(crate) fn version(&self, now: &Bird, mut changes: Changes) -> Version {
+    /// The commit that turns `now` into this, together with other `changes`. It doesn't update the bird's rows in
+    /// views. The store marks them as out of date, and each view's fill recomputes them.
+    pub(crate) fn version(&self, now: &BirdInStore, mut changes: Changes) -> Version {
         // Entries may be left from an earlier bird.
         changes.clears_entries = now.content.entries.is_empty();
         for part in self.content.parts_unlike(&now.content) {

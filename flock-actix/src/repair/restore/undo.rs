@@ -1,4 +1,4 @@
-//! Takes back the upgrades of a species' states and entries, a page of birds for each request.
+//! Undoes the upgrades of a species' states and entries, a page of birds for each request.
 //!
 //! A bird with an entry in the new version needs `--changed`. One with an entry that the release has added
 //! also needs `--force`, which removes it. Entries that the release has removed aren't put back;
@@ -27,7 +27,7 @@ use crate::repair::restore::Restore;
 use crate::repair::restore::old_build::OldBuild;
 use crate::repair::restore::old_entries::{MapVersions, OldEntries, upgraded, version_of};
 use crate::repair::restore::request::Refusal;
-use crate::repair::restore::target::{Bird, Source};
+use crate::repair::restore::target::{BirdInStore, Source};
 use crate::runtime::lock;
 use crate::runtime::tasks::{self, BoxFuture};
 use crate::store::Capabilities;
@@ -59,8 +59,8 @@ pub(crate) struct Request {
     pub(crate) stranded: bool,
 }
 
-/// What it costs to put one bird back.
-struct Undone {
+/// What is lost by undoing the upgrade of one bird.
+struct UndoCost {
     loses_changes: bool,
     splits_transaction: bool,
 }
@@ -102,8 +102,10 @@ impl Inspector {
         let reader =
             self.state.readers.iter().find(|reader| reader.is_for(&request.species)).cloned();
         let other_maps = Mutex::default();
-        self.beside(|plane, storage| Undo { plane, storage, request, reader, other_maps }.page())
-            .await
+        self.spawn_on_store(|plane, storage| {
+            Undo { plane, storage, request, reader, other_maps }.page()
+        })
+        .await
     }
 }
 
@@ -122,7 +124,7 @@ impl Undo {
         for (name, outcome) in birds {
             match outcome {
                 Ok(None) => {}
-                Ok(Some(Undone { loses_changes, splits_transaction })) => {
+                Ok(Some(UndoCost { loses_changes, splits_transaction })) => {
                     page.undone += 1;
                     page.splitting.extend(splits_transaction.then(|| name.clone()));
                     page.losing.extend(loses_changes.then_some(name));
@@ -134,13 +136,14 @@ impl Undo {
     }
 
     /// Returns `None` if the bird has none of the versions.
-    fn undo(&self, name: BirdName) -> BoxFuture<'_, Result<Option<Undone>, Refusal>> {
+    fn undo(&self, name: BirdName) -> BoxFuture<'_, Result<Option<UndoCost>, Refusal>> {
         tasks::erased(async move {
             let mut bird = self.read(&name).await?;
             let old_build = (!self.request.stranded).then(|| self.old_build(&name, &bird.content));
             let source = self.source(&name, &mut bird.content).await;
             self.note_other_maps(&bird.content);
-            // The restore checks again, on the row that it overwrites. This also finds the birds that need none.
+            // The restore repeats this check on the row that it overwrites. It is done here, too, to cover the birds
+            // that need no restore.
             if let Some(old_build) = &old_build {
                 match source {
                     Ok(None) => old_build.check_untouched(&name, &bird)?,
@@ -163,11 +166,12 @@ impl Undo {
                 restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?
             };
             let splits_transaction = plan.target.effects == Since::Transaction;
-            Ok(Some(Undone { loses_changes: plan.loses_changes(), splits_transaction }))
+            Ok(Some(UndoCost { loses_changes: plan.loses_changes(), splits_transaction }))
         })
     }
 
-    /// A nest that can read one of the values to take back doesn't run the old build.
+    /// Tells from the bird's values whether this nest runs the old build. It doesn't if it can read one in the new
+    /// version.
     fn old_build(&self, name: &BirdName, bird: &Content) -> OldBuild {
         let Request { version, maps, .. } = &self.request;
         let new_state = bird.state.as_ref().filter(|state| Some(state.version) == *version);
@@ -180,12 +184,12 @@ impl Undo {
     }
 
     /// Reads a bird without pausing it, so the entries may be newer than the state.
-    async fn read(&self, name: &BirdName) -> Result<Bird, Refusal> {
+    async fn read(&self, name: &BirdName) -> Result<BirdInStore, Refusal> {
         let storage = &self.storage;
         let FirstRead { row, entries, .. } =
-            storage.client.patiently(|| storage.reads.bird(name, None)).await?;
+            storage.client.with_retries(|| storage.reads.bird(name, None)).await?;
         let Some(row) = row.filter(|row| !row.record.is_empty()) else {
-            return Ok(Bird::default());
+            return Ok(BirdInStore::default());
         };
         let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
         let items = logs::newest(storage, &row, entries.as_ref()).await?.unwrap_or_default();
@@ -195,7 +199,7 @@ impl Undo {
             None => storage.reads.pages(name).await?,
         };
         let content = Content { state: record.state.clone(), entries: btree_map(entries) };
-        Ok(Bird { row: Some(row), record: Some(record), content, items })
+        Ok(BirdInStore { row: Some(row), record: Some(record), content, items })
     }
 
     fn note_other_maps(&self, bird: &Content) {
@@ -209,8 +213,8 @@ impl Undo {
         }
     }
 
-    /// Returns what to put back, and the digest that the bird must have for that. Gives `bird` the
-    /// entries from before the upgrade of its state.
+    /// Returns what to restore, and the digest that the bird must still have then. As a side effect, it resets the
+    /// entries in `bird` to those from before the upgrade of its state.
     async fn source(
         &self,
         name: &BirdName,
@@ -275,7 +279,8 @@ impl Left {
             Refusal::Changed => ("changed", "it has changed since its upgrade".into()),
             Refusal::Effects(_) => ("effects", refusal.to_string()),
             Refusal::EntriesWithoutCopy(_) => ("new_entries", refusal.to_string()),
-            // Items and arguments have no copies. An older flockctl would take a new cause for a success.
+            // This reuses the cause `no_copy`, because an older flockctl would take an unknown cause for a success. It
+            // fits, since items and arguments have no copies.
             Refusal::Stranded(_) => {
                 ("no_copy", format!("{refusal}; --stranded includes such birds"))
             }

@@ -45,12 +45,12 @@ impl Resolver {
     pub(super) async fn resolve(
         &self,
         address: &str,
-        patience: Duration,
+        time_limit: Duration,
     ) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = address.parse() {
             return Ok(vec![address]);
         }
-        let found = tokio::time::timeout(patience, self.ask(address)?).await;
+        let found = tokio::time::timeout(time_limit, self.ask(address)?).await;
         let late = || io::Error::new(io::ErrorKind::TimedOut, "the name server doesn't answer");
         let found = found.map_err(|_| late())?.map_err(io::Error::other)?;
         let mut found = found.map_err(|(kind, why)| io::Error::new(kind, why))?;

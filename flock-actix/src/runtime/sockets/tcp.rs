@@ -175,12 +175,12 @@ impl Socket {
         not(any(target_os = "linux", target_os = "android")),
         expect(unused_variables, reason = "other systems lack this option")
     )]
-    pub(super) fn expect_acks_within(&self, patience: Duration) {
+    pub(super) fn expect_acks_within(&self, time_limit: Duration) {
         #[cfg(any(target_os = "linux", target_os = "android"))]
         {
             use rustix::net::sockopt::set_tcp_user_timeout;
 
-            let millis = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+            let millis = u32::try_from(time_limit.as_millis()).unwrap_or(u32::MAX);
             if let Ok(Err(e)) = self.with(|stream| set_tcp_user_timeout(stream, millis)) {
                 tracing::debug!("can't set TCP_USER_TIMEOUT: {e}");
             }

@@ -12,13 +12,13 @@
 //!
 //! The test `turmoils_own_streams_would_mislead` in `tests/exploration/simulator` shows these differences.
 //!
-//! - `alone`: a host that needs no turmoil simulation.
+//! - `standalone`: a host that needs no turmoil simulation.
 //! - `conn`: one end of a connection.
 //! - `segment`: the messages between the two ends.
 
-mod alone;
 mod conn;
 mod segment;
+mod standalone;
 #[cfg(test)]
 mod tests;
 
@@ -37,9 +37,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::runtime::lock;
-use crate::runtime::sockets::turmoil::alone::Alone;
 use crate::runtime::sockets::turmoil::conn::{Conn, ConnPhase};
-use crate::runtime::sockets::turmoil::segment::{Key, MAX_DATAGRAM, Segment, Word};
+use crate::runtime::sockets::turmoil::segment::{Key, MAX_DATAGRAM, Segment, SegmentKind};
+use crate::runtime::sockets::turmoil::standalone::Standalone;
 
 /// Each host binds this one UDP port, which carries the segments for all of its simulated TCP
 /// ports.
@@ -63,12 +63,12 @@ struct Inner {
     /// Notified when there are segments to send.
     wake: Notify,
     /// `None` in a turmoil simulation.
-    alone: Option<Alone>,
+    standalone: Option<Standalone>,
 }
 
 struct State {
     rng: Rng,
-    doors: BTreeMap<u16, Waiting>,
+    accept_queues: BTreeMap<u16, AcceptQueue>,
     /// Port 0 never gets a port twice, because nests go on dialling a peer that has ended.
     next_port: u16,
     conns: BTreeMap<Key, Conn>,
@@ -76,9 +76,9 @@ struct State {
     forgotten: BTreeSet<Key>,
     outbox: VecDeque<(SocketAddr, Segment)>,
     /// A deliberate bug that simulations should find:
-    /// [`expect_acks_within`](Writing::expect_acks_within) is ignored, so dead connections stay
+    /// [`expect_acks_within`](WriteHalf::expect_acks_within) is ignored, so dead connections stay
     /// open for minutes.
-    is_stubborn: bool,
+    ignores_ack_timeout: bool,
     /// Until this time, the actors of the host's nests don't run.
     frozen_until: Instant,
     traffic: Traffic,
@@ -86,7 +86,7 @@ struct State {
 
 /// Connections to a port that haven't been accepted yet.
 #[derive(Default)]
-struct Waiting {
+struct AcceptQueue {
     keys: VecDeque<Key>,
     arrived: Arc<Notify>,
 }
@@ -121,19 +121,19 @@ impl Host {
         Ok(host)
     }
 
-    fn new(seed: u64, alone: Option<Alone>) -> Self {
+    fn new(seed: u64, standalone: Option<Standalone>) -> Self {
         let state = State {
             rng: Rng::new(seed),
-            doors: BTreeMap::new(),
+            accept_queues: BTreeMap::new(),
             next_port: FIRST_FREE_PORT,
             conns: BTreeMap::new(),
             forgotten: BTreeSet::new(),
-            is_stubborn: false,
+            ignores_ack_timeout: false,
             frozen_until: Instant::now(),
             outbox: VecDeque::new(),
             traffic: Traffic { digest: 0xcbf2_9ce4_8422_2325, ..Traffic::default() },
         };
-        Self(Arc::new(Inner { state: Mutex::new(state), wake: Notify::new(), alone }))
+        Self(Arc::new(Inner { state: Mutex::new(state), wake: Notify::new(), standalone }))
     }
 
     /// What this host has sent so far.
@@ -178,7 +178,7 @@ impl Host {
     /// Adds a deliberate bug that simulations should find: this host's new connections take minutes
     /// to detect that they are dead.
     pub fn trust_dead_connections(&self) {
-        lock(&self.0.state).is_stubborn = true;
+        lock(&self.0.state).ignores_ack_timeout = true;
     }
 
     pub(crate) fn draw(&self) -> u64 {
@@ -265,7 +265,7 @@ impl State {
         let conn = self.conns.get_mut(&key)?;
         let mut segments = Vec::new();
         let result = change(conn, Instant::now(), &mut segments);
-        self.traffic.again += std::mem::take(&mut conn.again);
+        self.traffic.again += std::mem::take(&mut conn.retransmissions);
         if !self.forgotten.contains(&key) {
             out.extend(segments.into_iter().map(|segment| (conn.peer, segment)));
         }
@@ -284,18 +284,19 @@ impl State {
             self.change_conn(key, out, |conn, now, out| conn.on_segment(segment, now, out));
             return;
         }
-        match segment.word {
-            Word::Reset => {}
-            Word::Open { port } if self.doors.contains_key(&port) => {
+        match segment.kind {
+            SegmentKind::Reset => {}
+            SegmentKind::Open { port } if self.accept_queues.contains_key(&port) => {
                 let mut segments = Vec::new();
                 self.conns.insert(key, Conn::answer(key, from, &mut segments));
                 out.extend(segments.into_iter().map(|segment| (from, segment)));
-                if let Some(door) = self.doors.get_mut(&port) {
-                    door.keys.push_back(key);
-                    door.arrived.notify_one();
+                if let Some(accept_queue) = self.accept_queues.get_mut(&port) {
+                    accept_queue.keys.push_back(key);
+                    accept_queue.arrived.notify_one();
                 }
             }
-            _ => out.push((from, Segment { to: key.other_end(), acked: 0, word: Word::Reset })),
+            _ => out
+                .push((from, Segment { to: key.other_end(), acked: 0, kind: SegmentKind::Reset })),
         }
     }
 
@@ -361,14 +362,15 @@ impl Listener {
         };
         let mut state = lock(&host.0.state);
         if address.port() == 0 {
-            let free = (state.next_port..u16::MAX).find(|port| !state.doors.contains_key(port));
+            let free =
+                (state.next_port..u16::MAX).find(|port| !state.accept_queues.contains_key(port));
             address.set_port(free.ok_or(io::ErrorKind::AddrInUse)?);
             state.next_port = address.port() + 1;
         }
-        if state.doors.contains_key(&address.port()) {
+        if state.accept_queues.contains_key(&address.port()) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        state.doors.insert(address.port(), Waiting::default());
+        state.accept_queues.insert(address.port(), AcceptQueue::default());
         Ok(Self { host: host.clone(), address })
     }
 
@@ -380,9 +382,9 @@ impl Listener {
         loop {
             let arrived = {
                 let mut state = lock(&self.host.0.state);
-                let door = state.doors.get_mut(&self.address.port());
-                let door = door.ok_or(io::ErrorKind::NotConnected)?;
-                let (key, arrived) = (door.keys.pop_front(), door.arrived.clone());
+                let accept_queue = state.accept_queues.get_mut(&self.address.port());
+                let accept_queue = accept_queue.ok_or(io::ErrorKind::NotConnected)?;
+                let (key, arrived) = (accept_queue.keys.pop_front(), accept_queue.arrived.clone());
                 if let Some(conn) = key.and_then(|key| state.conns.get(&key))
                     && let Some(key) = key
                 {
@@ -399,8 +401,8 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         self.host.change(|state, out| {
-            let door = state.doors.remove(&self.address.port()).unwrap_or_default();
-            for key in door.keys {
+            let accept_queue = state.accept_queues.remove(&self.address.port()).unwrap_or_default();
+            for key in accept_queue.keys {
                 state.change_conn(key, out, |conn, _, out| conn.reset(out));
                 state.conns.remove(&key);
             }
@@ -415,7 +417,7 @@ pub(super) fn resolve(host: &Host, address: &str) -> io::Result<Vec<SocketAddr>>
     let parts = address.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?)));
     let (name, port): (_, u16) = parts.ok_or(io::ErrorKind::InvalidInput)?;
     let ip = match name {
-        _ if !host.is_alone() => ::turmoil::lookup(name),
+        _ if !host.is_standalone() => ::turmoil::lookup(name),
         "localhost" => Ipv4Addr::LOCALHOST.into(),
         _ => return Err(io::ErrorKind::NotFound.into()),
     };
@@ -482,9 +484,9 @@ impl WriteHalf {
         written.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
     }
 
-    pub(super) fn expect_acks_within(&self, patience: Duration) {
-        if !lock(&self.0.host.0.state).is_stubborn {
-            self.0.host.change_conn(self.0.key, |conn, _, _| conn.expect_acks_within(patience));
+    pub(super) fn expect_acks_within(&self, ack_timeout: Duration) {
+        if !lock(&self.0.host.0.state).ignores_ack_timeout {
+            self.0.host.change_conn(self.0.key, |conn, _, _| conn.expect_acks_within(ack_timeout));
         }
     }
 }

@@ -54,9 +54,9 @@ pub(super) fn is_here() -> bool {
     SIMULATION.with_borrow(Option::is_some)
 }
 
-/// Lets the simulation run until it has sent an answer, for at most `patience` of its time.
-pub(super) fn receive<T>(answers: &Receiver<T>, patience: Duration) -> Option<T> {
-    let deadline = Instant::now() + patience;
+/// Lets the simulation run until it has sent an answer, for at most `time_limit` of its time.
+pub(super) fn receive<T>(answers: &Receiver<T>, time_limit: Duration) -> Option<T> {
+    let deadline = Instant::now() + time_limit;
     loop {
         match answers.try_recv() {
             Err(TryRecvError::Empty) if Instant::now() < deadline => {}

@@ -115,7 +115,7 @@ impl BirdThreads {
         let (tell, worker_ended) = watch::channel(false);
         let tell = Arc::new(tell);
         for thread in workers.iter().chain([&data]) {
-            let end = TellsEnd(tell.clone());
+            let end = ExitNotifier(tell.clone());
             thread.spawn(async move {
                 // When the thread exits, this task is dropped. Dropping `end` then sets
                 // `worker_ended`.
@@ -167,9 +167,9 @@ impl BirdThreads {
 }
 
 /// Sends `true` when it is dropped.
-struct TellsEnd(Arc<watch::Sender<bool>>);
+struct ExitNotifier(Arc<watch::Sender<bool>>);
 
-impl Drop for TellsEnd {
+impl Drop for ExitNotifier {
     fn drop(&mut self) {
         self.0.send_replace(true);
     }

@@ -17,12 +17,12 @@ use webpki::EndEntityCert;
 /// because a nest dials an address without knowing which nest is there. Once the peer has sent its
 /// hello, the name in the hello is checked against the certificate.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct AuthorityVerifier {
     pub(super) of_diallers: Arc<dyn ClientCertVerifier>,
     of_dialled: Arc<WebPkiServerVerifier>,
 }
 
-impl Trust {
+impl AuthorityVerifier {
     pub(super) fn new(
         authority: Vec<CertificateDer<'static>>,
         revoked: Vec<CertificateRevocationListDer<'static>>,
@@ -55,7 +55,7 @@ impl Trust {
     }
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for AuthorityVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

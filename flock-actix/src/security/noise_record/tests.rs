@@ -1,6 +1,6 @@
 use std::cell::{Cell, RefCell};
 
-use crate::security::noise::tests::{meet, ring, sessions};
+use crate::security::noise::tests::{handshake, ring, sessions};
 use crate::security::noise_record::*;
 use crate::security::secure_stream::{Opener, Sealer};
 
@@ -46,7 +46,7 @@ fn bytes(n: usize) -> Vec<u8> {
 fn encrypted_bytes_are_unreadable_and_can_be_decrypted_in_any_pieces() {
     for piece in [1, 1000, 70_000, 1 << 20] {
         let (mut one, mut other) = sessions();
-        other.opener.trust();
+        other.opener.allow_full_records();
         let plain = if piece == 1 { bytes(5000) } else { bytes(300_000) };
         let wire = sealed(&mut one.sealer, &plain).concat();
         assert!(!wire.windows(8).any(|some| some == &plain[..8] || some == &plain[3000..3008]));
@@ -68,7 +68,7 @@ fn a_write_becomes_as_few_records_as_possible() {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_ends_it_and_lets_nothing_of_its_record_through() {
+fn a_flipped_bit_is_an_error_and_lets_nothing_of_its_record_through() {
     let plain = bytes(40);
     for bit in HEAD * 8..(HEAD + plain.len() + TAG) * 8 {
         let (mut one, mut other) = sessions();
@@ -84,7 +84,7 @@ fn a_flipped_bit_anywhere_ends_it_and_lets_nothing_of_its_record_through() {
 fn a_changed_length_decrypts_nothing() {
     for bit in 0..HEAD * 8 {
         let (mut one, mut other) = sessions();
-        other.opener.trust();
+        other.opener.allow_full_records();
         let mut wire = sealed(&mut one.sealer, &bytes(40)).concat();
         wire[bit / 8] ^= 1 << (bit % 8);
         wire.extend(sealed(&mut one.sealer, &bytes(40)).concat());
@@ -103,7 +103,7 @@ fn a_truncated_record_decrypts_nothing() {
 }
 
 #[test]
-fn a_record_said_twice_left_out_or_out_of_order_ends_it() {
+fn a_repeated_missing_or_reordered_record_is_an_error() {
     for order in [&[0, 0][..], &[1], &[0, 2], &[1, 0], &[0, 1, 0]] {
         let (mut one, mut other) = sessions();
         let records: Vec<_> =
@@ -136,7 +136,7 @@ fn a_long_record_from_an_unauthenticated_peer_is_refused_by_its_length() {
 
 #[test]
 fn an_empty_record_is_an_error_and_not_the_end() {
-    let (one, other) = meet(&ring(&[1]), &ring(&[1]), "canaries").unwrap();
+    let (one, other) = handshake(&ring(&[1]), &ring(&[1]), "canaries").unwrap();
     let mut wire = Vec::new();
     Records { ciphers: one, sent: 0, received: 0, limit: 0 }.encrypt(&[], &mut wire).unwrap();
     assert!(opened(&mut session(other).opener, &wire, 1000).1.is_err());

@@ -6,19 +6,21 @@ use std::task::Poll;
 
 use bytes::Bytes;
 
-use crate::store::conformance::trial::{AWKWARD, Trial, Verdict, row, same, same_list};
+use crate::store::conformance::fixture::{
+    AWKWARD_NAMES, CheckResult, Fixture, row, same, same_list,
+};
 use crate::store::{Row, Status, Write};
 
-pub(super) async fn nests_can_open_the_store_together(trial: Trial) -> Verdict {
-    trial.race(|_, nest| async move { Ok(nest.writer().open().await?) }).await?;
-    trial.insert(&[row("a", 1)]).await?;
-    trial.reader().open().await?;
-    trial.expect_stored("the rows after another `open`", &[row("a", 1)]).await
+pub(super) async fn nests_can_open_the_store_together(fixture: Fixture) -> CheckResult {
+    fixture.race(|_, nest| async move { Ok(nest.writer().open().await?) }).await?;
+    fixture.insert(&[row("a", 1)]).await?;
+    fixture.reader().open().await?;
+    fixture.expect_stored("the rows after another `open`", &[row("a", 1)]).await
 }
 
-pub(super) async fn a_row_is_loaded_as_it_was_written(trial: Trial) -> Verdict {
-    same_list("the rows of no names", trial.load(&[]).await?, &[])?;
-    same_list("the rows of an unknown name", trial.load(&[row("a", 0)]).await?, &[])?;
+pub(super) async fn a_row_is_loaded_as_it_was_written(fixture: Fixture) -> CheckResult {
+    same_list("the rows of no names", fixture.load(&[]).await?, &[])?;
+    same_list("the rows of an unknown name", fixture.load(&[row("a", 0)]).await?, &[])?;
     // Each step changes one field, as a store may have a short cut for the fields that stay.
     let steps: [fn(&mut Row); 10] = [
         |_| {},
@@ -39,35 +41,35 @@ pub(super) async fn a_row_is_loaded_as_it_was_written(trial: Trial) -> Verdict {
         row.stamp = stamp;
         same(
             "whether a write on the row's stamp is accepted",
-            trial.write(seen, &row).await?,
+            fixture.write(seen, &row).await?,
             true,
         )?;
-        trial.expect_stored("the row after a write", from_ref(&row)).await?;
+        fixture.expect_stored("the row after a write", from_ref(&row)).await?;
         seen = Some(stamp);
     }
     Ok(())
 }
 
-pub(super) async fn names_are_data(trial: Trial) -> Verdict {
+pub(super) async fn names_are_data(fixture: Fixture) -> CheckResult {
     let long = ["n".repeat(255), "n".repeat(254), "\u{20ac}".repeat(85)];
-    let names = AWKWARD.iter().copied().chain(long.iter().map(String::as_str));
+    let names = AWKWARD_NAMES.iter().copied().chain(long.iter().map(String::as_str));
     let rows: Vec<_> =
         names.zip(1..).map(|(name, n)| Row { species: name.into(), ..row(name, n) }).collect();
-    let trial = trial.in_flock(format!("{:'<255}", trial.flock));
-    trial.insert(&rows).await?;
+    let fixture = fixture.in_flock(format!("{:'<255}", fixture.flock));
+    fixture.insert(&rows).await?;
     for row in &rows {
-        trial.expect_stored("the rows of one name", from_ref(row)).await?;
-        let listed = trial.reader().list(&trial.flock, &row.species, None, 10).await?;
+        fixture.expect_stored("the rows of one name", from_ref(row)).await?;
+        let listed = fixture.reader().list(&fixture.flock, &row.species, None, 10).await?;
         let listed = listed.iter().map(|bird| &bird.name).collect();
         same_list("the birds of a species with an unusual name", listed, &[&row.name])?;
     }
     Ok(())
 }
 
-pub(super) async fn a_write_needs_the_stamp_of_the_row(trial: Trial) -> Verdict {
+pub(super) async fn a_write_needs_the_stamp_of_the_row(fixture: Fixture) -> CheckResult {
     let marker = Row { status: Status::Deleted, ..row("marker", 1) };
-    trial.insert(&[row("a", 1), row("zero", 0), marker.clone()]).await?;
-    trial.write(Some(1), &row("a", 2)).await?;
+    fixture.insert(&[row("a", 1), row("zero", 0), marker.clone()]).await?;
+    fixture.write(Some(1), &row("a", 2)).await?;
     for (what, seen, name) in [
         ("a write on an earlier stamp", Some(1), "a"),
         ("a write on an unknown stamp", Some(7), "a"),
@@ -78,68 +80,68 @@ pub(super) async fn a_write_needs_the_stamp_of_the_row(trial: Trial) -> Verdict 
     ] {
         same(
             &format!("whether {what} is accepted"),
-            trial.write(seen, &row(name, 9)).await?,
+            fixture.write(seen, &row(name, 9)).await?,
             false,
         )?;
     }
-    same_list("the row of a refused write", trial.load(&[row("none", 9)]).await?, &[])?;
-    trial
+    same_list("the row of a refused write", fixture.load(&[row("none", 9)]).await?, &[])?;
+    fixture
         .expect_stored("the rows after refused writes", &[row("a", 2), row("zero", 0), marker])
         .await
 }
 
-pub(super) async fn a_write_can_be_repeated(trial: Trial) -> Verdict {
+pub(super) async fn a_write_can_be_repeated(fixture: Fixture) -> CheckResult {
     for (seen, stamp) in [(None, 1), (Some(1), 2)] {
         // A repeat may arrive while the first attempt is still running.
-        let write = |_, nest: Trial| async move { nest.write(seen, &row("a", stamp)).await };
-        let refused = trial.race(write).await?.contains(&false);
+        let write = |_, nest: Fixture| async move { nest.write(seen, &row("a", stamp)).await };
+        let refused = fixture.race(write).await?.contains(&false);
         same("whether one of several equal writes is refused", refused, false)?;
-        same("whether a repeat is accepted", trial.write(seen, &row("a", stamp)).await?, true)?;
+        same("whether a repeat is accepted", fixture.write(seen, &row("a", stamp)).await?, true)?;
     }
-    let late = trial.write(None, &row("a", 1)).await?;
+    let late = fixture.write(None, &row("a", 1)).await?;
     same("whether a repeat is accepted after a later write", late, false)?;
-    trial.expect_stored("the row after repeats", &[row("a", 2)]).await
+    fixture.expect_stored("the row after repeats", &[row("a", 2)]).await
 }
 
-pub(super) async fn each_write_of_a_batch_has_its_own_answer(trial: Trial) -> Verdict {
-    trial.commit(&[]).await?;
-    trial.insert(&[row("a", 1), row("c", 1), row("e", 1)]).await?;
+pub(super) async fn each_write_of_a_batch_has_its_own_answer(fixture: Fixture) -> CheckResult {
+    fixture.commit(&[]).await?;
+    fixture.insert(&[row("a", 1), row("c", 1), row("e", 1)]).await?;
     let writes = [("e", Some(1)), ("b", None), ("d", Some(1)), ("a", None), ("c", Some(5))];
     let writes = writes.map(|(name, seen)| Write::new(seen, row(name, 2)));
-    let answers = trial.commit(&writes).await?;
+    let answers = fixture.commit(&writes).await?;
     same(
         "the answers, in the order of the writes",
         answers,
         vec![true, true, false, false, false],
     )?;
     let rows = [row("a", 1), row("b", 2), row("c", 1), row("e", 2)];
-    trial.expect_stored("the rows after the batch", &rows).await?;
+    fixture.expect_stored("the rows after the batch", &rows).await?;
 
     let writes = ["e", "d", "b", "a"].map(|name| Write::new(Some(2), row(name, 3)));
-    let answers = trial.commit(&writes).await?;
+    let answers = fixture.commit(&writes).await?;
     same("the answers to a batch without first writes", answers, vec![true, false, true, false])
 }
 
-pub(super) async fn large_batches_and_records_are_stored(trial: Trial) -> Verdict {
+pub(super) async fn large_batches_and_records_are_stored(fixture: Fixture) -> CheckResult {
     let filled = |n: i64, size: u32| Row {
         record: (0..size).map(|index| (index.wrapping_mul(index) >> 7) as u8).collect(),
         ..row(&format!("bird-{n}"), n)
     };
     let many: Vec<_> = (0..1024).map(|n| filled(n, 1024)).collect();
     for rows in [many, vec![filled(-1, 8 << 20)]] {
-        trial.insert(&rows).await?;
-        trial.expect_stored("the rows of a large commit", &rows).await?;
+        fixture.insert(&rows).await?;
+        fixture.expect_stored("the rows of a large commit", &rows).await?;
     }
     Ok(())
 }
 
 /// Rivals write the same rows on the same stamps, in batches of different orders.
-pub(super) async fn of_rival_writers_exactly_one_wins(trial: Trial) -> Verdict {
+pub(super) async fn of_rival_writers_exactly_one_wins(fixture: Fixture) -> CheckResult {
     const BIRDS: usize = 16;
     for round in 0..5 {
         let mut rows: Vec<_> = (0..BIRDS).map(|n| row(&format!("{round}-{n:02}"), 0)).collect();
         for step in 0..4 {
-            let results = trial.race(|rival, nest| {
+            let results = fixture.race(|rival, nest| {
                 let stamp = 100 * (step + 1) + rival;
                 let next = |old: &Row| {
                     Write::new((step > 0).then_some(old.stamp), row(old.name.as_str(), stamp))
@@ -160,17 +162,17 @@ pub(super) async fn of_rival_writers_exactly_one_wins(trial: Trial) -> Verdict {
                 let count = winners.iter().filter(|row| row.name == *name).count();
                 same("the number of rivals whose write on one stamp is accepted", count, 1)?;
             }
-            trial.expect_stored("the rows of the winners", &winners).await?;
+            fixture.expect_stored("the rows of the winners", &winners).await?;
             rows = winners;
         }
     }
     Ok(())
 }
 
-pub(super) async fn a_dropped_commit_leaves_the_store_usable(trial: Trial) -> Verdict {
+pub(super) async fn a_dropped_commit_leaves_the_store_usable(fixture: Fixture) -> CheckResult {
     for n in 0..8 {
         let writes = [Write::new(None, row(&format!("bird-{n}"), n))];
-        let mut commit = trial.writer().commit(&trial.flock, &writes);
+        let mut commit = fixture.writer().commit(&fixture.flock, &writes);
         for _ in 0..=n {
             if poll_fn(|cx| Poll::Ready(commit.as_mut().poll(cx).is_ready())).await {
                 break;
@@ -180,10 +182,12 @@ pub(super) async fn a_dropped_commit_leaves_the_store_usable(trial: Trial) -> Ve
         drop(commit);
         same(
             "the answer to the repeat of a dropped commit",
-            trial.commit(&writes).await?,
+            fixture.commit(&writes).await?,
             vec![true],
         )?;
-        trial.expect_stored("the row of a dropped commit", &writes.map(|write| write.row)).await?;
+        fixture
+            .expect_stored("the row of a dropped commit", &writes.map(|write| write.row))
+            .await?;
     }
     Ok(())
 }

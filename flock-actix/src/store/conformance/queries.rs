@@ -4,25 +4,27 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::store::conformance::trial::{
-    AWKWARD, Complaint, SPECIES, Trial, Verdict, row, same, same_list, sorted,
+use crate::store::conformance::fixture::{
+    AWKWARD_NAMES, CheckFailure, CheckResult, Fixture, SPECIES, row, same, same_list, sorted,
 };
 use crate::store::{DueQuery, ListedBird, MARKER_LIFE, NestRow, Row, SLOTS, Status, WakeUp};
 
-/// How long a store's clock gets to show that time passes.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a check waits for something to age or expire by the store's clock.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 
-pub(super) async fn due_birds_are_selected_by_time_species_and_slot(trial: Trial) -> Verdict {
+pub(super) async fn due_birds_are_selected_by_time_species_and_slot(
+    fixture: Fixture,
+) -> CheckResult {
     let mut rows: Vec<_> = (-20..20).map(|at| waking(&format!("bird-{at}"), at)).collect();
     let lark = Row { species: "lark".into(), ..waking("lark", 0) };
     rows.extend([waking("earliest", i64::MIN), waking("latest", i64::MAX), row("never", 1), lark]);
-    trial.insert(&rows).await?;
+    fixture.insert(&rows).await?;
     // A later write moves one wake-up, and cancels another.
     rows[0] = Row { stamp: 2, wake_at: Some(5), ..rows[0].clone() };
     rows[1] = Row { stamp: 2, wake_at: None, ..rows[1].clone() };
     for row in &rows[..2] {
-        trial.write(Some(1), row).await?;
+        fixture.write(Some(1), row).await?;
     }
     let slot = rows[7].slot();
     for slots in [0..SLOTS, 0..slot, slot..SLOTS, slot..slot + 1, slot..slot] {
@@ -31,52 +33,55 @@ pub(super) async fn due_birds_are_selected_by_time_species_and_slot(trial: Trial
             let selected = rows.iter().filter(|row| {
                 row.species == SPECIES && slots.contains(&row.slot()) && row.wake_at <= Some(until)
             });
-            let due = trial.reader().due(&trial.flock, &query).await?;
+            let due = fixture.reader().due(&fixture.flock, &query).await?;
             let expected = [!due.is_empty(), false, false, true];
             let rest = DueQuery { after: due.last().cloned(), ..query.clone() };
             same_list(&format!("the answer to {query:?}"), due, &wake_ups(selected))?;
             let queries =
                 [query, rest, DueQuery { species: "dodo".into(), ..all_due() }, all_due()];
-            let found = trial.reader().any_due(&trial.flock, &queries).await?;
+            let found = fixture.reader().any_due(&fixture.flock, &queries).await?;
             same_list(&format!("the answer of `any_due` to {queries:?}"), found, &expected)?;
         }
     }
     Ok(())
 }
 
-pub(super) async fn due_birds_come_in_pages(trial: Trial) -> Verdict {
-    let rows: Vec<_> = AWKWARD.iter().zip(0..).map(|(name, n)| waking(name, n % 2)).collect();
-    trial.insert(&rows).await?;
+pub(super) async fn due_birds_come_in_pages(fixture: Fixture) -> CheckResult {
+    let rows: Vec<_> = AWKWARD_NAMES.iter().zip(0..).map(|(name, n)| waking(name, n % 2)).collect();
+    fixture.insert(&rows).await?;
     let mut query = DueQuery { limit: 5, ..all_due() };
     for page in wake_ups(rows.iter()).chunks(query.limit).chain([&[][..]]) {
-        let due = trial.reader().due(&trial.flock, &query).await?;
+        let due = fixture.reader().due(&fixture.flock, &query).await?;
         same_list("a page of due birds, by time and then by the name's bytes", due, page)?;
         query.after = page.last().cloned();
     }
     Ok(())
 }
 
-pub(super) async fn birds_are_listed_in_pages(trial: Trial) -> Verdict {
+pub(super) async fn birds_are_listed_in_pages(fixture: Fixture) -> CheckResult {
     let statuses = [Status::Live, Status::Stopped].into_iter().cycle();
-    let rows = AWKWARD.iter().zip(statuses).map(|(name, status)| Row { status, ..row(name, 1) });
+    let rows =
+        AWKWARD_NAMES.iter().zip(statuses).map(|(name, status)| Row { status, ..row(name, 1) });
     let rows = sorted(rows.collect());
-    trial.insert(&rows).await?;
-    trial.insert(&[marker("a marker"), Row { species: "lark".into(), ..row("a lark", 1) }]).await?;
+    fixture.insert(&rows).await?;
+    fixture
+        .insert(&[marker("a marker"), Row { species: "lark".into(), ..row("a lark", 1) }])
+        .await?;
     let birds: Vec<_> =
         rows.into_iter().map(|Row { name, status, .. }| ListedBird { name, status }).collect();
     let mut after = None;
     for page in birds.chunks(5).chain([&[][..]]) {
-        let listed = trial.reader().list(&trial.flock, SPECIES, after, 5).await?;
+        let listed = fixture.reader().list(&fixture.flock, SPECIES, after, 5).await?;
         same_list("a page of birds, by the name's bytes", listed, page)?;
-        let browsed = trial.reader().browse(&trial.flock, SPECIES, after, 5).await?;
+        let browsed = fixture.reader().browse(&fixture.flock, SPECIES, after, 5).await?;
         same_list("the same page from `browse`", browsed, page)?;
         after = page.last().map(|bird| &bird.name);
     }
-    let listed = trial.reader().list(&trial.flock, SPECIES, None, usize::MAX).await?;
+    let listed = fixture.reader().list(&fixture.flock, SPECIES, None, usize::MAX).await?;
     same_list("all birds", listed, &birds)
 }
 
-pub(super) async fn each_stored_species_is_listed_once(trial: Trial) -> Verdict {
+pub(super) async fn each_stored_species_is_listed_once(fixture: Fixture) -> CheckResult {
     let of = |species: &str, row| Row { species: species.into(), ..row };
     let rows = [
         of("it's", row("a", 1)),
@@ -85,9 +90,9 @@ pub(super) async fn each_stored_species_is_listed_once(trial: Trial) -> Verdict 
         of("deleted", marker("d")),
         of("with an outbox", Row { wake_at: Some(1), ..marker("e") }),
     ];
-    trial.insert(&rows).await?;
-    trial.in_flock(format!("{}'", trial.flock)).insert(&[row("a", 1)]).await?;
-    let Some(mut species) = trial.reader().species(&trial.flock).await? else { return Ok(()) };
+    fixture.insert(&rows).await?;
+    fixture.in_flock(format!("{}'", fixture.flock)).insert(&[row("a", 1)]).await?;
+    let Some(mut species) = fixture.reader().species(&fixture.flock).await? else { return Ok(()) };
     species.sort();
     same_list(
         "the stored species",
@@ -96,61 +101,61 @@ pub(super) async fn each_stored_species_is_listed_once(trial: Trial) -> Verdict 
     )
 }
 
-pub(super) async fn nests_are_announced_and_withdrawn(trial: Trial) -> Verdict {
-    let (store, flock) = (trial.writer(), &trial.flock);
+pub(super) async fn nests_are_announced_and_withdrawn(fixture: Fixture) -> CheckResult {
+    let (store, flock) = (fixture.writer(), &fixture.flock);
     let mut rows = [nest(0), NestRow { address: None, ..nest(u64::MAX) }];
     for row in &rows {
         store.announce(flock, row).await?;
     }
-    same_list("the announced nests", nests(&trial).await?, &rows)?;
+    same_list("the announced nests", nests(&fixture).await?, &rows)?;
 
     let begun = Instant::now();
-    while age_of(&trial, 0).await? < 10 * PAUSE {
+    while age_of(&fixture, 0).await? < 10 * PAUSE {
         pause(begun, "the age of a nest's row doesn't grow").await?;
     }
-    let is_too_old = age_of(&trial, 0).await? > begun.elapsed() + PATIENCE;
+    let is_too_old = age_of(&fixture, 0).await? > begun.elapsed() + CLOCK_TIMEOUT;
     same("whether a nest's row is older than it can be", is_too_old, false)?;
     rows[0] = NestRow { id: 0, name: "it's".into(), address: Some("[::1]:2".into()) };
     store.announce(flock, &rows[0]).await?;
-    same_list("the nests after one was announced again", nests(&trial).await?, &rows)?;
-    let is_younger = age_of(&trial, 0).await? < age_of(&trial, u64::MAX).await?;
+    same_list("the nests after one was announced again", nests(&fixture).await?, &rows)?;
+    let is_younger = age_of(&fixture, 0).await? < age_of(&fixture, u64::MAX).await?;
     same("whether announcing a nest again resets its age", is_younger, true)?;
 
     for id in [u64::MAX, 7] {
         store.withdraw(flock, id).await?;
     }
-    same_list("the nests after one was withdrawn", nests(&trial).await?, &rows[..1])
+    same_list("the nests after one was withdrawn", nests(&fixture).await?, &rows[..1])
 }
 
-pub(super) async fn only_old_markers_and_nests_expire(trial: Trial) -> Verdict {
+pub(super) async fn only_old_markers_and_nests_expire(fixture: Fixture) -> CheckResult {
     let markers = [marker("new marker"), Row { stamp: 2, ..marker("deleted") }];
     let kept =
         [row("live", 1), Row { status: Status::Stopped, ..row("stopped", 1) }, row("back", 2)];
-    trial.insert(&[markers[0].clone(), row("deleted", 1), marker("back")]).await?;
-    trial.insert(&kept[..2]).await?;
-    trial.write(Some(1), &markers[1]).await?;
-    trial.write(Some(1), &kept[2]).await?;
-    trial.writer().announce(&trial.flock, &nest(1)).await?;
+    fixture.insert(&[markers[0].clone(), row("deleted", 1), marker("back")]).await?;
+    fixture.insert(&kept[..2]).await?;
+    fixture.write(Some(1), &markers[1]).await?;
+    fixture.write(Some(1), &kept[2]).await?;
+    fixture.writer().announce(&fixture.flock, &nest(1)).await?;
 
     for older_than in [MARKER_LIFE, Duration::MAX] {
-        trial.writer().expire(&trial.flock, older_than).await?;
+        fixture.writer().expire(&fixture.flock, older_than).await?;
     }
-    trial.expect_stored("young markers after `expire`", &markers).await?;
-    same_list("young nests after `expire`", nests(&trial).await?, &[nest(1)])?;
+    fixture.expect_stored("young markers after `expire`", &markers).await?;
+    same_list("young nests after `expire`", nests(&fixture).await?, &[nest(1)])?;
 
-    expire_all(&trial, &markers).await?;
-    trial.expect_stored("rows that aren't markers, after `expire`", &kept).await?;
-    let repeated = trial.write(Some(1), &markers[1]).await?;
+    expire_all(&fixture, &markers).await?;
+    fixture.expect_stored("rows that aren't markers, after `expire`", &kept).await?;
+    let repeated = fixture.write(Some(1), &markers[1]).await?;
     same("whether a write is accepted whose row has expired", repeated, false)
 }
 
-pub(super) async fn flocks_do_not_see_each_other(trial: Trial) -> Verdict {
+pub(super) async fn flocks_do_not_see_each_other(fixture: Fixture) -> CheckResult {
     let rows = [waking("a", 1), marker("b")];
-    trial.insert(&rows).await?;
-    trial.writer().announce(&trial.flock, &nest(1)).await?;
-    let flock = &trial.flock;
+    fixture.insert(&rows).await?;
+    fixture.writer().announce(&fixture.flock, &nest(1)).await?;
+    let flock = &fixture.flock;
     for name in [flock.to_uppercase(), format!("{flock}%"), flock.replace('-', "_")] {
-        let other = trial.in_flock(name);
+        let other = fixture.in_flock(name);
         let (store, flock) = (other.reader(), &other.flock);
         same_list("another flock's rows", other.load(&rows).await?, &[])?;
         same_list("another flock's due birds", store.due(flock, &all_due()).await?, &[])?;
@@ -163,39 +168,40 @@ pub(super) async fn flocks_do_not_see_each_other(trial: Trial) -> Verdict {
         store.announce(flock, &NestRow { address: None, ..nest(1) }).await?;
         expire_all(&other, &[marker("b")]).await?;
     }
-    trial.expect_stored("the rows after other flocks have written", &rows).await?;
-    same_list("the nests after other flocks have written", nests(&trial).await?, &[nest(1)])
+    fixture.expect_stored("the rows after other flocks have written", &rows).await?;
+    same_list("the nests after other flocks have written", nests(&fixture).await?, &[nest(1)])
 }
 
 /// Calls `expire` until these markers and all nests are gone.
-async fn expire_all(trial: &Trial, markers: &[Row]) -> Verdict {
+async fn expire_all(fixture: &Fixture, markers: &[Row]) -> CheckResult {
     let begun = Instant::now();
     loop {
-        trial.writer().expire(&trial.flock, Duration::ZERO).await?;
-        if trial.load(markers).await?.is_empty() && nests(trial).await?.is_empty() {
+        fixture.writer().expire(&fixture.flock, Duration::ZERO).await?;
+        if fixture.load(markers).await?.is_empty() && nests(fixture).await?.is_empty() {
             return Ok(());
         }
         pause(begun, "`expire` doesn't remove old markers or nests").await?;
     }
 }
 
-pub(super) async fn pause(begun: Instant, complaint: &str) -> Verdict {
-    if begun.elapsed() > PATIENCE {
-        return Err(Complaint(complaint.into()));
+pub(super) async fn pause(begun: Instant, failure: &str) -> CheckResult {
+    if begun.elapsed() > CLOCK_TIMEOUT {
+        return Err(CheckFailure(failure.into()));
     }
     sleep(PAUSE).await;
     Ok(())
 }
 
-async fn nests(trial: &Trial) -> Verdict<Vec<NestRow>> {
-    let mut nests = trial.reader().nests(&trial.flock).await?;
+async fn nests(fixture: &Fixture) -> CheckResult<Vec<NestRow>> {
+    let mut nests = fixture.reader().nests(&fixture.flock).await?;
     nests.sort_by_key(|nest| nest.row.id);
     Ok(nests.into_iter().map(|nest| nest.row).collect())
 }
 
-async fn age_of(trial: &Trial, id: u64) -> Verdict<Duration> {
-    let nest = trial.reader().nests(&trial.flock).await?.into_iter().find(|nest| nest.row.id == id);
-    nest.map(|nest| nest.age).ok_or_else(|| Complaint("the row of a nest has vanished".into()))
+async fn age_of(fixture: &Fixture, id: u64) -> CheckResult<Duration> {
+    let nest =
+        fixture.reader().nests(&fixture.flock).await?.into_iter().find(|nest| nest.row.id == id);
+    nest.map(|nest| nest.age).ok_or_else(|| CheckFailure("the row of a nest has vanished".into()))
 }
 
 fn nest(id: u64) -> NestRow {

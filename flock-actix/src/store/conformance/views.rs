@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::store::conformance::fixture::{
+    AWKWARD_NAMES, CheckResult, Fixture, SPECIES, row, same, same_list,
+};
 use crate::store::conformance::groups::group;
-use crate::store::conformance::trial::{AWKWARD, SPECIES, Trial, Verdict, row, same, same_list};
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, Column, ColumnType, Declaration, EntriesFill, EntryFill,
     Filled, Found, Kept, Progress, Read, RowChanges, ScanStep, Sources, StoredRow, Take, ViewId,
@@ -16,30 +18,30 @@ const NEST: i64 = 1;
 /// For each source, the positions of its rows, each as one letter.
 type Letters<'a> = &'a [(&'static str, &'static str)];
 
-/// A view that the trial's writer has declared.
+/// A view that the fixture's writer has declared.
 struct View<'a> {
-    trial: &'a Trial,
+    fixture: &'a Fixture,
     writer: &'a dyn ViewStore,
     reader: &'a dyn ViewStore,
     declaration: Declaration,
     id: ViewId,
 }
 
-pub(super) async fn view_rows_commit_with_their_bird(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
-    trial
+pub(super) async fn view_rows_commit_with_their_bird(fixture: Fixture) -> CheckResult {
+    let Some(view) = View::complete(&fixture, 1).await? else { return Ok(()) };
+    fixture
         .commit(&[
             view.write("b", 1, true, &[("", "ad")]),
             view.write("a", 1, true, &[("1", "b"), ("2", "ce")]),
         ])
         .await?;
     view.expect("new birds", "abcde", 0).await?;
-    trial
+    fixture
         .commit(&[view.write("b", 7, true, &[("", "x")]), view.write("a", 2, false, &[("2", "f")])])
         .await?;
     view.expect("a refused write, and a change of one source", "abdf", 0).await?;
     for what in ["whole changes", "their repeat"] {
-        trial
+        fixture
             .commit(&[
                 view.write("b", 2, true, &[("", "g")]),
                 view.write("a", 3, true, &[("3", "h")]),
@@ -49,14 +51,14 @@ pub(super) async fn view_rows_commit_with_their_bird(trial: Trial) -> Verdict {
     }
     let mut deletion = view.write("a", 4, false, &[("4", "x")]);
     deletion.row.status = Status::Deleted;
-    trial.commit(&[deletion]).await?;
+    fixture.commit(&[deletion]).await?;
     view.expect("a deletion", "g", 0).await
 }
 
-pub(super) async fn view_rows_commit_with_their_group(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
+pub(super) async fn view_rows_commit_with_their_group(fixture: Fixture) -> CheckResult {
+    let Some(view) = View::complete(&fixture, 1).await? else { return Ok(()) };
     let whole = |name, stamp, rows| view.write(name, stamp, true, &[("", rows)]);
-    trial.commit(&group(1, ["a", "b", "c"].map(|name| whole(name, 1, name)))).await?;
+    fixture.commit(&group(1, ["a", "b", "c"].map(|name| whole(name, 1, name)))).await?;
     view.expect("a group of new birds", "abc", 0).await?;
     let mut deletion = plain("b", 2);
     deletion.row.status = Status::Deleted;
@@ -66,15 +68,15 @@ pub(super) async fn view_rows_commit_with_their_group(trial: Trial) -> Verdict {
         let mut batch =
             group(1, [whole("a", 2, "x"), deletion.clone(), plain("c", 2), whole("d", stamp, "d")]);
         batch.push(whole("e", 1, "e"));
-        trial.commit(&batch).await?;
+        fixture.commit(&batch).await?;
         view.expect(what, rows, missing).await?;
     }
     Ok(())
 }
 
-pub(super) async fn view_rows_are_read_by_range(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
-    trial
+pub(super) async fn view_rows_are_read_by_range(fixture: Fixture) -> CheckResult {
+    let Some(view) = View::complete(&fixture, 1).await? else { return Ok(()) };
+    fixture
         .commit(&[
             view.write("a", 1, true, &[("", "e\0cB")]),
             view.write("b", 1, true, &[("", "adb")]),
@@ -98,32 +100,36 @@ pub(super) async fn view_rows_are_read_by_range(trial: Trial) -> Verdict {
     Ok(())
 }
 
-pub(super) async fn a_write_that_does_not_keep_a_view_leaves_a_gap(trial: Trial) -> Verdict {
+pub(super) async fn a_write_that_does_not_keep_a_view_leaves_a_gap(
+    fixture: Fixture,
+) -> CheckResult {
     let (Some(view), Some(other)) =
-        (View::complete(&trial, 1).await?, View::complete(&trial, 2).await?)
+        (View::complete(&fixture, 1).await?, View::complete(&fixture, 2).await?)
     else {
         return Ok(());
     };
     let (mut neutral, mut stranger) = (plain("n", 1), plain("s", 1));
     (neutral.changes.views.kept, stranger.row.species) = (Kept::All, "lark".into());
-    trial
+    fixture
         .commit(&[view.write("a", 1, true, &[("", "a")]), neutral, stranger, plain("refused", 5)])
         .await?;
     view.expect("a write that keeps it", "a", 0).await?;
     other.expect("a write that keeps another version", "", 1).await?;
-    trial.bystander().commit(&trial.flock, &[plain("a", 2), plain("b", 1)]).await?;
-    trial.commit(&[view.write("a", 3, false, &[("1", "b")])]).await?;
+    fixture.without_views().commit(&fixture.flock, &[plain("a", 2), plain("b", 1)]).await?;
+    fixture.commit(&[view.write("a", 3, false, &[("1", "b")])]).await?;
     view.expect("writes without views, and then a change of one source", "ab", 2).await?;
     let mut deletion = plain("a", 4);
     deletion.row.status = Status::Deleted;
-    trial.bystander().commit(&trial.flock, &[deletion]).await?;
-    trial.commit(&[view.write("b", 2, true, &[("", "c")])]).await?;
+    fixture.without_views().commit(&fixture.flock, &[deletion]).await?;
+    fixture.commit(&[view.write("b", 2, true, &[("", "c")])]).await?;
     view.expect("a deletion without views, and a whole change", "c", 0).await
 }
 
-pub(super) async fn a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill(trial: Trial) -> Verdict {
-    trial.insert(&["a", "b", "c", "d"].map(|name| row(name, 1))).await?;
-    let Some(view) = View::new(&trial, 1).await? else { return Ok(()) };
+pub(super) async fn a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill(
+    fixture: Fixture,
+) -> CheckResult {
+    fixture.insert(&["a", "b", "c", "d"].map(|name| row(name, 1))).await?;
+    let Some(view) = View::new(&fixture, 1).await? else { return Ok(()) };
     view.expect("the declaration", "", 4).await?;
     for step in [ScanStep { filler: NEST + 1, ..step("", None, 0) }, step("c", None, 0)] {
         same("a step that is refused", view.fill(&[], Some(step)).await?, Filled::default())?;
@@ -140,18 +146,20 @@ pub(super) async fn a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill(trial: 
         failing: 1,
         first_failure: Some((row("c", 0).name, "it's bad".into())),
     };
-    same("the progress", view.reader.progress(&trial.flock, view.id).await?, Some(progress))?;
+    same("the progress", view.reader.progress(&fixture.flock, view.id).await?, Some(progress))?;
     view.fill(&[bird("b", Basis::Stamp(1), "b"), bird("c", Basis::Stamp(1), "c")], None).await?;
     view.fill(&[bird("a", Basis::Stamp(9), "x")], Some(step("", None, 0))).await?;
     view.expect("the last fills, and one that comes too late", "abcd", 0).await?;
-    trial
+    fixture
         .expect_stored("birds after their fills", &["a", "b", "c", "d"].map(|name| row(name, 1)))
         .await
 }
 
-pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(trial: Trial) -> Verdict {
-    trial.commit(&["a", "b", "c"].map(|name| plain(name, 1))).await?;
-    let Some(view) = View::new(&trial, 1).await? else { return Ok(()) };
+pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(
+    fixture: Fixture,
+) -> CheckResult {
+    fixture.commit(&["a", "b", "c"].map(|name| plain(name, 1))).await?;
+    let Some(view) = View::new(&fixture, 1).await? else { return Ok(()) };
     view.fill(
         &["a", "b", "c", "gone"].map(|name| bird(name, Basis::None, "x")),
         Some(step("", None, 0)),
@@ -161,7 +169,7 @@ pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(trial: Trial
     for (name, is_claimed) in [("a", true), ("b", true), ("c", true), ("gone", false)] {
         same("a claim", view.claim(name).await?, is_claimed)?;
     }
-    trial
+    fixture
         .commit(&[
             view.write("a", 2, false, &[]),
             plain("b", 2),
@@ -175,15 +183,15 @@ pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(trial: Trial
     view.expect("fills under claims", "ac", 1).await
 }
 
-pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
+pub(super) async fn a_map_is_filled_in_parts_while_it_changes(fixture: Fixture) -> CheckResult {
+    let Some(view) = View::complete(&fixture, 1).await? else { return Ok(()) };
     let (mut foreign, mut own) = (plain("a", 2), view.write("a", 3, false, &[("3", "c")]));
     foreign.changes.entries.extend(["2", "3"].map(|key| (key.into(), Some("old".into()))));
     own.changes.entries.insert("3".into(), Some("new".into()));
-    trial.commit(&[view.write("a", 1, true, &[("1", "u"), ("2", "vw"), ("4", "y")])]).await?;
-    trial.commit(&[foreign]).await?;
+    fixture.commit(&[view.write("a", 1, true, &[("1", "u"), ("2", "vw"), ("4", "y")])]).await?;
+    fixture.commit(&[foreign]).await?;
     view.claim("a").await?;
-    trial.commit(&[own]).await?;
+    fixture.commit(&[own]).await?;
     let entries = [("2", "b"), ("3", "x")].map(|(key, positions)| EntryFill {
         key: key.into(),
         value: "old".into(),
@@ -213,7 +221,7 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
     {
         same(
             "whether a part applies",
-            view.writer.fill_entries(&trial.flock, view.id, part).await?,
+            view.writer.fill_entries(&fixture.flock, view.id, part).await?,
             applies,
         )?;
         view.expect("a part of a map", letters, missing).await?;
@@ -221,39 +229,39 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
     Ok(())
 }
 
-pub(super) async fn a_backfill_writes_the_rows_of_another_view(trial: Trial) -> Verdict {
-    let table = View::complete(&trial, 1).await?.filter(|view| view.writer.backfills());
-    let Some((table, backfill)) = table.zip(View::complete(&trial, 2).await?) else {
+pub(super) async fn a_backfill_writes_the_rows_of_another_view(fixture: Fixture) -> CheckResult {
+    let table = View::complete(&fixture, 1).await?.filter(|view| view.writer.backfills());
+    let Some((table, backfill)) = table.zip(View::complete(&fixture, 2).await?) else {
         return Ok(());
     };
-    trial.commit(&["a", "b"].map(|name| table.write(name, 1, true, &[("", name)]))).await?;
+    fixture.commit(&["a", "b"].map(|name| table.write(name, 1, true, &[("", name)]))).await?;
     let birds = [bird("a", Basis::Stamp(1), "c"), bird("b", Basis::Stamp(7), "x")];
     backfill.fill(&birds.map(|fill| BirdFill { rows_in: Some(table.id), ..fill }), None).await?;
     table.expect("a backfill by another view", "bc", 0).await?;
     backfill.expect("a backfill of another view", "", 1).await
 }
 
-pub(super) async fn gaps_come_in_pages(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
-    trial.commit(&AWKWARD.iter().map(|name| plain(name, 1)).collect::<Vec<_>>()).await?;
-    let (mut names, mut after) = (AWKWARD.to_vec(), "");
+pub(super) async fn gaps_come_in_pages(fixture: Fixture) -> CheckResult {
+    let Some(view) = View::complete(&fixture, 1).await? else { return Ok(()) };
+    fixture.commit(&AWKWARD_NAMES.iter().map(|name| plain(name, 1)).collect::<Vec<_>>()).await?;
+    let (mut names, mut after) = (AWKWARD_NAMES.to_vec(), "");
     names.sort_unstable();
     for expected in names.chunks(7) {
-        let gaps = view.reader.gaps(&trial.flock, view.id, after, 7).await?;
+        let gaps = view.reader.gaps(&fixture.flock, view.id, after, 7).await?;
         same_list("a page of gaps", gaps.iter().map(|gap| gap.name.as_str()).collect(), expected)?;
         after = expected[expected.len() - 1];
     }
     Ok(())
 }
 
-pub(super) async fn views_are_listed_shown_and_removed(trial: Trial) -> Verdict {
+pub(super) async fn views_are_listed_shown_and_removed(fixture: Fixture) -> CheckResult {
     let (Some(old), Some(new)) =
-        (View::complete(&trial, 2).await?, View::complete(&trial, 1).await?)
+        (View::complete(&fixture, 2).await?, View::complete(&fixture, 1).await?)
     else {
         return Ok(());
     };
-    let (store, flock) = (old.writer, &trial.flock);
-    trial
+    let (store, flock) = (old.writer, &fixture.flock);
+    fixture
         .commit(&[old.write("a", 1, true, &[("", "a")]), new.write("b", 1, true, &[("", "b")])])
         .await?;
     store.show(flock, &old.declaration).await?;
@@ -268,7 +276,7 @@ pub(super) async fn views_are_listed_shown_and_removed(trial: Trial) -> Verdict 
     same_list("the views", listed.collect(), &[(old.id, false, true), (new.id, true, true)])?;
     same_list("the views of another flock", old.reader.list(&format!("{flock}2")).await?, &[])?;
     while !store.remove(flock, old.id, false).await? {}
-    trial.commit(&[old.write("c", 1, true, &[("", "x")])]).await?;
+    fixture.commit(&[old.write("c", 1, true, &[("", "x")])]).await?;
     same("a view that was removed", old.read("a", "z", Take::Count).await?, None)?;
     new.expect("the removal of another version", "b", 2).await?;
     store.declare(flock, &old.declaration, NEST).await?;
@@ -276,12 +284,12 @@ pub(super) async fn views_are_listed_shown_and_removed(trial: Trial) -> Verdict 
 }
 
 impl<'a> View<'a> {
-    async fn new(trial: &'a Trial, version: u64) -> Verdict<Option<Self>> {
-        let Some((writer, reader)) = trial.writer().views().zip(trial.reader().views()) else {
+    async fn new(fixture: &'a Fixture, version: u64) -> CheckResult<Option<Self>> {
+        let Some((writer, reader)) = fixture.writer().views().zip(fixture.reader().views()) else {
             return Ok(None);
         };
         let id = ViewId(
-            xxhash_rust::xxh3::xxh3_64_with_seed(trial.flock.as_bytes(), version).cast_signed(),
+            xxhash_rust::xxh3::xxh3_64_with_seed(fixture.flock.as_bytes(), version).cast_signed(),
         );
         let columns = &[Column { name: "order", kind: ColumnType::Integer }];
         let declaration = Declaration {
@@ -294,16 +302,16 @@ impl<'a> View<'a> {
             is_of_log: false,
             extends: Vec::new(),
         };
-        match writer.declare(&trial.flock, &declaration, NEST).await {
+        match writer.declare(&fixture.flock, &declaration, NEST).await {
             Err(error) if error.forbids_views => return Ok(None),
             declared => declared?,
         }
-        Ok(Some(Self { trial, writer, reader, declaration, id }))
+        Ok(Some(Self { fixture, writer, reader, declaration, id }))
     }
 
-    /// For a flock without birds.
-    async fn complete(trial: &'a Trial, version: u64) -> Verdict<Option<Self>> {
-        let Some(view) = Self::new(trial, version).await? else { return Ok(None) };
+    /// Declares a view and ends its scan. The flock must have no birds yet.
+    async fn complete(fixture: &'a Fixture, version: u64) -> CheckResult<Option<Self>> {
+        let Some(view) = Self::new(fixture, version).await? else { return Ok(None) };
         view.fill(&[], Some(step("", None, 0))).await?;
         Ok(Some(view))
     }
@@ -315,12 +323,12 @@ impl<'a> View<'a> {
         write
     }
 
-    async fn fill(&self, birds: &[BirdFill], step: Option<ScanStep>) -> Verdict<Filled> {
-        Ok(self.writer.fill(&self.trial.flock, self.id, birds, step.as_ref()).await?)
+    async fn fill(&self, birds: &[BirdFill], step: Option<ScanStep>) -> CheckResult<Filled> {
+        Ok(self.writer.fill(&self.fixture.flock, self.id, birds, step.as_ref()).await?)
     }
 
-    async fn claim(&self, name: &str) -> Verdict<bool> {
-        Ok(self.writer.claim(&self.trial.flock, self.id, &row(name, 0).name, 7).await?)
+    async fn claim(&self, name: &str) -> CheckResult<bool> {
+        Ok(self.writer.claim(&self.fixture.flock, self.id, &row(name, 0).name, 7).await?)
     }
 
     async fn read(
@@ -328,12 +336,12 @@ impl<'a> View<'a> {
         low: &'static str,
         high: &'static str,
         take: Take,
-    ) -> Verdict<Option<Found>> {
+    ) -> CheckResult<Option<Found>> {
         let read = Read { view: self.id, positions: low.into()..high.into(), take };
-        Ok(self.reader.read(&self.trial.flock, &read).await?)
+        Ok(self.reader.read(&self.fixture.flock, &read).await?)
     }
 
-    async fn expect(&self, after: &str, rows: &str, missing: u64) -> Verdict {
+    async fn expect(&self, after: &str, rows: &str, missing: u64) -> CheckResult {
         let found = self
             .read("a", "z", Take::First(99))
             .await?
@@ -346,7 +354,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// A write that keeps no view, and builds on the stamp before its own.
+/// A write that updates no view, and expects the row to have the stamp `stamp - 1`. With the stamp 1, it expects no
+/// row.
 fn plain(name: &str, stamp: i64) -> Write {
     Write::new((stamp > 1).then_some(stamp - 1), row(name, stamp))
 }

@@ -9,7 +9,7 @@ use flock_proto::BirdName;
 use tokio::time::timeout;
 
 use crate::runtime::lock;
-use crate::store::conformance::trial::{SPECIES, row};
+use crate::store::conformance::fixture::{SPECIES, row};
 use crate::store::conformance::{CHECK_LIMIT, Failures};
 use crate::store::inbox::InboxStore;
 use crate::store::memory::MemoryStore;
@@ -37,7 +37,7 @@ pub async fn check_wrapper<S: Store>(
     let due = [DueQuery::new(SPECIES.into(), 0..SLOTS, 0, None, 1)];
     let bounds = Bounds::new(1, 1);
     let mut failures = Vec::new();
-    // A new wrapper for each method, so that no other call can stand in for it.
+    // A new wrapper for each method, so that the call of another method can't make this one pass.
     macro_rules! try_out {
         ($method:ident($($argument:expr),*) $(.$wait:tt)?) => {
             let inner = WatchedStore::default();

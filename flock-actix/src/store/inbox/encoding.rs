@@ -17,7 +17,8 @@ const PREFIX: &str = "\t(not UTF-8) ";
 /// Precedes a byte of a bird's name, in hexadecimal. No name may have it, and it sorts after the rest of ASCII.
 const ESCAPE: char = '\x7f';
 
-/// Converts the column `bird`. The names keep their order, as far as the reader's round needs that.
+/// Converts the column `bird`. The names keep their order well enough for the inbox's reader, which pages through the
+/// birds by name.
 pub(in crate::store) fn bird(bytes: &[u8]) -> String {
     let mut name = String::new();
     for chunk in bytes.utf8_chunks() {

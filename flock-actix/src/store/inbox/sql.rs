@@ -11,7 +11,7 @@ pub(in crate::store) const FORMAT: i32 = 1;
 /// The flock and the format of the inbox that has this view.
 pub(in crate::store) const OWNER: &str = "SELECT flock, format FROM flock_inboxes WHERE name = $1";
 
-/// The first part lets the planner use the partial index.
+/// The condition that a row fails. `IS NOT NULL` is redundant, but lets the planner use the partial index.
 pub(in crate::store) const FAILS: &str = "error IS NOT NULL AND error <> ''";
 
 /// The relations into which users insert. Both prefixes have 12 bytes, on which PostgreSQL's triggers rely.
@@ -61,7 +61,8 @@ pub(in crate::store) fn not_listed(view: &str) -> StoreError {
     ))
 }
 
-/// `bytes` turns a text into its bytes, and `micros` a time into microseconds since 1970. Takes the limit.
+/// The query that counts the rows of each method. Its parameters are the flock and the limit. `bytes` returns the SQL
+/// that converts a text to bytes, and `micros` the SQL that converts a time to microseconds since 1970.
 pub(in crate::store) fn count(bytes: fn(&str) -> String, micros: fn(&str) -> String) -> String {
     format!(
         "SELECT {}, count(*), count(nullif(error, '')), {} FROM flock_inbox WHERE flock = $1

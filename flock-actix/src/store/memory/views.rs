@@ -77,7 +77,8 @@ impl View {
         self.gaps.get(name).is_some_and(|gap| gap.claim == Some(claim))
     }
 
-    /// Without a claim, removes the gap. Returns whether a gap has got the claim.
+    /// Sets the claim of the bird's gap, and returns whether it has a gap. `None` removes the gap instead, and
+    /// returns false.
     fn set_claim(&mut self, name: &BirdName, claim: Option<i64>) -> bool {
         if claim.is_none() {
             self.gaps.remove(name);

@@ -1,4 +1,4 @@
-//! Names what the database keeps from the URL's user: rows and permissions.
+//! Finds the rows that row-level security hides from the URL's user, and the permissions that the user lacks.
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -58,8 +58,8 @@ pub(super) async fn check_row_security(db: &Client) -> Result<(), Failure> {
     Err(StoreError::misconfigured(text).into())
 }
 
-/// If a statement has failed for lack of a permission, returns an error that names all that are
-/// missing. The server's own names one object, and no privilege.
+/// If a statement has failed for lack of a permission, returns an error that names all that are missing. The server's
+/// own error names only one object, and no privilege.
 pub(super) async fn explain(db: &Client, failure: &Failure) -> Option<StoreError> {
     failure.code().filter(|code| **code == SqlState::INSUFFICIENT_PRIVILEGE)?;
     let (missing, user) = ask(db, MISSING_PERMISSIONS).await.ok()??;

@@ -7,8 +7,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::lock;
 
-/// When a connection has last had something to do: a new statement, bytes from the server, or room
-/// for more of its own.
+/// The time of a connection's last activity: it got a new statement, received bytes from the server, or became
+/// writable again.
 #[derive(Clone, Debug)]
 pub(super) struct Activity(Arc<Mutex<Instant>>);
 

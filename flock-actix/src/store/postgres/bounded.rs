@@ -16,7 +16,8 @@ use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 
 const PREVIEW: &str = "SELECT * FROM flock_preview($1, $2, $3, $4)";
 
-/// Has no entries, because a second function would see a later moment.
+/// The fallback for a store without `flock_preview`. It returns no entries, because a second function would read them
+/// in a later snapshot than the rows.
 const PREVIEW_BY_LOAD: &str = "
     SELECT name, species, stamp, status, wake_at, CASE WHEN octet_length(record) <= $4 THEN record END,
         octet_length(record), NULL::bytea[] FROM flock_load($1, $2)
@@ -59,7 +60,7 @@ pub(super) async fn preview(
     birds(db, sql, values).await?.iter().map(read_preview).collect()
 }
 
-pub(super) async fn wake(
+pub(super) async fn preview_with_keys(
     db: &Session,
     flock: &str,
     names: &[BirdName],
@@ -90,7 +91,7 @@ pub(super) async fn wake(
     Ok(PreviewsWithKeys::new(previews, names.into_iter().map(keys_of).collect()))
 }
 
-/// A limit to which SQL can add one.
+/// Caps a limit, so that SQL can add one to it without an overflow.
 fn small(most: usize) -> i64 {
     u32::try_from(most).unwrap_or(u32::MAX).into()
 }

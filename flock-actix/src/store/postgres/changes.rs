@@ -15,17 +15,17 @@ use crate::store::postgres::expression::{Argument, Expression};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::session::{Session, Values};
-use crate::store::postgres::views::arguments::Commit;
+use crate::store::postgres::views::arguments::CommitArguments;
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};
 
-/// What a nest has found in the database.
+/// The optional parts of the schema that a commit can use.
 #[derive(Clone, Copy)]
-pub(super) struct Schema {
+pub(super) struct SchemaFeatures {
     pub(super) functions: Functions,
     pub(super) has_views: bool,
-    /// Whether a commit can check its rows of the inbox.
-    pub(super) can_claim_rows: bool,
+    /// Whether a commit can check that its required rows are still in the inbox.
+    pub(super) can_check_required_rows: bool,
 }
 
 /// Runs the statement that commits. `rows` are the first nine arguments of `flock_write`.
@@ -33,7 +33,7 @@ pub(super) struct Schema {
 /// The accepted positions come as one row, so that they fit into the socket's buffer even if the nest freezes.
 pub(super) async fn send(
     db: &Session,
-    schema: Schema,
+    schema: SchemaFeatures,
     writes: &[&Write],
     rows: &Values<'_>,
 ) -> Result<Vec<Row>, Failure> {
@@ -50,13 +50,14 @@ pub(super) async fn send(
     db.query_often(&accepted.sql, &accepted.arguments).await
 }
 
-/// A *place* is the position of a change's write, counted from 1.
+/// The changes of a batch, with one array for each argument. Each change refers to its write by the write's position
+/// in the batch, counted from 1.
 #[derive(Default)]
 struct Columns<'a> {
-    entry_places: Vec<i64>,
+    entry_positions: Vec<i64>,
     entry_keys: Vec<&'a [u8]>,
     entry_values: Vec<Option<&'a [u8]>>,
-    receipt_places: Vec<i64>,
+    receipt_positions: Vec<i64>,
     receipt_keys: Vec<&'a [u8]>,
     receipt_values: Vec<&'a [u8]>,
     receipt_lives: Vec<f64>,
@@ -69,13 +70,13 @@ struct Columns<'a> {
     /// For each write in a group, its position and the group.
     grouped: (Vec<i64>, Vec<i64>),
     /// Empty if the nest doesn't use the tables for views.
-    views: Commit<'a>,
+    views: CommitArguments<'a>,
 }
 
 #[derive(Default)]
 struct InboxRows<'a> {
     /// The position of each row's write.
-    places: Vec<i64>,
+    positions: Vec<i64>,
     numbers: Vec<i64>,
     keys: Vec<&'a [u8]>,
 }
@@ -91,12 +92,12 @@ struct Ranges<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn of(writes: &[&'a Write], schema: Schema) -> Self {
+    fn of(writes: &[&'a Write], schema: SchemaFeatures) -> Self {
         let mut all = Self::default();
-        for (place, Write { row, changes, group, .. }) in (1..).zip(writes.iter().copied()) {
-            let bird = (place, row.name.as_str());
+        for (position, Write { row, changes, group, .. }) in (1..).zip(writes.iter().copied()) {
+            let bird = (position, row.name.as_str());
             let is_deleted = row.status == Status::Deleted;
-            all.grouped.extend(group.map(|group| (place, group.cast_signed())));
+            all.grouped.extend(group.map(|group| (position, group.cast_signed())));
             all.cleared_ranges.add_all(bird, &changes.cleared_ranges);
             if changes.clears_entries {
                 all.cleared_ranges.add(bird, &[], LOG_KEYS);
@@ -104,31 +105,31 @@ impl<'a> Columns<'a> {
             all.trashed_ranges.add_all(bird, &changes.trashed_ranges);
             all.deleted.extend((is_deleted && schema.has_views).then_some(bird));
             for (key, value) in &changes.entries {
-                all.entry_places.push(place);
+                all.entry_positions.push(position);
                 all.entry_keys.push(key);
                 all.entry_values.push(value.as_deref());
             }
             for (key, receipt) in &changes.receipts {
-                all.receipt_places.push(place);
+                all.receipt_positions.push(position);
                 all.receipt_keys.push(key);
                 all.receipt_values.push(&receipt.value);
                 all.receipt_lives.push(receipt.life.as_secs_f64());
             }
-            all.taken.add_all(place, &changes.taken_rows);
-            if schema.can_claim_rows {
-                all.required.add_all(place, &changes.required_rows);
+            all.taken.add_all(position, &changes.taken_rows);
+            if schema.can_check_required_rows {
+                all.required.add_all(position, &changes.required_rows);
             }
         }
         if schema.has_views {
-            all.views = Commit::of(writes.iter().copied());
+            all.views = CommitArguments::of(writes.iter().copied());
         }
         all
     }
 
-    /// Adds the arguments for the birds' rows. If the inbox lacks a required row, `flock_inbox_claim`
-    /// replaces the stamp that its write has seen (`$4`) by the write's own (`$5`).
+    /// Adds the arguments for the birds' rows. If the inbox lacks a required row, `flock_inbox_claim` replaces the
+    /// stamp that its write has seen (`$4`) by the write's own (`$5`). The write is then accepted only as a repeat.
     fn add_birds<'v>(&'v self, call: &mut Expression<'v>) {
-        if self.required.places.is_empty() {
+        if self.required.positions.is_empty() {
             call.push("$2, $3, $4");
         } else {
             call.push("$2, $3, flock_inbox_claim($4, $5");
@@ -141,12 +142,12 @@ impl<'a> Columns<'a> {
     /// Adds the arguments of `flock_write` for ranges, entries and receipts.
     fn add_changes<'v>(&'v self, call: &mut Expression<'v>) {
         let entries: [Argument<'v>; _] = [
-            (&self.entry_places, Type::INT8_ARRAY),
+            (&self.entry_positions, Type::INT8_ARRAY),
             (&self.entry_keys, Type::BYTEA_ARRAY),
             (&self.entry_values, Type::BYTEA_ARRAY),
         ];
         let receipts: [Argument<'v>; _] = [
-            (&self.receipt_places, Type::INT8_ARRAY),
+            (&self.receipt_positions, Type::INT8_ARRAY),
             (&self.receipt_keys, Type::BYTEA_ARRAY),
             (&self.receipt_values, Type::BYTEA_ARRAY),
             (&self.receipt_lives, Type::FLOAT8_ARRAY),
@@ -158,9 +159,10 @@ impl<'a> Columns<'a> {
 
     /// Wraps the expression for the accepted positions in the call that fails if a group is only partly accepted.
     fn wrap_in_group_check<'v>(&'v self, accepted: &mut Expression<'v>) {
-        let (places, groups) = &self.grouped;
-        if !places.is_empty() {
-            let own: [Argument<'v>; _] = [(places, Type::INT8_ARRAY), (groups, Type::INT8_ARRAY)];
+        let (positions, groups) = &self.grouped;
+        if !positions.is_empty() {
+            let own: [Argument<'v>; _] =
+                [(positions, Type::INT8_ARRAY), (groups, Type::INT8_ARRAY)];
             accepted.push(", cardinality($2)");
             accepted.wrap("flock_check_groups(", own);
         }
@@ -177,16 +179,16 @@ impl<'a> Columns<'a> {
             accepted.add(self.trashed_ranges.values());
             accepted.wrap("flock_add_trash($1, ", last);
         }
-        if !self.taken.places.is_empty() {
+        if !self.taken.positions.is_empty() {
             accepted.wrap("flock_inbox_take($1, ", self.taken.values());
         }
     }
 }
 
 impl<'a> InboxRows<'a> {
-    fn add_all(&mut self, place: i64, rows: &'a [RowId]) {
+    fn add_all(&mut self, position: i64, rows: &'a [RowId]) {
         for row in rows {
-            self.places.push(place);
+            self.positions.push(position);
             self.numbers.push(row.number);
             self.keys.push(&row.key);
         }
@@ -194,7 +196,7 @@ impl<'a> InboxRows<'a> {
 
     fn values(&self) -> [Argument<'_>; 3] {
         [
-            (&self.places, Type::INT8_ARRAY),
+            (&self.positions, Type::INT8_ARRAY),
             (&self.numbers, Type::INT8_ARRAY),
             (&self.keys, Type::BYTEA_ARRAY),
         ]

@@ -14,12 +14,12 @@ use crate::runtime::tasks;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::activity::Activity;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::location::StoreLocation;
 use crate::store::postgres::login::Logins;
-use crate::store::postgres::place::Place;
-use crate::store::postgres::schema::Content;
-use crate::store::postgres::session::{Db, Preparing, Session};
+use crate::store::postgres::schema::SchemaContent;
+use crate::store::postgres::session::{Db, PreparePolicy, Session};
 use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
-use crate::store::postgres::supply::room::Vacancies;
+use crate::store::postgres::supply::limit::FreeConnections;
 use crate::store::postgres::tls::Connector;
 use crate::store::postgres::tls_settings::Mode;
 use crate::store::postgres::{access, schema};
@@ -31,7 +31,7 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 const EMPTIED: &str = "Flock's tables were emptied while this nest ran. Start it again. \
     A test suite must stop its nests before it empties the tables";
 
-/// Decides which servers will do.
+/// What the connections are used for, which decides which servers are acceptable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// The server must accept writes. Only then do its reads see all commits.
@@ -47,10 +47,10 @@ pub(super) struct Dialer {
     /// The index of the server to try first.
     first: AtomicUsize,
     logins: Logins,
-    preparing: Arc<Preparing>,
+    prepare_policy: Arc<PreparePolicy>,
     /// Where the store was opened. All later connections must lead there.
-    pub(super) opened: OnceLock<Place>,
-    /// Each connection has a clone.
+    pub(super) opened: OnceLock<StoreLocation>,
+    /// Counts the open connections: each holds a clone.
     count: Arc<()>,
 }
 
@@ -66,7 +66,7 @@ impl Dialer {
         Ok(Self {
             first: AtomicUsize::new(first % settings.servers.len()),
             logins: Logins::new(&settings, credentials),
-            preparing: Preparing::new(settings.prepare),
+            prepare_policy: PreparePolicy::new(settings.prepare),
             opened: OnceLock::new(),
             count: Arc::default(),
             settings,
@@ -102,7 +102,7 @@ impl Dialer {
             self.first.store((index + 1) % servers.len(), Ordering::Relaxed);
             errors.push(if servers.len() > 1 { error.of(server) } else { error });
         }
-        // A wrong setting matters more than a server that is away, as only a person can mend it.
+        // A wrong setting matters more than an unreachable server, because only a person can fix it.
         let mut kinds = errors.iter().map(StoreError::kind);
         let kind = kinds.find(|kind| *kind != StoreErrorKind::Unavailable);
         let texts: Vec<_> = errors.iter().map(StoreError::to_string).collect();
@@ -152,17 +152,19 @@ impl Dialer {
     /// Checks each new connection, because the address may lead to another server than before.
     async fn check(&self, db: &Client) -> Result<(), Failure> {
         schema::check_server(db, self.purpose == Purpose::Writing).await?;
-        let place = Place::find(db).await?;
+        let location = StoreLocation::find(db).await?;
         if let Some(schema) = &self.settings.schema {
-            place.check_schema(schema)?;
+            location.check_schema(schema)?;
         }
         if let Some(opened) = self.opened.get() {
-            place.check_same(opened)?;
+            location.check_same(opened)?;
         }
-        if place.has_tables {
+        if location.has_tables {
             access::check_row_security(db).await?;
             // A running nest would take each stored bird for a new one.
-            if Content::find(db).await? == Content::Emptied && self.opened.get().is_some() {
+            if SchemaContent::find(db).await? == SchemaContent::Emptied
+                && self.opened.get().is_some()
+            {
                 return Err(StoreError::misconfigured(EMPTIED).into());
             }
         }
@@ -189,9 +191,9 @@ impl Dialer {
                 () = async { _ = dropped.await; sleep(CLOSE_LIMIT).await } => {}
             }
         });
-        let session = Session::new(client, self.preparing.clone()).await?;
+        let session = Session::new(client, self.prepare_policy.clone()).await?;
         Ok(Connection {
-            vacancies: Vacancies::find(&session).await?,
+            free_connections: FreeConnections::find(&session).await?,
             client: Arc::new(session),
             activity,
             _keep_open: keep_open,
@@ -205,8 +207,8 @@ impl Dialer {
 pub(super) struct Connection {
     client: Db,
     pub(super) activity: Activity,
-    /// What the server had left after the login.
-    pub(super) vacancies: Vacancies,
+    /// How many more connections the server would accept, as of this one's login.
+    pub(super) free_connections: FreeConnections,
     _keep_open: oneshot::Sender<()>,
     _count: Arc<()>,
 }

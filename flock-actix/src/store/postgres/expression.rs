@@ -1,4 +1,5 @@
-//! SQL that is put together from the inside out, with its arguments. Each commit builds one, so it uses two buffers.
+//! SQL that is put together from the inside out, with its arguments. Each commit builds one, so all steps append to
+//! the same two buffers instead of allocating.
 
 use std::fmt::Write as _;
 

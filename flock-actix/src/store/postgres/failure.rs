@@ -63,7 +63,7 @@ impl Failure {
         })
     }
 
-    /// No connection was made.
+    /// Converts a failure to connect.
     pub(super) fn in_connect(self) -> StoreError {
         if let Some(error) = self.tls_error() {
             return StoreError::misconfigured(format!(
@@ -99,7 +99,7 @@ impl Failure {
         })
     }
 
-    /// A write was sent.
+    /// Converts the failure of a write that was sent, and so may have been applied.
     pub(super) fn in_write(self) -> StoreError {
         let has_culprits = matches!(&self, Self::Store(error) if error.culprits().is_some());
         if self.is_rolled_back() || has_culprits {
@@ -108,7 +108,7 @@ impl Failure {
         StoreError::new(StoreErrorKind::OutcomeUnknown, self.text())
     }
 
-    /// Nothing was written.
+    /// Converts a failure after which nothing was written.
     pub(super) fn without_effect(self) -> StoreError {
         if let Self::Store(error) = self {
             return error;

@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::migrations::Migration;
-use crate::store::postgres::schema::Applied;
+use crate::store::postgres::schema::AppliedMigrations;
 
 /// The functions that a user can call. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,30 +57,30 @@ const FORBIDDEN: &str = "
 
 /// What a user can do with the migrations that a store has.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reach {
+pub(super) struct UsableFunctions {
     pub(super) functions: Functions,
     /// Each migration that the user can't use, with a right that it lacks.
-    pub(super) lacks: Vec<(Migration, String)>,
+    pub(super) missing_rights: Vec<(Migration, String)>,
 }
 
-impl Reach {
-    pub(super) async fn find(db: &Client, applied: &Applied) -> Result<Self, Failure> {
+impl UsableFunctions {
+    pub(super) async fn find(db: &Client, applied: &AppliedMigrations) -> Result<Self, Failure> {
         let names: Vec<_> = LEVELS.iter().flat_map(|(_, _, names)| *names).collect();
         let forbidden = db.query_typed(FORBIDDEN, &[(&names, Type::TEXT_ARRAY)]).await?;
-        let mut reach = Self::default();
+        let mut usable = Self::default();
         let mut is_unbroken = true;
         for (functions, migration, names) in LEVELS {
             for row in &forbidden {
                 if names.contains(&row.try_get(0)?) {
-                    reach.lacks.push((migration, row.try_get(1)?));
+                    usable.missing_rights.push((migration, row.try_get(1)?));
                 }
             }
-            is_unbroken &= applied.has(migration) && reach.lacks.is_empty();
+            is_unbroken &= applied.has(migration) && usable.missing_rights.is_empty();
             if is_unbroken {
-                reach.functions = functions;
+                usable.functions = functions;
             }
         }
-        Ok(reach)
+        Ok(usable)
     }
 }
 

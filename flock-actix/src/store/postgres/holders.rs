@@ -1,8 +1,8 @@
-//! Names the sessions that hold a lock for which Flock has waited in vain. The server's error names
-//! neither them nor the lock.
+//! Names the sessions that hold a lock for which Flock's wait has timed out. The server's error names neither them
+//! nor the lock.
 //!
-//! Up to three are named. None is if the holder has ended, or if several transactions share the lock on
-//! a row.
+//! Up to three sessions are named. None is named if the holder has ended by then, or if several transactions share
+//! the lock on a row.
 
 use flock_proto::BirdName;
 use tokio_postgres::Client;
@@ -36,9 +36,9 @@ const ON_FLOCKS_KEYS: &str = "locktype = 'advisory' AND 1181508459 IN (classid, 
 const STOPS_WRITES: &str =
     "mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')";
 
-/// What can be in the way of a statement.
+/// What can block a statement.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Obstacle<'a> {
+pub(super) enum Blocker<'a> {
     /// A lock on one of Flock's tables that stops all writes.
     TableLock,
     /// An open transaction that has written or locked any of Flock's rows.
@@ -51,7 +51,7 @@ pub(super) enum Obstacle<'a> {
     Readers(&'a [&'a str]),
 }
 
-impl Obstacle<'_> {
+impl Blocker<'_> {
     /// Selects its rows of `pg_locks`.
     fn condition(self) -> String {
         match self {
@@ -76,7 +76,7 @@ impl Obstacle<'_> {
         }
     }
 
-    /// The holders follow.
+    /// What to do about it. In the error's text, the list of holders follows this.
     pub(super) const fn advice(self) -> &'static str {
         match self {
             Self::TableLock => "One of Flock's tables is locked. Wait for the holder, or end it",
@@ -92,19 +92,19 @@ impl Obstacle<'_> {
     }
 }
 
-/// If the failure is a wait for a lock, adds who holds this obstacle.
-pub(super) async fn explain(db: &Client, failure: Failure, obstacle: Obstacle<'_>) -> Failure {
+/// If the failure is a lock timeout, adds the sessions that hold the locks of `blocker`.
+pub(super) async fn explain(db: &Client, failure: Failure, blocker: Blocker<'_>) -> Failure {
     if failure.is_lock_timeout()
-        && let Some(holders) = find(db, &[obstacle]).await
+        && let Some(holders) = find(db, &[blocker]).await
     {
         return StoreError::unavailable(failure.text()).and(holders).into();
     }
     failure
 }
 
-/// Returns sentences that name up to three holders of the first obstacle that has any.
-pub(super) async fn find(db: &Client, obstacles: &[Obstacle<'_>]) -> Option<String> {
-    for obstacle in obstacles {
+/// Returns sentences that name up to three holders of the first blocker that has any.
+pub(super) async fn find(db: &Client, blockers: &[Blocker<'_>]) -> Option<String> {
+    for blocker in blockers {
         // No statement waits for less than 0.1 s, so a younger transaction can't be the cause.
         let sql = format!(
             "SET LOCAL lock_timeout = 100; SET LOCAL jit = off;
@@ -120,11 +120,11 @@ pub(super) async fn find(db: &Client, obstacles: &[Obstacle<'_>]) -> Option<Stri
                  WHERE EXISTS (SELECT FROM held JOIN locks AS own USING (virtualtransaction)
                      WHERE held.pid IS NULL AND own.transactionid = p.transaction)
              ) AS holders (holder, since) ORDER BY since NULLS FIRST, holder LIMIT 3",
-            condition = obstacle.condition()
+            condition = blocker.condition()
         );
         let holders = texts(db, &sql).await.ok()?;
         if !holders.is_empty() {
-            return Some(format!("{}: {}", obstacle.advice(), holders.join(", and ")));
+            return Some(format!("{}: {}", blocker.advice(), holders.join(", and ")));
         }
     }
     None

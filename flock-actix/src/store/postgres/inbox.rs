@@ -1,7 +1,8 @@
 //! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`, and the triggers in `12-calls.sql`.
 //!
-//! - `calls`: the DDL of a flock's second view, and of the guards of its first.
-//! - `upkeep`: applies that when it can, and warns. `exposure`: finds roles that a lock has missed.
+//! - `calls`: the DDL of a flock's second view, and of the triggers that guard its first view.
+//! - `upkeep`: applies that DDL when it can, and warns while it can't.
+//! - `exposure`: finds roles that are locked out of the table, but can still use it through a view.
 //!
 //! Logical replication copies no sequences. So on a subscriber, a trigger keeps the sequence of
 //! `flock_inbox` ahead of each row that arrives. If another tool has copied the rows, the next insert
@@ -10,8 +11,8 @@
 //!
 //! - Your program keeps the ids of calls. Those of rows that were gone before the copy began can be
 //!   given out again.
-//! - A tool without triggers has left the sequence with an old value, and your inserts are
-//!   `SERIALIZABLE`. These move only a sequence that starts again.
+//! - A tool without triggers has left the sequence with an old value, and your inserts are `SERIALIZABLE`. Such
+//!   inserts move the sequence only if it was restarted.
 
 mod calls;
 mod exposure;
@@ -28,11 +29,11 @@ use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Set
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::failure::Failure;
 pub(super) use crate::store::postgres::inbox::upkeep::Upkeep;
-use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::quoting::literal;
-use crate::store::postgres::schema::{self, OR_BY_HAND, Step};
+use crate::store::postgres::schema::{self, DdlStep, OR_BY_HAND};
 use crate::store::postgres::session::{Db, Values};
 use crate::store::sql::integer;
 use crate::store::views::QUERY_LIMIT;
@@ -58,8 +59,8 @@ const RIGHTS: &str = "The first nest with an inbox method needs CREATE on the sc
     flock_inboxes, SELECT, UPDATE and DELETE on flock_inbox, and EXECUTE on the functions flock_inbox_…";
 
 impl PostgresStore {
-    pub(super) async fn look_at_inbox(&self, db: &Client) -> Result<(), Failure> {
-        self.inbox.look(db, self.has(Migration::Calls)).await
+    pub(super) async fn check_inbox(&self, db: &Client) -> Result<(), Failure> {
+        self.inbox.check(db, self.has(Migration::Calls)).await
     }
 
     /// Returns the default if no nest has created the table.
@@ -85,11 +86,11 @@ impl InboxStore for PostgresStore {
         // As a read, so that a failure is never an unknown outcome: opening can be repeated.
         self.pool.run(Lane::Read, move |db| async move {
             let opened = async {
-                schema::add_part(&db, Part::Inbox).await?;
-                self.migrator.use_part(&db, Part::Inbox).await?;
+                schema::add_part(&db, SchemaPart::Inbox).await?;
+                self.migrator.use_part(&db, SchemaPart::Inbox).await?;
                 create(&db, flock).await?;
                 self.inbox.on_open(flock);
-                self.look_at_inbox(&db).await
+                self.check_inbox(&db).await
             };
             match opened.await {
                 Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
@@ -181,12 +182,13 @@ impl InboxStore for PostgresStore {
 }
 
 /// The DDL for one flock's inbox, which follows the migrations. A nest applies it, or its program prints it.
-pub(super) fn steps(flock: &str) -> Result<Vec<Step>, StoreError> {
+pub(super) fn steps(flock: &str) -> Result<Vec<DdlStep>, StoreError> {
     Ok([first_step(flock)?].into_iter().chain(calls::steps(flock)?).collect())
 }
 
-/// What version 0.1.4 has created, and no nest can do without.
-fn first_step(flock: &str) -> Result<Step, StoreError> {
+/// Creates the view into which users insert. Version 0.1.4 created only this, and no nest can use the inbox without
+/// it.
+fn first_step(flock: &str) -> Result<DdlStep, StoreError> {
     let view = Names::of(flock)?.inbox;
     let name = literal(flock);
     // A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
@@ -198,13 +200,13 @@ CREATE RULE flock_insert AS ON INSERT TO {view} DO INSTEAD
 INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOTHING;"
     );
     let is_done = format!("to_regclass('{view}') IS NOT NULL");
-    Ok(Step { title: format!("the inbox {view}"), sql, is_done })
+    Ok(DdlStep { title: format!("the inbox {view}"), sql, is_done })
 }
 
 /// Leaves the later steps to [`Upkeep`].
 pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
     let view = Names::of(flock)?.inbox;
-    schema::add_part(db, Part::Inbox).await?;
+    schema::add_part(db, SchemaPart::Inbox).await?;
     first_step(flock)?.apply(db).await?;
     let mut owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
     if owners.is_empty() {

@@ -19,8 +19,8 @@ pub(super) async fn locked_birds(
     let names: Vec<_> = writes.iter().map(|write| literal(write.row.name.as_str())).collect();
     let views = if has_views { ", flock_view_rows, flock_view_gaps" } else { "" };
     let in_inbox = with_locked_inbox_rows(writes);
-    // One message, and so without parameters: only then do the settings count without a function, and
-    // without a transaction that a frozen nest could leave open.
+    // This is sent as one message, which can have no parameters. `SET LOCAL` would otherwise need a function or an
+    // explicit transaction, which a frozen nest could leave open.
     let sql = format!(
         "SET LOCAL lock_timeout = 1500; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;
          LOCK flock_birds, flock_entries, flock_receipts{views} IN ROW EXCLUSIVE MODE;

@@ -5,7 +5,7 @@
 //! catalog instead.
 
 macro_rules! migrations {
-    ($($variant:ident: $file:literal, $part:ident, $marks:expr;)*) => {
+    ($($variant:ident: $file:literal, $part:ident, $change_checks:expr;)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(super) enum Migration {
             $($variant,)*
@@ -14,13 +14,13 @@ macro_rules! migrations {
         impl Migration {
             pub(super) const ALL: &[Self] = &[$(Self::$variant),*];
 
-            const fn entry(self) -> Entry {
+            const fn info(self) -> MigrationInfo {
                 match self {
-                    $(Self::$variant => Entry {
+                    $(Self::$variant => MigrationInfo {
                         name: $file,
                         sql: include_str!(concat!("migrations/", $file, ".sql")),
-                        part: Part::$part,
-                        marks: &$marks,
+                        part: SchemaPart::$part,
+                        change_checks: &$change_checks,
                     },)*
                 }
             }
@@ -29,8 +29,8 @@ macro_rules! migrations {
 }
 
 // To add a migration, write `migrations/NN-name.sql` with the next number, and add one line at the end of this list:
-// a name for Rust, the file, its `Part`, and a `Mark` for each change to an object that exists. What the file creates
-// needs no mark.
+// a name for Rust, the file, its `SchemaPart`, and a `ChangeCheck` for each change to an existing object. An object
+// that the file creates needs no check.
 //
 // - The file runs as one transaction, in the store's schema, after the earlier files of its part, and once. Its
 //   `lock_timeout` is 3 s. Lower that before a lock for which commits, inserts or queries would wait.
@@ -40,21 +40,21 @@ macro_rules! migrations {
 // - Older nests go on using the store. So keep each name and signature, and never overload a function.
 // - A nest may have to do without it, for lack of the right or of a lock. Its health then says so. Code that needs
 //   the migration asks `PostgresStore::has(Migration::Name)`.
-// - What belongs to one flock is no migration, but a `Step`: see `inbox::steps` and `database_views::pending`.
+// - What belongs to one flock is no migration, but a `DdlStep`: see `inbox::steps` and `database_views::pending`.
 migrations! {
-    Birds: "01-birds", Core, [Mark::Settings("flock_expire")];
-    Maps: "02-maps", Core, [Mark::Settings("flock_expire_receipts")];
+    Birds: "01-birds", Core, [ChangeCheck::Settings("flock_expire")];
+    Maps: "02-maps", Core, [ChangeCheck::Settings("flock_expire_receipts")];
     NamedMaps: "03-named-maps", Core, [];
-    Batches: "04-batches", Core, [Mark::Settings("flock_try_clear")];
+    Batches: "04-batches", Core, [ChangeCheck::Settings("flock_try_clear")];
     Copies: "05-copies", Core, [];
-    Views: "06-views", Views, [Mark::Settings("flock_view_fill_entries")];
-    Witnesses: "07-witnesses", Views, [Mark::Condition(MISSING_READS_THE_ROWS), Mark::Body("flock_view_notice", "view_id <> 0")];
-    Logs: "08-logs", Core, [Mark::Settings("flock_read_without_trash")];
+    Views: "06-views", Views, [ChangeCheck::Settings("flock_view_fill_entries")];
+    Witnesses: "07-witnesses", Views, [ChangeCheck::Condition(MISSING_READS_THE_ROWS), ChangeCheck::Body("flock_view_notice", "view_id <> 0")];
+    Logs: "08-logs", Core, [ChangeCheck::Settings("flock_read_without_trash")];
     Wakes: "09-wakes", Core, [];
-    Inbox: "10-inbox", Inbox, [Mark::Settings("flock_inbox_take")];
-    TakenRows: "11-taken-rows", Inbox, [Mark::Body("flock_inbox_heads", "due.bird")];
-    Calls: "12-calls", Inbox, [Mark::Condition(REPLICAS_FOLLOW_IDS)];
-    Writes: "13-writes", Core, [Mark::Body("flock_wake", "with_entries")];
+    Inbox: "10-inbox", Inbox, [ChangeCheck::Settings("flock_inbox_take")];
+    TakenRows: "11-taken-rows", Inbox, [ChangeCheck::Body("flock_inbox_heads", "due.bird")];
+    Calls: "12-calls", Inbox, [ChangeCheck::Condition(REPLICAS_FOLLOW_IDS)];
+    Writes: "13-writes", Core, [ChangeCheck::Body("flock_wake", "with_entries")];
     Groups: "14-groups", Core, [];
 }
 
@@ -67,7 +67,7 @@ pub(super) const MISSING_READS_THE_ROWS: &str = "EXISTS (
 
 /// Which nests apply a migration. No part's migrations need those of another, apart from `Birds` and `Maps`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum SchemaPart {
     /// All nests.
     Core,
     /// Those with a view. Without this part, commits run no trigger.
@@ -76,8 +76,9 @@ pub(super) enum Part {
     Inbox,
 }
 
-/// What tells that a migration has changed an object. No later one may remove it.
-enum Mark {
+/// How to tell from the catalog that a migration has changed an existing object. No later migration may make the
+/// check false.
+enum ChangeCheck {
     /// This function has settings.
     Settings(&'static str),
     /// This function's body has this text.
@@ -86,14 +87,14 @@ enum Mark {
     Condition(&'static str),
 }
 
-struct Entry {
+struct MigrationInfo {
     name: &'static str,
     sql: &'static str,
-    part: Part,
-    marks: &'static [Mark],
+    part: SchemaPart,
+    change_checks: &'static [ChangeCheck],
 }
 
-impl Part {
+impl SchemaPart {
     pub(super) fn migrations(self) -> impl Iterator<Item = Migration> {
         Migration::ALL.iter().copied().filter(move |migration| migration.part() == self)
     }
@@ -102,34 +103,36 @@ impl Part {
 impl Migration {
     /// The file's name, without `.sql`.
     pub(super) const fn name(self) -> &'static str {
-        self.entry().name
+        self.info().name
     }
 
     pub(super) const fn sql(self) -> &'static str {
-        self.entry().sql
+        self.info().sql
     }
 
-    pub(super) const fn part(self) -> Part {
-        self.entry().part
+    pub(super) const fn part(self) -> SchemaPart {
+        self.info().part
     }
 
-    /// A condition in SQL for each of its marks.
-    pub(super) fn marks(self) -> impl Iterator<Item = String> {
+    /// A condition in SQL for each of its change checks.
+    pub(super) fn change_checks(self) -> impl Iterator<Item = String> {
         let function = |name: &str, has: &str| {
             format!("EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc('{name}') AND {has})")
         };
-        self.entry().marks.iter().map(move |mark| match *mark {
-            Mark::Settings(name) => function(name, "proconfig IS NOT NULL"),
-            Mark::Body(name, text) => function(name, &format!("strpos(prosrc, '{text}') > 0")),
-            Mark::Condition(sql) => sql.into(),
+        self.info().change_checks.iter().map(move |check| match *check {
+            ChangeCheck::Settings(name) => function(name, "proconfig IS NOT NULL"),
+            ChangeCheck::Body(name, text) => {
+                function(name, &format!("strpos(prosrc, '{text}') > 0"))
+            }
+            ChangeCheck::Condition(sql) => sql.into(),
         })
     }
 
-    /// Makes up for the work of its triggers, in a store that nests have used without them.
-    pub(super) const fn arrears(self) -> &'static str {
+    /// SQL that repairs the data of a store that nests have used while this migration's triggers were missing.
+    pub(super) const fn repair_sql(self) -> &'static str {
         match self {
-            Self::Copies => include_str!("schema/arrears-of-copies.sql"),
-            Self::Views => include_str!("schema/arrears-of-views.sql"),
+            Self::Copies => include_str!("schema/repair-copies.sql"),
+            Self::Views => include_str!("schema/repair-views.sql"),
             _ => "",
         }
     }

@@ -5,8 +5,9 @@ use std::str::FromStr;
 
 use crate::collections::SortedMap;
 
-/// Continues the sentence "the PostgreSQL URL …". It repeats no value.
-pub(super) type Mistake = String;
+/// What is wrong with a URL. It continues the sentence "the PostgreSQL URL …", and quotes no value, which might be a
+/// password.
+pub(super) type UrlError = String;
 
 /// Other libraries' names, each with the name that Flock uses.
 const ALIASES: [(&str, &str); 9] = [
@@ -78,7 +79,7 @@ const VARIABLES: [(&str, &str); 28] = [
     ("PGUSER", "user"),
 ];
 
-/// Whoever honours an option takes it out, and [`finish`](Self::finish) refuses what is left. So no
+/// The code that handles an option removes it from here, and [`finish`](Self::finish) refuses what is left. So no
 /// option is skipped by accident.
 #[derive(Default)]
 pub(super) struct Options {
@@ -93,7 +94,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub(super) fn set(&mut self, name: &str, value: String) -> Result<(), Mistake> {
+    pub(super) fn set(&mut self, name: &str, value: String) -> Result<(), UrlError> {
         let key = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, key)| key);
         let earlier = self.given.insert(key.into(), (name.into(), value.clone()));
         match earlier.filter(|(_, earlier)| *earlier != value) {
@@ -155,7 +156,7 @@ impl Options {
     }
 
     /// Zero counts as none, as it asks for the default.
-    pub(super) fn take_number<T>(&mut self, key: &str) -> Result<Option<T>, Mistake>
+    pub(super) fn take_number<T>(&mut self, key: &str) -> Result<Option<T>, UrlError>
     where
         T: FromStr + Default + PartialEq,
     {
@@ -168,7 +169,7 @@ impl Options {
         &mut self,
         key: &str,
         choices: &[(&str, T)],
-    ) -> Result<Option<T>, Mistake> {
+    ) -> Result<Option<T>, UrlError> {
         let Some((name, value)) = self.given.remove(key) else { return Ok(None) };
         let choice = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(&value));
         choice.map(|(_, choice)| Some(*choice)).ok_or_else(|| {
@@ -189,7 +190,7 @@ impl Options {
     }
 
     /// Refuses the options that nobody has taken, and returns the warnings.
-    pub(super) fn finish(mut self) -> Result<Vec<String>, Mistake> {
+    pub(super) fn finish(mut self) -> Result<Vec<String>, UrlError> {
         let ignored = self.given.remove_if(|key, _| WITHOUT_EFFECT.contains(&key.as_str()));
         // Its value may have swallowed an option that asks for security.
         if let Some((name, _)) =

@@ -1,7 +1,7 @@
 //! Lends connections, and ends an operation that makes no progress.
 //!
-//! The connections run on a thread of their own. So a commit is sent whole, and a connection is
-//! looked after, even while a bird blocks the caller's runtime.
+//! The connections run on a thread of their own. So a commit is sent whole, and the connections are polled, even
+//! while a bird blocks the caller's runtime.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::runtime::tasks::BoxFuture;
 use crate::store::postgres::access;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::session::Db;
-use crate::store::postgres::supply::Supply;
-use crate::store::postgres::supply::line::Hold;
+use crate::store::postgres::supply::ConnectionSupply;
+use crate::store::postgres::supply::wait_queue::HoldTime;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::{StoreError, StoreFuture};
@@ -45,20 +45,20 @@ pub(super) enum Lane {
 }
 
 impl Lane {
-    const fn hold(self) -> Hold {
+    const fn hold_time(self) -> HoldTime {
         match self {
-            Self::Read | Self::Write | Self::Upkeep => Hold::Brief,
-            Self::HugeWrite | Self::Query => Hold::Seconds,
-            Self::Index => Hold::Hours,
+            Self::Read | Self::Write | Self::Upkeep => HoldTime::Brief,
+            Self::HugeWrite | Self::Query => HoldTime::Seconds,
+            Self::Index => HoldTime::Hours,
         }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Pool {
-    pub(super) supply: Arc<Supply>,
-    /// Indexed by [`Lane`].
-    turns: [Semaphore; 6],
+    pub(super) supply: Arc<ConnectionSupply>,
+    /// Limits how many operations of each lane run at a time. Indexed by [`Lane`].
+    permits: [Semaphore; 6],
     /// Dropping this ends the thread, and with it all connections.
     _keep_running: oneshot::Sender<()>,
 }
@@ -69,13 +69,14 @@ impl Pool {
             StoreError::unavailable(format!("cannot start a thread for PostgreSQL: {why}"))
         })?;
         Ok(Self {
-            supply: Supply::new(dialer, runtime),
-            turns: [LANE_WIDTH, LANE_WIDTH, 1, QUERIES_AT_ONCE, 1, 1].map(Semaphore::new),
+            supply: ConnectionSupply::new(dialer, runtime),
+            permits: [LANE_WIDTH, LANE_WIDTH, 1, QUERIES_AT_ONCE, 1, 1].map(Semaphore::new),
             _keep_running: keep_running,
         })
     }
 
-    /// Runs `query`, again if the server has rolled it back because of a rival.
+    /// Runs `query`, and retries it if the server has rolled it back because of a deadlock or a serialization
+    /// failure.
     pub(super) fn run<'a, T: Send, F>(
         &'a self,
         lane: Lane,
@@ -118,9 +119,9 @@ impl Pool {
         // A query may wait behind others that take long.
         let deadline = Instant::now() + if lane == Lane::Query { silence } else { OPERATION_LIMIT };
         let ready = async {
-            (self.turns[lane as usize].acquire().await, self.supply.take(lane.hold()).await)
+            (self.permits[lane as usize].acquire().await, self.supply.take(lane.hold_time()).await)
         };
-        let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
+        let Ok((_permit, connection)) = timeout_at(deadline, ready).await else {
             return Err(Failure::TimedOut.without_effect());
         };
         // Until the statement has ended, only this future has the connection. So a future that is
@@ -141,17 +142,17 @@ impl Pool {
         let is_for_views = matches!(lane, Lane::Query | Lane::Upkeep | Lane::Index);
         let is_usable =
             is_for_views && (failure.is_rolled_back() || matches!(failure, Failure::Store(_)));
-        let obstacles: &[Obstacle<'_>] = match lane {
+        let blockers: &[Blocker<'_>] = match lane {
             _ if !failure.is_lock_timeout() => &[],
-            Lane::Read | Lane::Query => &[Obstacle::TableLock],
-            _ => &[Obstacle::TableLock, Obstacle::Writers],
+            Lane::Read | Lane::Query => &[Blocker::TableLock],
+            _ => &[Blocker::TableLock, Blocker::Writers],
         };
         let error = match timeout_at(deadline, access::explain(&db, &failure)).await {
             Ok(Some(error)) => error,
             _ if lane == Lane::Read || is_for_views => failure.without_effect(),
             _ => failure.in_write(),
         };
-        let error = match timeout_at(deadline, holders::find(&db, obstacles)).await {
+        let error = match timeout_at(deadline, holders::find(&db, blockers)).await {
             Ok(Some(holders)) => error.and(holders),
             _ => error,
         };

@@ -6,10 +6,10 @@ use flock_proto::BirdName;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::store::postgres::changes::{self, Schema, older};
+use crate::store::postgres::changes::{self, SchemaFeatures, older};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::session::{Db, Session, Values};
 use crate::store::postgres::{access, locks};
@@ -30,7 +30,7 @@ const LOAD: &str = "
 
 pub(super) async fn commit(
     db: &Session,
-    schema: Schema,
+    schema: SchemaFeatures,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
@@ -39,10 +39,9 @@ pub(super) async fn commit(
             let Ok(birds) = locks::locked_birds((db, schema.has_views), flock, writes).await else {
                 return Err(failure);
             };
-            let obstacle = Obstacle::RowLocks { flock, birds: &birds };
-            let holders =
-                if birds.is_empty() { None } else { holders::find(db, &[obstacle]).await };
-            let advice = holders.unwrap_or_else(|| obstacle.advice().into());
+            let blocker = Blocker::RowLocks { flock, birds: &birds };
+            let holders = if birds.is_empty() { None } else { holders::find(db, &[blocker]).await };
+            let advice = holders.unwrap_or_else(|| blocker.advice().into());
             Err(StoreError::unavailable(failure.text()).and(advice).due_to(birds).into())
         }
         result => result,
@@ -52,16 +51,16 @@ pub(super) async fn commit(
 /// Sends the batch, and again without the groups that have made the server roll it back.
 async fn write(
     db: &Session,
-    schema: Schema,
+    schema: SchemaFeatures,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
     // All nests lock rows in the order of their names, so they can't deadlock.
     let mut sorted: Vec<_> = writes.iter().enumerate().collect();
     sorted.sort_unstable_by_key(|(_, write)| &write.row.name);
-    let places = loop {
+    let positions = loop {
         let failure = match send(db, schema, flock, &sorted).await {
-            Ok(places) => break places,
+            Ok(positions) => break positions,
             Err(failure) => failure,
         };
         let refused = failure.split_groups().unwrap_or_default();
@@ -75,12 +74,11 @@ async fn write(
         }
     };
     let mut accepted = vec![false; writes.len()];
-    for place in places {
+    for position in positions {
         let write =
-            usize::try_from(place).ok().and_then(|number| sorted.get(number.checked_sub(1)?));
-        let (position, _) =
-            write.ok_or_else(|| damaged("the function that commits was changed"))?;
-        accepted[*position] = true;
+            usize::try_from(position).ok().and_then(|number| sorted.get(number.checked_sub(1)?));
+        let (index, _) = write.ok_or_else(|| damaged("the function that commits was changed"))?;
+        accepted[*index] = true;
     }
     Ok(accepted)
 }
@@ -88,7 +86,7 @@ async fn write(
 /// Runs one statement. Returns the accepted positions in `sorted`, counted from 1.
 async fn send(
     db: &Session,
-    schema: Schema,
+    schema: SchemaFeatures,
     flock: &str,
     sorted: &[(usize, &Write)],
 ) -> Result<Vec<i64>, Failure> {
@@ -208,8 +206,8 @@ pub(super) async fn list(
     })
 }
 
-/// Has no function, so that it works with the tables of every version. Its settings need one message
-/// without parameters.
+/// Uses no SQL function, so that it works with the tables of every version. `SET LOCAL` must be in the same message
+/// as the query, and such a message can have no parameters.
 pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Failure> {
     let sql = format!(
         "SET LOCAL lock_timeout = 3000; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;

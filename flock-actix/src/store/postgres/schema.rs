@@ -3,7 +3,7 @@
 //! - `step`: one transaction of DDL.
 //! - `applied`: how much of each migration a store has. `statements`: what a migration's file creates.
 //! - `migrator`: applies the migrations that a nest can do without, and tells of those that it lacks.
-//! - `content`: tells a store from emptied tables.
+//! - `content`: tells a store in use from tables that were emptied.
 
 mod applied;
 mod content;
@@ -17,13 +17,13 @@ use tokio_postgres::error::SqlState;
 use crate::store::StoreError;
 use crate::store::postgres::access;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::migrations::{Migration, Part};
-use crate::store::postgres::place::Place;
-pub(super) use crate::store::postgres::schema::applied::Applied;
-pub(super) use crate::store::postgres::schema::content::Content;
+use crate::store::postgres::holders::{self, Blocker};
+use crate::store::postgres::location::StoreLocation;
+use crate::store::postgres::migrations::{Migration, SchemaPart};
+pub(super) use crate::store::postgres::schema::applied::AppliedMigrations;
+pub(super) use crate::store::postgres::schema::content::SchemaContent;
 pub(super) use crate::store::postgres::schema::migrator::Migrator;
-pub(super) use crate::store::postgres::schema::step::Step;
+pub(super) use crate::store::postgres::schema::step::DdlStep;
 use crate::store::postgres::settings::Settings;
 use crate::store::sql::{log_opening, only_tables};
 
@@ -51,7 +51,7 @@ const TRY_PERMISSIONS: &str = "
     DELETE FROM flock_nests WHERE false;";
 
 /// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
-const ONLY_THE_FIRST: &str = "
+const REFUSE_SECOND_STORE: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET LOCAL lock_timeout = 3000;
     SELECT pg_advisory_xact_lock(1181508459);
@@ -65,7 +65,8 @@ pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Fa
                       current_setting('server_encoding')";
     let row = db.query_typed_one(sql, &[]).await?;
     let encoding: &str = row.try_get(3)?;
-    // A failover can end the first two conditions. A nest doesn't even read a standby, as it may lag.
+    // The first two errors count as transient, because a failover can resolve them. A nest doesn't even read from a
+    // standby, because that may lag.
     let error = if must_write && row.try_get(0)? {
         StoreError::unavailable("the server is a read-only standby. Name the primary in the URL")
     } else if must_write && row.try_get(1)? {
@@ -83,51 +84,51 @@ pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Fa
 }
 
 /// Creates the tables that are missing, and logs where they are.
-pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Failure> {
+pub(super) async fn open(db: &Client, settings: &Settings) -> Result<StoreLocation, Failure> {
     let url_names_schema = is_named(db, settings).await?;
-    check_is_whole(db).await?;
-    let content = Content::find(db).await?;
-    let guard = if url_names_schema { "" } else { ONLY_THE_FIRST };
+    check_has_functions(db).await?;
+    let content = SchemaContent::find(db).await?;
+    let guard = if url_names_schema { "" } else { REFUSE_SECOND_STORE };
     let created = require(db, Migration::Birds, guard).await;
-    let place = Place::find(db).await?;
+    let location = StoreLocation::find(db).await?;
     if !url_names_schema {
-        place.check_no_second_store()?;
+        location.check_no_second_store()?;
     }
-    let is_new = created? || content == Content::Emptied;
+    let is_new = created? || content == SchemaContent::Emptied;
     if !is_new {
         check_is_not_split(db).await?;
     }
     require(db, Migration::Maps, "").await?;
-    if content == Content::Emptied {
+    if content == SchemaContent::Emptied {
         content::seed(db).await?;
     }
     db.batch_execute(TRY_PERMISSIONS).await?;
-    // A user who may not apply the rest keeps all that version 0.1.2 can do.
-    if let Err(failure) = migrator::catch_up(db, Part::Core).await {
-        return Err(holders::explain(db, failure, Obstacle::Maintenance).await);
+    // If the user may not apply the remaining migrations, the nest still has all features of version 0.1.2.
+    if let Err(failure) = migrator::catch_up(db, SchemaPart::Core).await {
+        return Err(holders::explain(db, failure, Blocker::Maintenance).await);
     }
-    log_opening(is_new, format_args!("{settings}, {place}"));
-    if !place.others.is_empty() && (is_new || !url_names_schema) {
+    log_opening(is_new, format_args!("{settings}, {location}"));
+    if !location.others.is_empty() && (is_new || !url_names_schema) {
         tracing::warn!(
-            "{settings}: this nest uses {place}, but the schemas {:?} have Flock's tables, too. \
+            "{settings}: this nest uses {location}, but the schemas {:?} have Flock's tables, too. \
              Give all nests of a flock the same `schema` in their URL",
-            place.others
+            location.others
         );
     }
-    Ok(place)
+    Ok(location)
 }
 
 /// Applies all migrations of a part in one transaction, unless the store has the first.
-pub(super) async fn add_part(db: &Client, part: Part) -> Result<(), Failure> {
-    let applied = Applied::find(db).await?;
+pub(super) async fn add_part(db: &Client, part: SchemaPart) -> Result<(), Failure> {
+    let applied = AppliedMigrations::find(db).await?;
     let Some(first) = part.migrations().next().filter(|first| !applied.has(*first)) else {
         return Ok(());
     };
     let sql = part.migrations().map(|migration| applied.step(migration).sql).collect();
-    let step = Step { sql, ..applied.step(first) };
+    let step = DdlStep { sql, ..applied.step(first) };
     match step.apply(db).await {
         Ok(_) => Ok(()),
-        Err(failure) => Err(holders::explain(db, failure, Obstacle::Maintenance).await),
+        Err(failure) => Err(holders::explain(db, failure, Blocker::Maintenance).await),
     }
 }
 
@@ -138,7 +139,7 @@ pub(super) async fn is_named(db: &Client, settings: &Settings) -> Result<bool, F
 }
 
 /// Fails if a tool has copied the tables, but not their functions.
-pub(super) async fn check_is_whole(db: &Client) -> Result<(), Failure> {
+pub(super) async fn check_has_functions(db: &Client) -> Result<(), Failure> {
     // Both checks must read the statement's snapshot. `to_regclass` alone would also find a table that
     // another nest has created since then.
     let sql = "SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('flock_format')) AND NOT EXISTS (
@@ -152,7 +153,7 @@ pub(super) async fn check_is_whole(db: &Client) -> Result<(), Failure> {
 
 /// Applies a migration without which no nest runs. Returns whether the store had nothing of it.
 async fn require(db: &Client, migration: Migration, guard: &str) -> Result<bool, Failure> {
-    let applied = Applied::find(db).await?;
+    let applied = AppliedMigrations::find(db).await?;
     if applied.has(migration) {
         return Ok(false);
     }

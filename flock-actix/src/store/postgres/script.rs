@@ -9,10 +9,10 @@ use crate::store::credentials::Credentials;
 use crate::store::ddl::{Script, Wanted};
 use crate::store::postgres::connection::{Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::migrations::Part;
-use crate::store::postgres::place::Place;
+use crate::store::postgres::location::StoreLocation;
+use crate::store::postgres::migrations::SchemaPart;
 use crate::store::postgres::quoting::literal;
-use crate::store::postgres::schema::{self, Applied, Step};
+use crate::store::postgres::schema::{self, AppliedMigrations, DdlStep};
 use crate::store::postgres::views::database_views;
 use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::postgres::views::statistics::LackingStatistics;
@@ -40,25 +40,25 @@ pub(in crate::store) async fn pending(
 }
 
 async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, Failure> {
-    let place = Place::find(db).await?;
+    let location = StoreLocation::find(db).await?;
     if !schema::is_named(db, dialer.settings()).await? {
-        place.check_no_second_store()?;
+        location.check_no_second_store()?;
     }
-    schema::check_is_whole(db).await?;
-    if place.has_tables {
+    schema::check_has_functions(db).await?;
+    if location.has_tables {
         schema::check_is_not_split(db).await?;
     }
-    let begin = format!("SET LOCAL search_path = {};", search_path(db, &place).await?);
-    let mut script = Script::new(place.to_string());
-    let mut add = |step: Step| script.add(&step.title, &format!("{begin}\n{}", step.guarded()));
+    let begin = format!("SET LOCAL search_path = {};", search_path(db, &location).await?);
+    let mut script = Script::new(location.to_string());
+    let mut add = |step: DdlStep| script.add(&step.title, &format!("{begin}\n{}", step.guarded()));
 
     let parts = [
-        Some(Part::Core),
-        wanted.needs_views().then_some(Part::Views),
-        wanted.needs_inbox().then_some(Part::Inbox),
+        Some(SchemaPart::Core),
+        wanted.needs_views().then_some(SchemaPart::Views),
+        wanted.needs_inbox().then_some(SchemaPart::Inbox),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    let applied = Applied::find(db).await?;
+    let applied = AppliedMigrations::find(db).await?;
     for migration in applied.pending(&parts) {
         add(applied.step(migration));
     }
@@ -79,26 +79,26 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
     }
     let indexed = views.iter().filter(|view| view.is_indexed());
     let columns: Vec<_> = indexed.flat_map(|view| view.columns).copied().collect();
-    let statistics = LackingStatistics::find(db, &columns, place.schema()?).await?;
+    let statistics = LackingStatistics::find(db, &columns, location.schema()?).await?;
     if !statistics.is_empty() {
         script.add("the statistics of columns", &statistics.sql());
     }
     // Last, because they can take long.
     let mut seen = Vec::new();
     for index in views.iter().flat_map(Declaration::all_indexes) {
-        let found = FoundIndex::find(db, index, place.schema()?).await?;
+        let found = FoundIndex::find(db, index, location.schema()?).await?;
         if !found.is_usable() && !seen.contains(&index) {
             script.add_bare(&format!("the index {}", found.sql.name), &found.statements());
         }
         seen.push(index);
     }
-    later.into_iter().for_each(|view| script.put_off(view));
+    later.into_iter().for_each(|view| script.defer(view));
     Ok(script)
 }
 
 /// The store's schema, and then the others that this user searches. The administrator may search none of them.
-async fn search_path(db: &Client, place: &Place) -> Result<String, Failure> {
-    let home = place.schema()?;
+async fn search_path(db: &Client, location: &StoreLocation) -> Result<String, Failure> {
+    let home = location.schema()?;
     let row = db.query_typed_one("SELECT current_schemas(false)::text[]", &[]).await?;
     let others = row.try_get::<_, Vec<&str>>(0)?.into_iter().filter(|schema| *schema != home);
     Ok([home].into_iter().chain(others).map(literal).collect::<Vec<_>>().join(", "))

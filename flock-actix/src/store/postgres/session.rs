@@ -4,10 +4,11 @@
 //! statement may then mean nothing, or another client's statement. There are two guards against that:
 //!
 //! - `directness`: recognises most poolers at the login.
-//! - `seal`: makes a mistaken statement fail before it runs. The nest then sends it unprepared, and prepares no more.
+//! - `checksum`: makes another client's statement of the same name fail before it runs. The nest then sends its
+//!   statement unprepared, and stops preparing statements.
 
+mod checksum;
 mod directness;
-mod seal;
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -19,7 +20,7 @@ use tokio_postgres::{Client, Row};
 
 use crate::runtime::lock;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::session::seal::Sealed;
+use crate::store::postgres::session::checksum::CheckedStatement;
 use crate::store::postgres::settings::Prepare;
 
 /// Further statements of a session stay unprepared.
@@ -32,21 +33,21 @@ pub(super) type Db = Arc<Session>;
 #[derive(Debug)]
 pub(super) struct Session {
     client: Client,
-    preparing: Arc<Preparing>,
+    prepare_policy: Arc<PreparePolicy>,
     seems_direct: bool,
     /// By their SQL.
-    prepared: Mutex<HashMap<String, Sealed>>,
+    prepared: Mutex<HashMap<String, CheckedStatement>>,
 }
 
 /// Whether the sessions of one store prepare their statements.
 #[derive(Debug)]
-pub(super) struct Preparing {
+pub(super) struct PreparePolicy {
     setting: Prepare,
     /// Whether a session that seemed direct has turned out to be shared.
     has_met_pooler: AtomicBool,
 }
 
-impl Preparing {
+impl PreparePolicy {
     pub(super) fn new(setting: Prepare) -> Arc<Self> {
         Arc::new(Self { setting, has_met_pooler: AtomicBool::new(false) })
     }
@@ -61,14 +62,17 @@ impl Preparing {
 }
 
 impl Session {
-    pub(super) async fn new(client: Client, preparing: Arc<Preparing>) -> Result<Self, Failure> {
+    pub(super) async fn new(
+        client: Client,
+        prepare_policy: Arc<PreparePolicy>,
+    ) -> Result<Self, Failure> {
         let seems_direct = directness::seems_direct(&client).await?;
-        Ok(Self { client, preparing, seems_direct, prepared: Mutex::default() })
+        Ok(Self { client, prepare_policy, seems_direct, prepared: Mutex::default() })
     }
 
     /// Whether the server's session belongs to this connection alone, as far as the nest knows.
     pub(super) fn is_direct(&self) -> bool {
-        self.seems_direct && !self.preparing.has_met_pooler.load(Ordering::Relaxed)
+        self.seems_direct && !self.prepare_policy.has_met_pooler.load(Ordering::Relaxed)
     }
 
     /// Runs a `SELECT` that a nest runs often, and that has no `OFFSET` at its end. The same SQL must always come
@@ -78,7 +82,7 @@ impl Session {
         sql: &str,
         values: &Values<'_>,
     ) -> Result<Vec<Row>, Failure> {
-        let is_repeat = match self.preparing.setting {
+        let is_repeat = match self.prepare_policy.setting {
             Prepare::Always => return self.query_prepared(sql, values).await,
             Prepare::IfDirect if self.is_direct() => match self.query_prepared(sql, values).await {
                 Err(failure) if failure.may_be_due_to_shared_session() => true,
@@ -88,7 +92,7 @@ impl Session {
         };
         let rows = self.client.query_typed(sql, values).await?;
         if is_repeat {
-            self.preparing.on_pooler();
+            self.prepare_policy.on_pooler();
         }
         Ok(rows)
     }
@@ -101,7 +105,7 @@ impl Session {
                 return Ok(self.client.query_typed(sql, values).await?);
             }
             None => {
-                let statement = Sealed::prepare(&self.client, sql, values).await?;
+                let statement = CheckedStatement::prepare(&self.client, sql, values).await?;
                 lock(&self.prepared).insert(sql.into(), statement.clone());
                 statement
             }

@@ -9,8 +9,8 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, LoadBalanceHosts};
 
 use crate::store::StoreError;
-use crate::store::postgres::options::{Mistake, Options};
-use crate::store::postgres::supply::line::KEPT;
+use crate::store::postgres::options::{Options, UrlError};
+use crate::store::postgres::supply::wait_queue::MIN_CONNECTIONS;
 use crate::store::postgres::tls_settings::TlsSettings;
 use crate::store::postgres::url;
 
@@ -18,7 +18,7 @@ use crate::store::postgres::url;
 pub(super) const DEFAULT_SOCKET: &str =
     if cfg!(target_os = "linux") { "/var/run/postgresql" } else { "/tmp" };
 
-/// The default wait for a server. An operation lives to see it end.
+/// The default wait for a server. It is shorter than an operation's time limit, so that the operation gets the error.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The default wait for one of several servers, which leaves an operation time for the next.
@@ -79,7 +79,7 @@ impl Settings {
         })
     }
 
-    fn of(mut options: Options) -> Result<Self, Mistake> {
+    fn of(mut options: Options) -> Result<Self, UrlError> {
         options.add_variables();
         let mut config = Config::new();
         set_session(&mut config, &mut options);
@@ -103,14 +103,16 @@ impl Settings {
     }
 }
 
-fn max_connections(options: &mut Options) -> Result<usize, Mistake> {
+fn max_connections(options: &mut Options) -> Result<usize, UrlError> {
     match options.take_number("max_connections")? {
-        Some(..KEPT) => Err(format!("needs at least {KEPT} as `max_connections`")),
+        Some(..MIN_CONNECTIONS) => {
+            Err(format!("needs at least {MIN_CONNECTIONS} as `max_connections`"))
+        }
         most => Ok(most.unwrap_or(usize::MAX)),
     }
 }
 
-fn prepare(options: &mut Options) -> Result<Prepare, Mistake> {
+fn prepare(options: &mut Options) -> Result<Prepare, UrlError> {
     let choices =
         [("auto", Prepare::IfDirect), ("always", Prepare::Always), ("never", Prepare::Never)];
     Ok(options.take_choice("prepare", &choices)?.unwrap_or(Prepare::IfDirect))
@@ -139,7 +141,7 @@ pub(super) fn add_session_setting(config: &mut Config, name: &str, value: &str) 
     config.options(arguments.trim_start());
 }
 
-fn set_socket(config: &mut Config, options: &mut Options) -> Result<(), Mistake> {
+fn set_socket(config: &mut Config, options: &mut Options) -> Result<(), UrlError> {
     let keepalives = options.take_choice("keepalives", &[("0", false), ("1", true)])?;
     let idle = options.take_number("keepalives_idle")?.map(Duration::from_secs);
     config.keepalives(keepalives.unwrap_or(true)).keepalives_idle(idle.unwrap_or(KEEPALIVES_IDLE));
@@ -163,7 +165,7 @@ fn set_socket(config: &mut Config, options: &mut Options) -> Result<(), Mistake>
     Ok(())
 }
 
-fn set_authentication(config: &mut Config, options: &mut Options) -> Result<(), Mistake> {
+fn set_authentication(config: &mut Config, options: &mut Options) -> Result<(), UrlError> {
     use ChannelBinding::{Disable, Prefer, Require};
     let choices = [("disable", Disable), ("prefer", Prefer), ("require", Require)];
     let binding = options.take_choice("channel_binding", &choices)?.unwrap_or(Prefer);
@@ -180,7 +182,7 @@ fn set_authentication(config: &mut Config, options: &mut Options) -> Result<(), 
         .into())
 }
 
-fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, Mistake> {
+fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, UrlError> {
     let (mut hosts, addresses) = (options.take_list("host"), options.take_list("hostaddr"));
     let ports = options.take_list("port");
     if hosts.is_empty() {
@@ -205,7 +207,7 @@ fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, Mis
     if !addresses.is_empty() && addresses.len() != hosts.len() {
         return Err("needs one `hostaddr` for each host".into());
     }
-    let server = |(n, host): (usize, String)| -> Result<Server, Mistake> {
+    let server = |(n, host): (usize, String)| -> Result<Server, UrlError> {
         let address =
             addresses.get(n).filter(|text| !text.is_empty()).map(|text| text.parse::<IpAddr>());
         let address = address.transpose().or(Err("needs an IP address as `hostaddr`"))?;
@@ -215,7 +217,7 @@ fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, Mis
     hosts.into_iter().enumerate().map(server).collect()
 }
 
-fn parse_port(port: &str) -> Result<u16, Mistake> {
+fn parse_port(port: &str) -> Result<u16, UrlError> {
     match port.parse() {
         Ok(port @ 1..) => Ok(port),
         _ if port.is_empty() => Ok(5432),

@@ -3,8 +3,8 @@
 //! The server keeps every version of a row that the oldest snapshot might need, and each read of the row
 //! goes through them all. How much that costs depends on the load, so it is measured.
 //!
-//! A nest looks every 5 s. If it finds the same snapshot again, it counts the pages that some look-ups
-//! read. About five are normal, and 50 are a problem.
+//! A nest checks every 5 s. If it finds the same snapshot again, it counts the pages that some look-ups read. About
+//! five are normal, and 50 are a problem.
 //!
 //! A nest notices an old snapshot only if Flock's user may read `pg_stat_activity`. The problem's text
 //! shows the state and the time of another user's session only if Flock's user is a member of
@@ -32,9 +32,9 @@ const TOO_MANY_PAGES: u64 = 50;
 const SAMPLES: usize = 8;
 
 #[derive(Debug, Default)]
-pub(super) struct Snapshots {
+pub(super) struct SnapshotMonitor {
     samples: Mutex<VecDeque<Sample>>,
-    /// As of the last look.
+    /// As of the last check.
     oldest: Mutex<Option<Snapshot>>,
 }
 
@@ -54,7 +54,7 @@ struct Snapshot {
     pages: u64,
 }
 
-impl Snapshots {
+impl SnapshotMonitor {
     pub(super) fn on_commit(&self, flock: &str, writes: &[Write]) {
         let Some(Write { row, .. }) = writes.iter().find(|write| write.seen.is_some()) else {
             return;
@@ -72,7 +72,7 @@ impl Snapshots {
 
     /// A server that refuses the queries, for example because its statistics are closed to this user, gets
     /// no warning.
-    pub(super) async fn look(&self, db: &Client) -> Result<(), Failure> {
+    pub(super) async fn check(&self, db: &Client) -> Result<(), Failure> {
         let oldest = match self.find_and_measure(db).await {
             Err(failure) if failure.is_rolled_back() => {
                 tracing::debug!("can't look for old snapshots: {}", failure.text());
@@ -95,7 +95,8 @@ impl Snapshots {
         ))
     }
 
-    /// A snapshot counts as old if the last look has found it, too. Once it hurts, it does so until it ends.
+    /// A snapshot counts as old if the last check has found it, too. Once it has caused too many page reads, it is
+    /// reported until it ends, and isn't measured again.
     async fn find_and_measure(&self, db: &Client) -> Result<Option<Snapshot>, Failure> {
         let samples = lock(&self.samples).clone();
         if samples.is_empty() {
@@ -112,8 +113,11 @@ impl Snapshots {
     }
 }
 
-/// A transaction that has written counts in any database, because all new snapshots reach back to it. So
-/// it also comes before them. The snapshot of a `VACUUM` keeps no rows.
+/// Finds the oldest snapshot, and who holds it.
+///
+/// A transaction that has written counts in any database, because it holds back the horizon of all new snapshots. So
+/// it is preferred to the sessions whose snapshots have the same horizon. The snapshot of a `VACUUM` doesn't count,
+/// because it keeps no rows from being removed.
 async fn find_oldest(db: &Client) -> Result<Option<Snapshot>, Failure> {
     let sql = format!(
         "SELECT horizon::text, holder FROM (

@@ -1,13 +1,13 @@
 //! Keeps the idle connections, and makes new ones: one at a time, and with pauses after failures.
 //!
-//! An attempt belongs to no operation. So it can take all of `connect_timeout`, while the operations
-//! that wait for it end in their own time.
+//! An attempt to connect runs in a task of its own. So it can take all of `connect_timeout`, while each operation
+//! that waits for it keeps its own deadline.
 //!
-//! - `line`: whose turn it is, and how many connections are needed.
-//! - `room`: how many the server can spare.
+//! - `wait_queue`: which operation gets the next connection, and how many connections are needed.
+//! - `limit`: how many connections the server can spare.
 
-pub(super) mod line;
-pub(super) mod room;
+pub(super) mod limit;
+pub(super) mod wait_queue;
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::runtime::{lock, tasks};
 use crate::store::StoreError;
 use crate::store::postgres::connection::{Connection, Dialer};
-use crate::store::postgres::supply::line::{Hold, Line, PERIOD};
-use crate::store::postgres::supply::room::{Room, Vacancies};
+use crate::store::postgres::supply::limit::{ConnectionLimit, FreeConnections};
+use crate::store::postgres::supply::wait_queue::{HoldTime, PERIOD, WaitQueue};
 use crate::store::sql::OPERATION_LIMIT;
 
 /// The pause after a failed attempt doubles from the first to the last.
@@ -30,14 +30,15 @@ const LAST_PAUSE: Duration = Duration::from_millis(500);
 /// A refused login costs the server a process and a line in its log, and may lock the account.
 const LAST_PAUSE_IF_REFUSED: Duration = Duration::from_secs(5);
 
-/// An operation sits out this much of a pause. If more is left, it gets the last attempt's error.
+/// An operation waits for the next attempt if that begins within this time. Otherwise a nest without connections
+/// gives it the last attempt's error.
 const SHORT_WAIT: Duration = Duration::from_millis(100);
 
 /// A connection is closed after this many periods in which it wasn't needed.
 const SPARE_PERIODS: usize = 2;
 
 #[derive(Debug)]
-pub(super) struct Supply {
+pub(super) struct ConnectionSupply {
     pub(super) dialer: Dialer,
     runtime: Handle,
     state: Mutex<State>,
@@ -47,28 +48,28 @@ pub(super) struct Supply {
 #[derive(Debug, Default)]
 struct State {
     idle: Vec<Connection>,
-    line: Line,
-    room: Room,
+    wait_queue: WaitQueue,
+    limit: ConnectionLimit,
     lost: u64,
     is_dialing: bool,
     /// The last attempt, if it has failed.
-    setback: Option<Setback>,
+    failed_attempt: Option<FailedAttempt>,
 }
 
 #[derive(Debug)]
-struct Setback {
+struct FailedAttempt {
     error: StoreError,
     at: Instant,
     pause: Duration,
 }
 
-/// An operation's place in the line, and then its claim on a connection.
+/// An operation's entry in the wait queue. The operation keeps it for as long as it uses its connection.
 pub(super) struct Ticket<'a> {
-    supply: &'a Supply,
+    supply: &'a ConnectionSupply,
     number: u64,
 }
 
-impl Supply {
+impl ConnectionSupply {
     pub(super) fn new(dialer: Dialer, runtime: Handle) -> Arc<Self> {
         let this =
             Arc::new(Self { dialer, runtime, state: Mutex::default(), changed: Notify::new() });
@@ -79,10 +80,11 @@ impl Supply {
     /// Waits for a new connection, or for one that another operation gives back.
     pub(super) async fn take(
         self: &Arc<Self>,
-        hold: Hold,
+        hold_time: HoldTime,
     ) -> Result<(Ticket<'_>, Connection), StoreError> {
         let asked = Instant::now();
-        let ticket = Ticket { supply: self, number: lock(&self.state).line.enter(hold, asked) };
+        let ticket =
+            Ticket { supply: self, number: lock(&self.state).wait_queue.enter(hold_time, asked) };
         loop {
             let changed = self.changed.notified();
             if let Some(result) = self.try_take(&ticket, asked) {
@@ -118,22 +120,23 @@ impl Supply {
         let mut state = lock(&self.state);
         let now = Instant::now();
         let idle = state.idle.len();
-        if state.line.serve(ticket.number, idle, now) {
+        if state.wait_queue.serve(ticket.number, idle, now) {
             return state.idle.pop().map(Ok);
         }
         let mut start = asked;
-        if let Some(Setback { error, at, pause }) = &state.setback {
+        if let Some(FailedAttempt { error, at, pause }) = &state.failed_attempt {
             start = *at + *pause;
-            // Connections outlive their password, so the nest goes on with those that it has.
+            // Fail only if no connection is open. An open one still works after a change of the password, so the
+            // operation can wait for it.
             if (*at > asked || start > asked + SHORT_WAIT) && self.dialer.connections() == 0 {
                 return Some(Err(error.clone()));
             }
         }
         let open = self.dialer.connections();
         let wants_more =
-            open < self.dialer.settings().max_connections && state.line.wants_more(open, now);
-        if wants_more && open >= state.most() {
-            state.room.on_shortage();
+            open < self.dialer.settings().max_connections && state.wait_queue.wants_more(open, now);
+        if wants_more && open >= state.max_connections() {
+            state.limit.on_shortage();
         } else if wants_more && !std::mem::replace(&mut state.is_dialing, true) {
             self.runtime.spawn(tasks::erased(self.clone().dial(start)));
         }
@@ -150,7 +153,7 @@ impl Supply {
         });
         if let Err(error) = &result
             && self.dialer.connections() > 0
-            && lock(&self.state).setback.is_none()
+            && lock(&self.state).failed_attempt.is_none()
         {
             tracing::warn!("{}: can't open another connection: {error}", self.dialer.settings());
         }
@@ -163,21 +166,21 @@ impl Supply {
         self.lost_connections();
         let mut state = lock(&self.state);
         needs.rotate_right(1);
-        needs[0] = state.line.end_period();
+        needs[0] = state.wait_queue.end_period();
         state.close_beyond(needs.iter().copied().fold(0, usize::max), &self.dialer);
     }
 
-    async fn look_for_room(self: &Arc<Self>) {
-        if !lock(&self.state).room.is_worth_a_look(self.dialer.connections()) {
+    async fn refresh_limit(self: &Arc<Self>) {
+        if !lock(&self.state).limit.needs_refresh(self.dialer.connections()) {
             return;
         }
-        let Ok((ticket, connection)) = self.take(Hold::Brief).await else { return };
-        let Ok(Ok(vacancies)) =
-            timeout(OPERATION_LIMIT, Vacancies::find(&connection.client())).await
+        let Ok((ticket, connection)) = self.take(HoldTime::Brief).await else { return };
+        let Ok(Ok(free_connections)) =
+            timeout(OPERATION_LIMIT, FreeConnections::find(&connection.client())).await
         else {
             return self.on_failure();
         };
-        lock(&self.state).room = Room::new(self.dialer.connections(), vacancies);
+        lock(&self.state).limit = ConnectionLimit::new(self.dialer.connections(), free_connections);
         ticket.give_back(connection);
     }
 }
@@ -190,50 +193,54 @@ impl Ticket<'_> {
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        lock(&self.supply.state).line.leave(self.number, Instant::now());
+        lock(&self.supply.state).wait_queue.leave(self.number, Instant::now());
         self.supply.changed.notify_waiters();
     }
 }
 
-async fn close_spare_connections(supply: Weak<Supply>) {
+async fn close_spare_connections(supply: Weak<ConnectionSupply>) {
     let mut needs = [usize::MAX; SPARE_PERIODS];
     loop {
         sleep(PERIOD).await;
         let Some(supply) = supply.upgrade() else { return };
         supply.end_period(&mut needs);
-        supply.look_for_room().await;
+        supply.refresh_limit().await;
     }
 }
 
 impl State {
-    fn most(&self) -> usize {
-        self.room.most(self.line.fewest())
+    fn max_connections(&self) -> usize {
+        self.limit.max_connections(self.wait_queue.min_connections())
     }
 
     /// Makes the connection idle, and closes those that the server can't spare.
     fn keep(&mut self, connection: Connection, dialer: &Dialer) {
         self.idle.push(connection);
-        self.close_beyond(self.most(), dialer);
+        self.close_beyond(self.max_connections(), dialer);
     }
 
-    fn close_beyond(&mut self, most: usize, dialer: &Dialer) {
-        let spare = dialer.connections().saturating_sub(most).min(self.idle.len());
+    fn close_beyond(&mut self, max_connections: usize, dialer: &Dialer) {
+        let spare = dialer.connections().saturating_sub(max_connections).min(self.idle.len());
         self.idle.drain(..spare);
     }
 
     fn on_attempt(&mut self, result: Result<Connection, StoreError>, dialer: &Dialer) {
         self.is_dialing = false;
-        let pause = self.setback.take().map_or(FIRST_PAUSE, |last| last.pause * 2);
+        let pause = self.failed_attempt.take().map_or(FIRST_PAUSE, |last| last.pause * 2);
         match result {
             Ok(connection) => {
-                self.room = Room::new(dialer.connections(), connection.vacancies);
+                self.limit =
+                    ConnectionLimit::new(dialer.connections(), connection.free_connections);
                 self.keep(connection, dialer);
-                self.line.on_opened(Instant::now());
+                self.wait_queue.on_opened(Instant::now());
             }
             Err(error) => {
-                let pause =
-                    pause.min(if error.may_pass() { LAST_PAUSE } else { LAST_PAUSE_IF_REFUSED });
-                self.setback = Some(Setback { error, at: Instant::now(), pause });
+                let pause = pause.min(if error.is_transient() {
+                    LAST_PAUSE
+                } else {
+                    LAST_PAUSE_IF_REFUSED
+                });
+                self.failed_attempt = Some(FailedAttempt { error, at: Instant::now(), pause });
             }
         }
     }

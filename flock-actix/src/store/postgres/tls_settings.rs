@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use crate::store::postgres::options::{Mistake, Options};
+use crate::store::postgres::options::{Options, UrlError};
 
 /// The values of `sslmode`, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(super) struct TlsSettings {
 }
 
 impl TlsSettings {
-    pub(super) fn take(options: &mut Options) -> Result<Self, Mistake> {
+    pub(super) fn take(options: &mut Options) -> Result<Self, UrlError> {
         let checks = [("strict", true), ("accept_invalid_certs", false)];
         let is_strict = options.take_choice("sslaccept", &checks)?;
         let mode = take_mode(options, is_strict == Some(true))?;
@@ -98,7 +98,7 @@ impl TlsSettings {
 }
 
 /// Several options can ask for TLS. The strongest counts.
-fn take_mode(options: &mut Options, is_strict: bool) -> Result<Option<Mode>, Mistake> {
+fn take_mode(options: &mut Options, is_strict: bool) -> Result<Option<Mode>, UrlError> {
     let on = if options.is_jdbc { Mode::VerifyFull } else { Mode::Require };
     let switch = [("true", on), ("1", on), ("false", Mode::Disable), ("0", Mode::Disable)];
     let modes = [
@@ -124,7 +124,7 @@ fn default_roots(options: &mut Options) -> Roots {
     })
 }
 
-fn take_versions(options: &mut Options) -> Result<RangeInclusive<u8>, Mistake> {
+fn take_versions(options: &mut Options) -> Result<RangeInclusive<u8>, UrlError> {
     let oldest = options.take_choice("ssl_min_protocol_version", &VERSIONS)?.unwrap_or(2);
     let newest = options.take_choice("ssl_max_protocol_version", &VERSIONS[2..])?.unwrap_or(3);
     if oldest > newest {

@@ -94,7 +94,7 @@ impl Transaction {
     async fn connect(url: &str, writes: bool) -> Result<Self, StoreError> {
         let mut dialer = Dialer::new(url, Credentials::default(), Purpose::Writing)?;
         let mut connected = dialer.connect().await;
-        if !writes && connected.as_ref().is_err_and(StoreError::may_pass) {
+        if !writes && connected.as_ref().is_err_and(StoreError::is_transient) {
             dialer = Dialer::new(url, Credentials::default(), Purpose::Reading)?;
             connected = dialer.connect().await;
         }
@@ -273,7 +273,7 @@ impl Transaction {
             (&column(rows, |row| row.slot().cast_signed()), Type::INT2_ARRAY),
             (&column(rows, |row| row.wake_at), Type::INT8_ARRAY),
             (&column(rows, |row| &row.record[..]), Type::BYTEA_ARRAY),
-            (&column(rows, |row| row.is_spent_marker()), Type::BOOL_ARRAY),
+            (&column(rows, |row| row.is_expirable_marker()), Type::BOOL_ARRAY),
         ];
         Ok(self.connection.client().execute_typed(sql, values).await?)
     }
@@ -336,8 +336,8 @@ impl Transaction {
     ) -> Result<T, StoreError> {
         in_time(step).await.map_err(|failure| {
             let error = failure.without_effect().of(self.dialer.settings());
-            // If the standby ends an idle session, only a closed connection tells of that.
-            if self.is_on_standby && error.may_pass() {
+            // If the standby ends an idle session, the only symptom is a closed connection.
+            if self.is_on_standby && error.is_transient() {
                 error.and(CANCELLED_BY_STANDBY)
             } else {
                 error
@@ -346,7 +346,8 @@ impl Transaction {
     }
 }
 
-/// A user from before the table needs no right on it, unless a log has ever left trash there.
+/// Whether any flock has trash. Checks the table's size first, so that a user whose rights predate the table needs no
+/// right on it, unless a log has ever left trash there.
 async fn has_trash(db: &Client) -> Result<bool, Failure> {
     let sql = "SELECT (pg_relation_size(to_regclass('flock_trash')) > 0) IS TRUE";
     let was_used: bool = db.query_typed_one(sql, &[]).await?.try_get(0)?;

@@ -7,9 +7,9 @@
 
 use percent_encoding::percent_decode_str;
 
-use crate::store::postgres::options::{Mistake, Options};
+use crate::store::postgres::options::{Options, UrlError};
 
-pub(super) fn read(text: &str) -> Result<Options, Mistake> {
+pub(super) fn read(text: &str) -> Result<Options, UrlError> {
     let mut options = Options::default();
     // After a password, an unknown option may be the rest of that password.
     options.hides_names = has_password(text);
@@ -23,20 +23,20 @@ pub(super) fn read(text: &str) -> Result<Options, Mistake> {
     Ok(options)
 }
 
-fn read_url(url: &str, options: &mut Options) -> Result<(), Mistake> {
+fn read_url(url: &str, options: &mut Options) -> Result<(), UrlError> {
     let (login, rest) = split_login(url);
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (servers, database) = place.split_once('/').unwrap_or((place, ""));
+    let (host_and_path, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (servers, database) = host_and_path.split_once('/').unwrap_or((host_and_path, ""));
     let is_login = |option: &str| option.starts_with("user=") || option.starts_with("password=");
-    if place.contains('@')
+    if host_and_path.contains('@')
         || query.split('&').any(|option| option.contains('@') && !is_login(option))
     {
         return Err("has an `@` after the host. In a password or an option, write `@` as `%40`, \
                     `/` as `%2F` and `?` as `%3F`"
             .into());
     }
-    if [user, place].iter().any(|part| part.contains(['=', ' '])) {
+    if [user, host_and_path].iter().any(|part| part.contains(['=', ' '])) {
         return Err("has a space or `=` before its options, which must follow a `?`".into());
     }
     let (hosts, ports): (Vec<_>, Vec<_>) =
@@ -70,7 +70,7 @@ fn split_login(url: &str) -> (&str, &str) {
     url[..end].rfind('@').map_or(("", url), |at| (&url[..at], &url[at + 1..]))
 }
 
-fn split_port(server: &str) -> Result<(&str, &str), Mistake> {
+fn split_port(server: &str) -> Result<(&str, &str), UrlError> {
     let Some(bracketed) = server.strip_prefix('[') else {
         return Ok(server.split_once(':').unwrap_or((server, "")));
     };
@@ -78,7 +78,7 @@ fn split_port(server: &str) -> Result<(&str, &str), Mistake> {
     split.ok_or_else(|| "has an IPv6 address that isn't written like `[::1]:5432`".into())
 }
 
-fn decode(text: &str) -> Result<String, Mistake> {
+fn decode(text: &str) -> Result<String, UrlError> {
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     match percent_decode_str(text).decode_utf8() {
         Ok(decoded) if text.split('%').skip(1).all(is_escape) && !decoded.contains('\0') => {
@@ -88,7 +88,7 @@ fn decode(text: &str) -> Result<String, Mistake> {
     }
 }
 
-fn read_pairs(mut text: &str, options: &mut Options) -> Result<(), Mistake> {
+fn read_pairs(mut text: &str, options: &mut Options) -> Result<(), UrlError> {
     while !text.is_empty() {
         let pair = text.split_once('=').map(|(key, rest)| (key.trim_end(), rest));
         let (key, after_key) = pair.filter(|(key, _)| !key.contains(' ')).ok_or(
@@ -110,7 +110,7 @@ fn read_pairs(mut text: &str, options: &mut Options) -> Result<(), Mistake> {
 }
 
 /// Returns the value at the start of `text`, without quotes and backslashes, and what follows it.
-fn split_value(text: &str) -> Result<(String, &str), Mistake> {
+fn split_value(text: &str) -> Result<(String, &str), UrlError> {
     let (text, end) = text.strip_prefix('\'').map_or((text, ' '), |quoted| (quoted, '\''));
     let (mut value, mut chars) = (String::new(), text.chars());
     loop {

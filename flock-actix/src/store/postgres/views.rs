@@ -26,11 +26,11 @@ use crate::store::StoreFuture;
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::{Db, Values};
-use crate::store::postgres::views::arguments::Put;
+use crate::store::postgres::views::arguments::PutArguments;
 use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::postgres::views::statistics::LackingStatistics;
 use crate::store::sql::{integer, parse_name};
@@ -72,8 +72,8 @@ impl ViewStore for PostgresStore {
                 catalog::create_tables(&db).await?;
                 self.view_tables.on_found();
             }
-            if !self.migrator.uses(Part::Views) {
-                self.migrator.use_part(&db, Part::Views).await?;
+            if !self.migrator.uses(SchemaPart::Views) {
+                self.migrator.use_part(&db, SchemaPart::Views).await?;
             }
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
@@ -85,7 +85,7 @@ impl ViewStore for PostgresStore {
             ];
             db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
             if self.has(Migration::Witnesses) {
-                self.witnesses.look_if_due(&db).await
+                self.witnesses.check_if_due(&db).await
             } else {
                 Ok(())
             }
@@ -222,9 +222,9 @@ impl ViewStore for PostgresStore {
         part: &'a EntriesFill,
     ) -> StoreFuture<'a, bool> {
         self.on_views(Lane::Upkeep, move |db| async move {
-            let mut put = Put::default();
-            for (place, entry) in (1..).zip(&part.entries) {
-                let owner = (place, part.rows_in.unwrap_or(view), part.name.as_str());
+            let mut put = PutArguments::default();
+            for (position, entry) in (1..).zip(&part.entries) {
+                let owner = (position, part.rows_in.unwrap_or(view), part.name.as_str());
                 put.source(owner, &entry.key, &entry.rows);
             }
             let values: &Values<'_> = &[
@@ -291,12 +291,12 @@ async fn fill(
 ) -> Result<Filled, Failure> {
     let rows_in = birds.first().and_then(|bird| bird.rows_in);
     let no_rows = Sources::new();
-    let mut put = Put::default();
-    for (place, bird) in (1..).zip(birds) {
+    let mut put = PutArguments::default();
+    for (position, bird) in (1..).zip(birds) {
         let Ok(rows) = &bird.rows else { continue };
-        put.whole((place, rows_in.unwrap_or(view), bird.name.as_str()), rows);
+        put.whole((position, rows_in.unwrap_or(view), bird.name.as_str()), rows);
         if rows_in.is_some() {
-            put.whole((place, view, bird.name.as_str()), &no_rows);
+            put.whole((position, view, bird.name.as_str()), &no_rows);
         }
     }
     let basis = |bird: &BirdFill| match bird.basis {
@@ -323,7 +323,7 @@ async fn fill(
     let filled = put.after(&filled_views(rows_in), call, values);
     let sql = format!("SELECT {}, {steps}", filled.sql);
     let row = db.query_typed_one(&sql, &filled.arguments).await?;
-    let places: Vec<i64> = row.try_get(0)?;
-    let accepted = (1..).take(birds.len()).map(|place| places.contains(&place)).collect();
+    let positions: Vec<i64> = row.try_get(0)?;
+    let accepted = (1..).take(birds.len()).map(|position| positions.contains(&position)).collect();
     Ok(Filled { accepted, has_stepped: row.try_get(1)? })
 }

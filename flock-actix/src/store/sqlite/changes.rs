@@ -78,7 +78,7 @@ pub(super) fn entries(
 }
 
 /// Returns all entries of a bird, unless they exceed `bounds`. `length` doesn't read a value.
-pub(super) fn few_entries(
+pub(super) fn entries_if_few(
     db: &Connection,
     (flock, name): (&str, &str),
     bounds: Bounds,
@@ -123,7 +123,7 @@ pub(super) fn receipts(
 }
 
 /// The keys of a bird's receipts, unless it has more than `most`.
-pub(super) fn few_keys(
+pub(super) fn keys_if_few(
     db: &Connection,
     (flock, name): (&str, &str),
     most: usize,

@@ -8,8 +8,8 @@ use rusqlite::{Connection, OpenFlags};
 use crate::store::StoreError;
 use crate::store::sql::log_opening;
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::location::{Identity, Location};
-use crate::store::sqlite::schema::{self, Content};
+use crate::store::sqlite::location::{FileIdentity, Location};
+use crate::store::sqlite::schema::{self, FileContent};
 use crate::store::sqlite::triggers;
 
 /// The first version with `STRICT` tables.
@@ -37,7 +37,8 @@ const SETTINGS: &str = "
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flush {
     Now,
-    /// A power failure may undo the whole transaction, until another one is flushed.
+    /// `COMMIT` doesn't wait for the disk. A power failure may undo the whole transaction, until a later one is
+    /// flushed.
     Later,
 }
 
@@ -52,7 +53,7 @@ pub(super) enum Role {
 pub(super) struct Database {
     connection: Connection,
     role: Role,
-    identity: Identity,
+    identity: FileIdentity,
     /// Whether `COMMIT` waits for the disk now.
     flush: Cell<Flush>,
 }
@@ -71,7 +72,7 @@ impl Database {
         // Only a writer turns the log on, and a check may read a backup that has none.
         let mode = connection.query_row("PRAGMA journal_mode", [], |row| row.get::<_, String>(0));
         let has_log = mode.map_err(|error| Failure::from(error).before_commit())? == "wal";
-        let identity = if has_log { location.identify()? } else { Identity::default() };
+        let identity = if has_log { location.identify()? } else { FileIdentity::default() };
         Ok(Self { connection, role, identity, flush: Cell::new(Flush::Now) })
     }
 
@@ -139,7 +140,7 @@ impl Database {
         Ok(Self {
             connection,
             role: Role::Reader,
-            identity: Identity::default(),
+            identity: FileIdentity::default(),
             flush: Cell::new(Flush::Now),
         })
     }
@@ -177,8 +178,8 @@ fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
     db.execute_batch(SETTINGS)?;
     if role == Role::Writer {
         prepare_for_writes(&db)?;
-        log_opening(schema::create(&db)? != Content::Store, location);
-    } else if content == Content::OtherTables {
+        log_opening(schema::create(&db)? != FileContent::Store, location);
+    } else if content == FileContent::OtherTables {
         let text = "it has only another application's tables. Correct the path";
         return Err(StoreError::misconfigured(text).into());
     }

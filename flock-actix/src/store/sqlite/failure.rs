@@ -15,7 +15,7 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    /// Nothing was written.
+    /// Converts a failure before `COMMIT`, after which nothing was written.
     pub(super) fn before_commit(self) -> StoreError {
         let error = match self {
             Self::Sqlite(error) => error,

@@ -101,7 +101,7 @@ impl InboxStore for SqliteStore {
                 })
             })
         };
-        self.on_querier(flock, if_created(count))
+        self.on_query_worker(flock, if_created(count))
     }
 
     fn apply<'a>(
@@ -112,7 +112,7 @@ impl InboxStore for SqliteStore {
     ) -> StoreFuture<'a, usize> {
         let Statement { sql, bird, work, until } = Statement::of(order);
         let apply = move |db: &Connection, flock: &str| {
-            // They remove the copies in `calls`.
+            // The triggers remove the rows' copies from the table `flock_calls_…`.
             triggers::turn_on(db)?;
             Ok(db.execute(&sql.replace('$', "?"), (flock, bird, work, until, integer(limit)))?)
         };

@@ -34,8 +34,8 @@ impl Location {
             "has a space before its path"
         } else if !matches!(options, "" | "mode=rwc" | "mode=rw") {
             "takes no options after `?` but `mode=rw` and `mode=rwc`"
-        } else if let Some(slip) = slip(path).filter(|_| !Path::new(path).exists()) {
-            slip
+        } else if let Some(typo) = find_typo(path).filter(|_| !Path::new(path).exists()) {
+            typo
         } else {
             return Ok(Self { must_exist: options == "mode=rw", ..Self::of(path.as_ref())? });
         };
@@ -44,7 +44,7 @@ impl Location {
     }
 
     pub(super) fn of(path: &Path) -> Result<Self, StoreError> {
-        let path = path::absolute(path).map_err(|why| refusal("find the folder", &why))?;
+        let path = path::absolute(path).map_err(|why| io_failure("find the folder", &why))?;
         Ok(Self { path, must_exist: false })
     }
 
@@ -73,7 +73,7 @@ impl Location {
             ErrorKind::NotFound | ErrorKind::NotADirectory => StoreError::misconfigured(
                 "its folder doesn't exist. Create it, or correct the path",
             ),
-            _ => refusal("open the lock file beside it", &why),
+            _ => io_failure("open the lock file beside it", &why),
         })
     }
 
@@ -81,7 +81,7 @@ impl Location {
     /// mode of this file.
     pub(super) fn create(&self) -> Result<(), StoreError> {
         if matches!(self.path.try_exists(), Ok(false)) {
-            open_or_create(&self.path, 0o640).map_err(|why| refusal("create it", &why))?;
+            open_or_create(&self.path, 0o640).map_err(|why| io_failure("create it", &why))?;
         }
         Ok(())
     }
@@ -91,12 +91,12 @@ impl Location {
     }
 
     /// Records which files the paths of the database and its log lead to now.
-    pub(super) fn identify(&self) -> Result<Identity, StoreError> {
+    pub(super) fn identify(&self) -> Result<FileIdentity, StoreError> {
         let identify = |path: PathBuf| match file_id(&path) {
             Ok(id) => Ok((path, id)),
-            Err(why) => Err(refusal("look at the file and its log", &why)),
+            Err(why) => Err(io_failure("look at the file and its log", &why)),
         };
-        Ok(Identity(vec![identify(self.path.clone())?, identify(self.beside("-wal"))?]))
+        Ok(FileIdentity(vec![identify(self.path.clone())?, identify(self.beside("-wal"))?]))
     }
 
     /// Follows symbolic links, as SQLite does, so that all nests arrive at the same file.
@@ -107,10 +107,11 @@ impl Location {
     }
 }
 
-/// Finds what a file of settings has left in a path, and would become part of a new file's name.
-fn slip(path: &str) -> Option<&'static str> {
+/// Finds the remains of a settings file's syntax in a path, such as a comment or a quote. They would become part of a
+/// new file's name.
+fn find_typo(path: &str) -> Option<&'static str> {
     const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
-    // A slip in a folder's name does no harm, because Flock creates no folder.
+    // A typo in a folder's name does no harm, because Flock creates no folder.
     let name = path.rsplit('/').next().unwrap_or_default();
     if name.starts_with('#') || name.contains(" #") {
         Some("has a comment after its path. Put that on a line of its own")
@@ -142,9 +143,9 @@ impl fmt::Display for Location {
 
 /// The files that a connection has open.
 #[derive(Debug, Default)]
-pub(super) struct Identity(Vec<(PathBuf, (u64, u64))>);
+pub(super) struct FileIdentity(Vec<(PathBuf, (u64, u64))>);
 
-impl Identity {
+impl FileIdentity {
     /// Fails if a file was deleted or replaced. SQLite would go on writing to the old one, which
     /// vanishes when the process ends.
     pub(super) fn check(&self) -> Result<(), StoreError> {
@@ -152,7 +153,7 @@ impl Identity {
             match file_id(path) {
                 Ok(now) if now == *id => {}
                 Err(why) if why.kind() != ErrorKind::NotFound => {
-                    return Err(refusal("look at the file and its log", &why));
+                    return Err(io_failure("look at the file and its log", &why));
                 }
                 _ => {
                     return Err(StoreError::misconfigured(
@@ -178,7 +179,7 @@ fn file_id(_: &Path) -> io::Result<(u64, u64)> {
     Ok((0, 0))
 }
 
-pub(super) fn refusal(action: &str, why: &io::Error) -> StoreError {
+pub(super) fn io_failure(action: &str, why: &io::Error) -> StoreError {
     let text = format!("cannot {action}: {why}");
     match why.kind() {
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => StoreError::misconfigured(

@@ -48,7 +48,7 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
         let seen = write.condition(inbox::has_all(db, &changes.required_rows)?);
         let Row { stamp, species, wake_at, .. } = row;
         let (name, status, record) = (row.name.as_str(), status_text(row.status), &row.record[..]);
-        let deleted_at = write.row.is_spent_marker().then_some(now);
+        let deleted_at = write.row.is_expirable_marker().then_some(now);
         let values = |third: Option<i64>| {
             (flock, name, third, stamp, species, status, wake_at, record, deleted_at)
         };
@@ -66,7 +66,8 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
     writes.iter().map(write).collect()
 }
 
-/// No stamp changes between this look and the writes, because the transaction has the only write lock.
+/// Returns the groups in which some write's condition fails. No stamp changes between this check and the writes,
+/// because the transaction has the only write lock.
 fn refused_groups(db: &Connection, flock: &str, writes: &[Write]) -> Result<Vec<u64>, Failure> {
     let mut refused = Vec::new();
     for write in writes {
@@ -106,7 +107,7 @@ pub(super) fn preview(
             let record: Vec<u8> = row.get(4)?;
             let omitted = (row.get::<_, u32>(5)? as usize).saturating_sub(record.len());
             let entries = if omitted == 0 && bounds.entries > 0 {
-                changes::few_entries(db, (flock, name.as_str()), bounds)?
+                changes::entries_if_few(db, (flock, name.as_str()), bounds)?
             } else {
                 None
             };

@@ -21,7 +21,7 @@ const IS_PARTLY_EMPTIED: &str = "
 
 /// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Content {
+pub(super) enum FileContent {
     Nothing,
     OtherTables,
     /// Flock's tables without rows, as after a test suite's clean-up or from a schema-only dump.
@@ -29,14 +29,14 @@ pub(super) enum Content {
     Store,
 }
 
-impl Content {
+impl FileContent {
     pub(super) const fn has_flocks_tables(self) -> bool {
         matches!(self, Self::Emptied | Self::Store)
     }
 }
 
 /// Fails if the file can't be the store. Writes nothing.
-pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
+pub(super) fn inspect(db: &Connection) -> Result<FileContent, Failure> {
     let exists = |rows: &str| {
         db.query_row(&format!("SELECT EXISTS (SELECT 1 FROM {rows})"), [], |row| {
             row.get::<_, bool>(0)
@@ -48,17 +48,17 @@ pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
             return Err(only_tables("views and triggers").into());
         }
         match db.query_row("SELECT max(version) FROM flock_format", [], |row| row.get(0))? {
-            Some(format) => Ok(check_format(format).map(|()| Content::Store)?),
+            Some(format) => Ok(check_format(format).map(|()| FileContent::Store)?),
             None if db.query_row(IS_PARTLY_EMPTIED, [], |row| row.get(0))? => {
                 Err(partly_emptied().into())
             }
-            None => Ok(Content::Emptied),
+            None => Ok(FileContent::Emptied),
         }
     } else if exists("sqlite_schema WHERE name = 'flock_birds_due'")?
         || exists(&format!("pragma_application_id WHERE application_id = {APPLICATION_ID}"))?
     {
         // Version 0.1.2 made no table for the format.
-        Ok(Content::Store)
+        Ok(FileContent::Store)
     } else if exists(
         "sqlite_schema WHERE lower(name) IN
             ('flock_birds', 'flock_nests', 'flock_entries', 'flock_receipts')",
@@ -71,9 +71,9 @@ pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
             "pragma_application_id, pragma_user_version WHERE application_id OR user_version",
         )?
     {
-        Ok(Content::OtherTables)
+        Ok(FileContent::OtherTables)
     } else {
-        Ok(Content::Nothing)
+        Ok(FileContent::Nothing)
     }
 }
 
@@ -82,11 +82,11 @@ pub(super) fn has_table(db: &Connection, name: &str) -> Result<bool, Failure> {
 }
 
 /// Creates the tables that are missing, and returns what the file held before.
-pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
+pub(super) fn create(db: &Connection) -> Result<FileContent, Failure> {
     // Other programs don't take the nests' lock, so only what this transaction sees counts.
     db.execute_batch("BEGIN IMMEDIATE")?;
     let content = inspect(db)?;
-    if content == Content::Nothing {
+    if content == FileContent::Nothing {
         // Version 0.1.2 opens a file only with this header.
         db.pragma_update(None, "application_id", APPLICATION_ID)?;
         db.pragma_update(None, "user_version", FORMAT)?;
@@ -94,7 +94,7 @@ pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
     if !content.has_flocks_tables() {
         db.execute_batch(include_str!("schema.sql"))?;
     }
-    if content == Content::Emptied && has_table(db, "flock_view_format")? {
+    if content == FileContent::Emptied && has_table(db, "flock_view_format")? {
         let sql = "INSERT INTO flock_view_format SELECT ?1, 0
                    WHERE NOT EXISTS (SELECT 1 FROM flock_view_format) AND NOT EXISTS (SELECT 1 FROM flock_views)";
         db.execute(sql, [views::sql::FORMAT])?;

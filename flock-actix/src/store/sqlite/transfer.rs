@@ -16,10 +16,10 @@ use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::inbox::COLUMNS;
-use crate::store::sqlite::location::{Location, refusal};
+use crate::store::sqlite::location::{Location, io_failure};
 use crate::store::sqlite::queries::INSERT;
 use crate::store::sqlite::schema::has_table;
-use crate::store::sqlite::transfer::unlocked::Unlocked;
+use crate::store::sqlite::transfer::unlocked::UnlockedFile;
 use crate::store::sqlite::views::catalog;
 use crate::store::sqlite::{inbox, trash};
 use crate::store::{Row, StoreError};
@@ -28,7 +28,7 @@ use crate::store::{Row, StoreError};
 pub(in crate::store) struct Transaction {
     database: Database,
     location: Location,
-    unlocked: Option<Unlocked>,
+    unlocked: Option<UnlockedFile>,
     /// The writers' lock. It is released after the connection has closed.
     _lock: Option<File>,
 }
@@ -36,7 +36,7 @@ pub(in crate::store) struct Transaction {
 impl Transaction {
     pub(in crate::store) fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
         let location = Location::parse(url)?;
-        let unlocked = if writes { None } else { Unlocked::if_needed(&location) };
+        let unlocked = if writes { None } else { UnlockedFile::if_needed(&location) };
         let opened = match &unlocked {
             Some(file) => file.open(&location).map(|database| (database, None)),
             None => open(&location, writes),
@@ -161,7 +161,7 @@ fn open(location: &Location, writes: bool) -> Result<(Database, Option<File>), S
     }
     let lock = writes.then(|| location.open_lock()).transpose()?;
     if let Some(lock) = &lock {
-        lock.lock().map_err(|why| refusal("lock the file beside it", &why))?;
+        lock.lock().map_err(|why| io_failure("lock the file beside it", &why))?;
     }
     let database = if writes {
         Database::open(location, Role::Writer)?
@@ -205,7 +205,8 @@ fn insert(db: &Connection, flock: &str, item: &Item) -> Result<usize, Failure> {
             db.prepare_cached(sql)?.execute(values)
         }
         Item::Bird(row @ Row { stamp, species, wake_at, record, .. }) => {
-            let (status, deleted_at) = (status_text(row.status), row.is_spent_marker().then(now));
+            let (status, deleted_at) =
+                (status_text(row.status), row.is_expirable_marker().then(now));
             let values =
                 (flock, name, row.slot(), stamp, species, status, wake_at, &record[..], deleted_at);
             db.prepare_cached(INSERT)?.execute(values)

@@ -1,4 +1,4 @@
-//! Removes trashed entries with their view rows, in pieces. The caller has begun a transaction.
+//! Removes trashed entries with their view rows, in batches. The caller has begun a transaction.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ pub(super) fn add(
     remove_first(db, bird, range, TRASHED_AT_ONCE)
 }
 
-/// Removes one piece. Returns whether there was any trash.
+/// Removes one batch. Returns whether there was any trash.
 pub(super) fn sweep(db: &Connection, flock: &str) -> Result<bool, Failure> {
     let sql = "SELECT name, low, high FROM flock_trash WHERE flock = ?1 LIMIT 1";
     let read =

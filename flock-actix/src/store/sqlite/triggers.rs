@@ -19,7 +19,7 @@ const OF_THE_APPLICATION: &str = "
 
 /// Call this at the beginning of each transaction that writes, because a trigger can be added at any time.
 pub(super) fn switch(db: &Connection) -> Result<(), Failure> {
-    // Without views, no trigger is in the way of the usual write. Those of a newer format must run.
+    // Without views, no trigger slows the usual write. If the views have a newer format, their triggers must run.
     let are_needed =
         catalog::format(db)? != Some(FORMAT) || db.prepare_cached(OF_THE_APPLICATION)?.exists([])?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, are_needed)?;

@@ -33,21 +33,21 @@ const CHECKPOINTS_BESIDE_WRITES: i32 = 3_051_003;
 
 /// The connections for queries. Each is opened when all others are busy.
 #[derive(Debug)]
-pub(super) struct Queriers {
-    turns: Arc<Semaphore>,
+pub(super) struct QueryWorkers {
+    permits: Arc<Semaphore>,
     /// A query holds a clone of its worker's token until it has ended, even if nobody waits for it.
     workers: Mutex<Vec<(Arc<Worker>, Arc<()>)>>,
 }
 
-impl Queriers {
+impl QueryWorkers {
     pub(super) fn new() -> Self {
-        Self { turns: Arc::new(Semaphore::new(QUERIES_AT_ONCE)), workers: Mutex::default() }
+        Self { permits: Arc::new(Semaphore::new(QUERIES_AT_ONCE)), workers: Mutex::default() }
     }
 }
 
 impl SqliteStore {
-    fn idle_querier(&self) -> Result<(Arc<Worker>, Arc<()>), StoreError> {
-        let mut workers = lock(&self.queriers.workers);
+    fn idle_query_worker(&self) -> Result<(Arc<Worker>, Arc<()>), StoreError> {
+        let mut workers = lock(&self.query_workers.workers);
         if let Some(idle) = workers.iter().find(|(_, token)| Arc::strong_count(token) == 1) {
             return Ok(idle.clone());
         }
@@ -61,21 +61,21 @@ impl SqliteStore {
         flock: &str,
         query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
-        self.on_querier(flock, |db, flock| {
+        self.on_query_worker(flock, |db, flock| {
             if catalog::has_tables(db)? { query(db, flock) } else { Ok(T::default()) }
         })
     }
 
-    pub(super) fn on_querier<T: Send + 'static>(
+    pub(super) fn on_query_worker<T: Send + 'static>(
         &self,
         flock: &str,
         query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         let flock = flock.to_owned();
         Box::pin(async move {
-            let turn = self.queriers.turns.clone().acquire_owned().await;
-            let (worker, token) = self.idle_querier()?;
-            let busy = (token, turn);
+            let permit = self.query_workers.permits.clone().acquire_owned().await;
+            let (worker, token) = self.idle_query_worker()?;
+            let busy = (token, permit);
             let query = move |db: &Connection| {
                 let _busy = busy;
                 query(db, &flock)
@@ -84,8 +84,8 @@ impl SqliteStore {
         })
     }
 
-    /// Commits needn't wait for a fill's disk. If the fill is lost, so is all that it has done to the gaps
-    /// and the scan.
+    /// Runs a fill without syncing, so that commits needn't wait for the disk. That is safe: if a power failure
+    /// undoes the fill, it also undoes the fill's changes to the gaps and the scan.
     fn write_fill<T: Send + 'static>(
         &self,
         flock: &str,
@@ -103,8 +103,8 @@ impl SqliteStore {
     /// all commits wait. It still does if this fails.
     async fn checkpoint(&self) {
         if rusqlite::version_number() >= CHECKPOINTS_BESIDE_WRITES {
-            let _turn = self.queriers.turns.acquire().await;
-            if let Ok((worker, _token)) = self.idle_querier() {
+            let _permit = self.query_workers.permits.acquire().await;
+            if let Ok((worker, _token)) = self.idle_query_worker() {
                 let _ = worker.checkpoint().await;
             }
         }

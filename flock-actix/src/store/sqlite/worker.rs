@@ -20,7 +20,7 @@ use crate::runtime::lock;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::sqlite::database::{Database, Flush, Role};
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::location::{Location, refusal};
+use crate::store::sqlite::location::{Location, io_failure};
 use crate::store::{StoreError, StoreErrorKind, StoreFuture};
 
 /// How long dropping a worker waits for its connection to close. With this wait, a program that
@@ -72,7 +72,7 @@ impl Worker {
             lock(&shared.queue).has_ended = true;
             shared.changed.notify_all();
         });
-        thread.map(|_| worker).map_err(|why| refusal("start a thread for SQLite", &why))
+        thread.map(|_| worker).map_err(|why| io_failure("start a thread for SQLite", &why))
     }
 
     /// Runs `query` in one transaction.
@@ -156,10 +156,10 @@ impl Shared {
     fn serve(&self) {
         let (mut lock_file, mut database) = (None, None);
         while self.wait_for_job() {
-            let turn = self.take_turn(&mut lock_file);
+            let locked = self.acquire_file_lock(&mut lock_file);
             let job = lock(&self.queue).jobs.pop_front();
             let reply = job.map(|(_, job, caller)| {
-                let result = turn.and_then(|()| job.run(self.connect(&mut database)?));
+                let result = locked.and_then(|()| job.run(self.connect(&mut database)?));
                 (caller, result)
             });
             // Unlock before the reply, so that other nests get their turn before our next commit.
@@ -181,7 +181,7 @@ impl Shared {
         !queue.unwrap_or_else(PoisonError::into_inner).is_closed
     }
 
-    fn take_turn(&self, lock_file: &mut Option<File>) -> Result<(), StoreError> {
+    fn acquire_file_lock(&self, lock_file: &mut Option<File>) -> Result<(), StoreError> {
         let file = match (self.role, &mut *lock_file) {
             (Role::Reader, _) => return Ok(()),
             (Role::Writer, Some(file)) => file,
@@ -190,7 +190,7 @@ impl Shared {
         lock(&self.queue).waits_for_lock = true;
         let locked = file.lock();
         lock(&self.queue).waits_for_lock = false;
-        locked.map_err(|why| refusal("lock the file beside it", &why))
+        locked.map_err(|why| io_failure("lock the file beside it", &why))
     }
 
     fn connect<'a>(&self, database: &'a mut Option<Database>) -> Result<&'a Database, StoreError> {

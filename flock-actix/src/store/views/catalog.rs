@@ -6,7 +6,7 @@ use flock_proto::BirdName;
 
 use crate::store::views::index::Index;
 
-/// How long a nest stays the filler of a view without [declaring](super::ViewStore::declare) it again.
+/// How long a nest stays the one that fills a view without [declaring](super::ViewStore::declare) it again.
 pub const LEASE: Duration = Duration::from_secs(5);
 
 /// Identifies one version of one view, among all flocks of a store.
@@ -31,8 +31,8 @@ pub struct Declaration {
     pub(crate) id_index: Option<Index>,
     /// Whether its sources are the items of a log, which can be [trash](crate::store::Changes::trashed_ranges).
     pub is_of_log: bool,
-    /// Earlier versions that this build keeps up, too. While `id` is incomplete, SQL should read the first
-    /// of these that is complete.
+    /// Earlier versions that this build updates, too. While `id` is incomplete, SQL should read the first of these
+    /// that is complete.
     pub extends: Vec<ViewId>,
 }
 

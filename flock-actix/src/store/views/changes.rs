@@ -3,9 +3,9 @@
 //! For a build that knows nothing of views, a trigger on `flock_birds` leaves the gaps. A store
 //! gets that trigger with its first view, and newer builds turn it off for their own commits.
 //!
-//! In PostgreSQL, each commit shares an advisory lock before it reads the list of views, and a
-//! declaration takes that lock alone. Otherwise a bird that is being created could escape both the
-//! scan and its gap.
+//! In PostgreSQL, each commit takes an advisory lock in shared mode before it reads the list of views, and a
+//! declaration takes that lock in exclusive mode. Otherwise a bird that is being created could escape both the scan
+//! and its gap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use bytes::Bytes;
 
 use crate::store::views::ViewId;
 
-/// What a row or a source weighs apart from its bytes.
+/// The fixed cost of each row or source in [`ViewChanges::weight`], on top of its bytes.
 const WEIGHT_OF_EACH: usize = 256;
 
-/// What it weighs to erase a row together with all others of its bird.
+/// The estimated cost of erasing one row together with all others of its bird.
 const WEIGHT_OF_ERASED: usize = 64;
 
 /// The rows of each source. Every source is less than the bytes `ff ff`.
@@ -30,15 +30,16 @@ pub type Sources = BTreeMap<Bytes, Vec<StoredRow>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ViewChanges {
-    /// In each other view of the species, the bird gets a gap without a claim or an error.
+    /// The views that the write keeps up to date. In each other view of the species, the bird gets a gap without a
+    /// claim or an error.
     pub kept: Kept,
     /// The changes to some of the views that are kept.
     pub rows: BTreeMap<ViewId, RowChanges>,
-    /// About how many rows go with the maps that are cleared or deleted, in all views.
+    /// About how many rows are removed with the maps that are cleared or deleted, in all views.
     pub(crate) erased: usize,
 }
 
-/// The views that a write keeps up.
+/// The views that a write keeps up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Kept {
     /// The writer has no view of the species.
@@ -64,7 +65,7 @@ pub struct RowChanges {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoredRow {
-    /// Its place in the view, in the order of the bytes. It has 1 to 1,100 of them.
+    /// Its sort key in the view, which is compared by its bytes. It has 1 to 1,100 of them.
     pub position: Bytes,
     /// The row for Rust, which the store doesn't read.
     pub value: Bytes,
@@ -74,7 +75,7 @@ pub struct StoredRow {
 }
 
 impl Kept {
-    /// Returns whether the write keeps this view up.
+    /// Returns whether the write keeps this view up to date.
     pub fn contains(&self, view: ViewId) -> bool {
         match self {
             Self::None => false,

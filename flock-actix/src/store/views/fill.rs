@@ -35,10 +35,10 @@ pub struct BirdFill {
 pub enum Basis {
     /// The bird's row has this stamp.
     Stamp(i64),
-    /// The bird's gap has this [claim](super::ViewStore::claim). Unlike a stamp, that survives the
-    /// commits of a busy bird, as long as they keep the view up.
+    /// The bird's gap has this [claim](super::ViewStore::claim). Unlike a stamp, that survives the commits of a busy
+    /// bird, as long as they keep the view up to date.
     Claim(i64),
-    /// Nothing does, because the bird wasn't read.
+    /// The bird wasn't read, so the fill never applies.
     None,
 }
 

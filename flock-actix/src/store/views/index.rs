@@ -33,7 +33,7 @@ impl Index {
         (is_possible && !is_served).then(|| Self::of(std::slice::from_ref(id)))
     }
 
-    /// Finds the column of this name, for an index of `width` columns. It runs in the compiler.
+    /// Finds the column of this name, for an index of `width` columns. It runs at compile time.
     #[doc(hidden)]
     #[track_caller]
     pub const fn column(mut all: &[Column], name: &str, width: usize) -> Column {

@@ -30,7 +30,7 @@ pub(in crate::store) struct Dialect {
 pub(in crate::store) struct DatabaseView {
     /// Has only small letters, digits and `_`.
     pub(in crate::store) name: String,
-    /// Tells this view, in any version, from other objects of its name.
+    /// A text for the view's comment. It tells this view, in any version, from other objects of its name.
     pub(in crate::store) mark: String,
     pub(in crate::store) query: String,
     /// The part of the query that follows its columns.

@@ -1,4 +1,4 @@
-//! The jobs that don't hold the time up: attempts that a test expects to hang, and jobs that wait for a slot.
+//! The jobs that `advance` doesn't wait for: attempts that a test expects to hang, and jobs that wait for a slot.
 
 use flock_proto::BirdName;
 
@@ -31,11 +31,12 @@ impl<'a> Hanging<'a> {
         }
     }
 
-    /// Notes when a rate has room again, or a key goes on. The error says which slots are on their way.
+    /// Notes when a rate limit next allows a job, or the pause of a limit key ends. The error says which slots are
+    /// still being granted.
     pub(super) fn settle_slots(&self, survey: &mut Survey) -> Result<(), String> {
         for storage in self.0.iter().filter_map(|on_nest| on_nest.nest.storage()) {
             let now = storage.clocks.system_time();
-            let mut times = vec![storage.jobs.granter.settle(now)?];
+            let mut times = vec![storage.jobs.allocator.settle(now)?];
             for slots in storage.jobs.types() {
                 times.push(slots.pass_time(now));
                 if !slots.is_settled() {

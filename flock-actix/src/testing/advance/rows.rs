@@ -76,7 +76,8 @@ impl Rows {
             self.woken.remove(&row.name);
             self.unable.insert((row.name, row.stamp), why);
         }
-        // A job that was seen waiting may have asked for its slot only just.
+        // Check the slots again, because a job that was seen waiting may have asked for its slot since the first
+        // check.
         unfinished.map_or_else(|| moment.hanging.settle_slots(survey), Err)
     }
 
@@ -111,7 +112,7 @@ impl Rows {
         let Some(outbox) = &record.outbox else { return due };
         for to in outbox.receivers() {
             let what = format!("a message from {bird} to {to}");
-            match time.refusal(outbox.id, to).zip(time.calendar().stands_at) {
+            match time.refusal(outbox.id, to).zip(time.calendar().frozen_at) {
                 Some((refusal, now)) => {
                     survey.note_due(refusal.retry_at.since(now), bird);
                     survey.overdue.push(format!("{what}: {}", refusal.why));

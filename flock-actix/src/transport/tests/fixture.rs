@@ -19,22 +19,22 @@ use crate::transport::interface::{ControlSink, DataLink, DataSink, Links as _, N
 use crate::transport::{Identity, LinkConfig, Links};
 
 #[derive(Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct Recorder {
     pub(super) inputs: Mutex<Vec<Input>>,
     pub(super) events: Mutex<Vec<Event>>,
     pub(super) frames: Mutex<Vec<Vec<u8>>>,
     pub(super) closed: Mutex<Vec<Vec<u8>>>,
     /// The data links over which frames were received, one entry per frame.
     pub(super) links: Mutex<Vec<Arc<dyn DataLink>>>,
-    /// The core's answer to every claim of a name.
+    /// The core's answer whenever it is asked whether a peer may have its name.
     pub(super) refusal: Mutex<Option<NameRefusal>>,
-    /// If set, the claims stay here without an answer.
+    /// If set, these questions stay here without an answer.
     pub(super) unanswered: Mutex<Option<Vec<Question>>>,
 }
 
 type Question = oneshot::Sender<Result<(), NameRefusal>>;
 
-impl NestHandle for Heard {
+impl NestHandle for Recorder {
     fn submit(&self, input: Input) {
         lock(&self.inputs).push(input);
     }
@@ -48,8 +48,8 @@ impl NestHandle for Heard {
     }
 }
 
-impl ControlSink for Heard {
-    fn judge_claim(&self, _: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
+impl ControlSink for Recorder {
+    fn check_name(&self, _: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
         let (answer, answered) = oneshot::channel();
         match &mut *lock(&self.unanswered) {
             Some(unanswered) => unanswered.push(answer),
@@ -63,7 +63,7 @@ impl ControlSink for Heard {
     }
 }
 
-impl DataSink for Heard {
+impl DataSink for Recorder {
     fn on_frame(&self, link: &Arc<dyn DataLink>, frame: &[u8]) {
         lock(&self.frames).push(frame.to_vec());
         lock(&self.links).push(link.clone());
@@ -74,56 +74,56 @@ impl DataSink for Heard {
     }
 }
 
-pub(super) struct Body {
+pub(super) struct TestNest {
     pub(super) id: NestId,
     pub(super) name: NestName,
     pub(super) address: String,
     pub(super) links: Arc<Links>,
-    pub(super) heard: Arc<Heard>,
+    pub(super) recorded: Arc<Recorder>,
 }
 
-impl Drop for Body {
+impl Drop for TestNest {
     fn drop(&mut self) {
         self.links.close();
     }
 }
 
-pub(super) async fn body(name: &str, id: u64) -> Body {
-    body_of("canaries", name, id).await
+pub(super) async fn nest(name: &str, id: u64) -> TestNest {
+    nest_of("canaries", name, id).await
 }
 
-pub(super) async fn body_of(flock: &str, name: &str, id: u64) -> Body {
-    let plan = LinkConfig {
+pub(super) async fn nest_of(flock: &str, name: &str, id: u64) -> TestNest {
+    let config = LinkConfig {
         handshake: Duration::from_secs(2),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
-    body_with(flock, name, id, plan).await
+    nest_with(flock, name, id, config).await
 }
 
-pub(super) async fn body_with(flock: &str, name: &str, id: u64, plan: LinkConfig) -> Body {
-    body_on(Executors::here(), (flock, name, id), plan).await
+pub(super) async fn nest_with(flock: &str, name: &str, id: u64, config: LinkConfig) -> TestNest {
+    nest_on(Executors::here(), (flock, name, id), config).await
 }
 
-pub(super) async fn body_on(
+pub(super) async fn nest_on(
     executors: Executors,
     (flock, name, id): (&str, &str, u64),
-    plan: LinkConfig,
-) -> Body {
-    let door =
+    config: LinkConfig,
+) -> TestNest {
+    let listener =
         Listener::open(&Host::default(), &["127.0.0.1:0".parse().unwrap()], &[]).await.unwrap();
-    let address = door.address().unwrap().to_string();
+    let address = listener.address().unwrap().to_string();
     let me = Identity { flock: flock.into(), address: address.clone(), ..identity(name, id) };
     let (id, name) = (me.id, me.nest.clone());
-    let heard = Arc::new(Heard::default());
-    let links = Links::new(me, plan, executors, heard.clone(), heard.clone());
-    links.accept(door);
-    Body { id, name, address, links, heard }
+    let recorded = Arc::new(Recorder::default());
+    let links = Links::new(me, config, executors, recorded.clone(), recorded.clone());
+    links.accept(listener);
+    TestNest { id, name, address, links, recorded }
 }
 
-impl Body {
+impl TestNest {
     pub(super) fn inputs(&self, which: impl Fn(&Input) -> bool) -> usize {
-        lock(&self.heard.inputs).iter().filter(|i| which(i)).count()
+        lock(&self.recorded.inputs).iter().filter(|i| which(i)).count()
     }
 
     /// Whether a peer has refused this nest because its name is already taken.
@@ -144,18 +144,18 @@ impl Body {
             Input::Frame { frame, .. } => Some(frame.to_vec()),
             _ => None,
         };
-        lock(&self.heard.inputs).iter().filter_map(frame).collect()
+        lock(&self.recorded.inputs).iter().filter_map(frame).collect()
     }
 
     pub(super) fn failed(&self) -> Option<String> {
-        lock(&self.heard.inputs).iter().find_map(|input| match input {
+        lock(&self.recorded.inputs).iter().find_map(|input| match input {
             Input::DialFailed { why, .. } => Some(why.clone()),
             _ => None,
         })
     }
 
     pub(super) fn events(&self) -> Vec<Event> {
-        lock(&self.heard.events).clone()
+        lock(&self.recorded.events).clone()
     }
 
     #[cfg(any(feature = "noise", feature = "tls"))]
@@ -168,8 +168,8 @@ impl Body {
     }
 
     /// Publishes a view with these nests, so that they can be dialled for data links.
-    pub(super) fn knows(&self, others: &[&Body]) {
-        let member = |of: &&Body| Member {
+    pub(super) fn knows(&self, others: &[&TestNest]) {
+        let member = |of: &&TestNest| Member {
             id: of.id,
             name: of.name.clone(),
             address: of.address.as_str().into(),
@@ -183,17 +183,17 @@ impl Body {
         self.links.publish(Arc::new(view));
     }
 
-    pub(super) fn data_link(&self, other: &Body) -> Arc<dyn DataLink> {
+    pub(super) fn data_link(&self, other: &TestNest) -> Arc<dyn DataLink> {
         self.knows(&[self, other]);
         self.links.data(other.id, None).unwrap()
     }
 
-    pub(super) async fn is_linked_to(&self, other: &Body) {
+    pub(super) async fn is_linked_to(&self, other: &TestNest) {
         self.links.dial(other.address.clone());
         until(|| self.opened() > 0 && other.opened() > 0).await;
     }
 
-    pub(super) async fn reaches(&self, other: &Body) {
+    pub(super) async fn reaches(&self, other: &TestNest) {
         self.is_linked_to(other).await;
         self.links.send(other.id, &control("hello"));
         until(|| other.frames().contains(&control("hello"))).await;
@@ -213,7 +213,7 @@ pub(super) fn stranger(name: &str, id: u64) -> Hello {
 /// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`,
 /// the most bytes that are encrypted in one piece.
 #[cfg(any(feature = "noise", feature = "tls"))]
-pub(super) async fn pass_frames_of_all_sizes(a: &Body, b: &Body, record: usize) {
+pub(super) async fn pass_frames_of_all_sizes(a: &TestNest, b: &TestNest, record: usize) {
     a.is_linked_to(b).await;
     let large = control(&"x".repeat(3 << 20));
     a.links.send(b.id, &large);
@@ -226,11 +226,11 @@ pub(super) async fn pass_frames_of_all_sizes(a: &Body, b: &Body, record: usize) 
         {
             link.drained().await;
         }
-        until(|| lock(&b.heard.frames).last().is_some_and(|f| f[2..] == body)).await;
+        until(|| lock(&b.recorded.frames).last().is_some_and(|f| f[2..] == body)).await;
     }
-    let back = lock(&b.heard.links)[0].clone();
+    let back = lock(&b.recorded.links)[0].clone();
     back.append(&data("reply"), &[]).unwrap();
-    until(|| *lock(&a.heard.frames) == [data("reply")]).await;
+    until(|| *lock(&a.recorded.frames) == [data("reply")]).await;
     assert_eq!(a.closed() + b.closed(), 0);
 }
 
@@ -258,41 +258,47 @@ pub(super) fn until(mut done: impl FnMut() -> bool) -> impl Future<Output = ()> 
 }
 
 /// Links `a` to `b` through a proxy that records the traffic from `a`, and sends `count` secret
-/// frames. Checks that the recording has more than `least` bytes and reveals no secret. If `meddle`
+/// frames. Checks that the recording has more than `least` bytes and reveals no secret. If `flip_at`
 /// is set, the proxy flips a bit in the byte at that offset, and `b` must notice.
 #[cfg(any(feature = "noise", feature = "tls"))]
-pub(super) async fn overheard(a: Body, b: Body, count: usize, meddle: Option<usize>, least: usize) {
+pub(super) async fn assert_traffic_is_protected(
+    a: TestNest,
+    b: TestNest,
+    count: usize,
+    flip_at: Option<usize>,
+    least: usize,
+) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    let ear = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (way, to) = (ear.local_addr().unwrap().to_string(), b.address.clone());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (proxy_address, to) = (listener.local_addr().unwrap().to_string(), b.address.clone());
     let relay = tokio::spawn(async move {
-        let (mut near, _) = ear.accept().await.unwrap();
+        let (mut near, _) = listener.accept().await.unwrap();
         let mut far = tokio::net::TcpStream::connect(to).await.unwrap();
-        let (mut heard, mut some, mut more) = (Vec::new(), vec![0; 5000], vec![0; 5000]);
+        let (mut recorded, mut some, mut more) = (Vec::new(), vec![0; 5000], vec![0; 5000]);
         loop {
             tokio::select! {
                 n = near.read(&mut some) => {
-                    let Ok(n @ 1..) = n else { return heard };
-                    let at = heard.len();
-                    heard.extend_from_slice(&some[..n]);
-                    if let Some(byte) = meddle.filter(|byte| (at..at + n).contains(byte)) {
+                    let Ok(n @ 1..) = n else { return recorded };
+                    let at = recorded.len();
+                    recorded.extend_from_slice(&some[..n]);
+                    if let Some(byte) = flip_at.filter(|byte| (at..at + n).contains(byte)) {
                         some[byte - at] ^= 1;
                     }
                     let _ = far.write_all(&some[..n]).await;
                 }
                 n = far.read(&mut more) => {
-                    let Ok(n @ 1..) = n else { return heard };
+                    let Ok(n @ 1..) = n else { return recorded };
                     let _ = near.write_all(&more[..n]).await;
                 }
             }
         }
     });
-    a.links.dial(way);
+    a.links.dial(proxy_address);
     until(|| a.opened() == 1 && b.opened() == 1).await;
     let secrets: Vec<_> = (0..count).map(|n| control(&format!("a secret of birds {n}"))).collect();
     secrets.iter().for_each(|secret| a.links.send(b.id, secret));
-    if meddle.is_some() {
+    if flip_at.is_some() {
         until(|| b.closed() == 1).await;
         let bad = |e: &Event| matches!(e, Event::BadFrame { from: Some(_), .. });
         assert!(b.events().iter().any(bad), "{:?}", b.events());
@@ -301,21 +307,21 @@ pub(super) async fn overheard(a: Body, b: Body, count: usize, meddle: Option<usi
         until(|| b.frames() == secrets).await;
     }
     drop((a, b));
-    let heard = relay.await.unwrap();
-    assert!(heard.len() > least);
+    let recorded = relay.await.unwrap();
+    assert!(recorded.len() > least);
     for secret in [&b"secret"[..], b"canaries", b"magic"] {
-        assert!(!heard.windows(secret.len()).any(|some| some == secret), "a secret is readable");
+        assert!(!recorded.windows(secret.len()).any(|some| some == secret), "a secret is readable");
     }
 }
 
 /// Makes `a` dial a server that replies with these bytes instead of a handshake. Returns the error
 /// that operators see.
-pub(super) async fn answered(a: Body, answer: &[u8]) -> String {
+pub(super) async fn answered(a: TestNest, answer: &[u8]) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    a.links.dial(door.local_addr().unwrap().to_string());
-    let (mut stream, _) = door.accept().await.unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    a.links.dial(listener.local_addr().unwrap().to_string());
+    let (mut stream, _) = listener.accept().await.unwrap();
     assert!(stream.read(&mut [0; 2000]).await.unwrap() > 0, "the nest speaks first");
     stream.write_all(answer).await.unwrap();
     until(|| a.failed().is_some()).await;
@@ -334,10 +340,10 @@ pub(super) const FOREIGN: [(&[u8], &str); 5] = [
 /// Sends frames from `a` to `b` until the buffers are full, and closes the link. The link then
 /// returns its unsent frames. Checks that `b` received none of these, because a retry would deliver
 /// them twice.
-pub(super) async fn no_frame_is_both_delivered_and_returned(a: Body, b: Body) {
+pub(super) async fn no_frame_is_both_delivered_and_returned(a: TestNest, b: TestNest) {
     let link = a.data_link(&b);
     link.append(&data("opens the link"), &[]).unwrap();
-    until(|| lock(&b.heard.frames).len() == 1).await;
+    until(|| lock(&b.recorded.frames).len() == 1).await;
     b.links.partition.cut([a.name.to_string()]);
     let (mut sent, mut rejected) = (0_u32, 0);
     while rejected < 20 {
@@ -351,9 +357,9 @@ pub(super) async fn no_frame_is_both_delivered_and_returned(a: Body, b: Body) {
     }
     a.links.disconnect(b.id);
     b.links.partition.heal();
-    until(|| lock(&b.heard.closed).len() == 1).await;
+    until(|| lock(&b.recorded.closed).len() == 1).await;
     let number = |bytes: &[u8]| u32::from_le_bytes(*bytes.first_chunk().unwrap());
-    let delivered = lock(&b.heard.frames).last().map(|frame| number(&frame[2..])).unwrap();
-    let returned = number(&lock(&a.heard.closed)[0][6..]);
+    let delivered = lock(&b.recorded.frames).last().map(|frame| number(&frame[2..])).unwrap();
+    let returned = number(&lock(&a.recorded.closed)[0][6..]);
     assert!(delivered < returned && returned < sent, "{delivered}, {returned}, {sent}");
 }

@@ -12,13 +12,13 @@ use crate::runtime::lock;
 use crate::transport::LinkConfig;
 use crate::transport::hello::{HandshakeFrame, Reason};
 use crate::transport::tests::fixture::{
-    FOREIGN, answered, body, body_of, body_with, control, stranger, until,
+    FOREIGN, answered, control, nest, nest_of, nest_with, stranger, until,
 };
 
 /// Sends these bytes to the nest at `address`, and returns its answer.
-async fn say(address: &str, words: &[u8]) -> Option<HandshakeFrame> {
+async fn exchange(address: &str, bytes: &[u8]) -> Option<HandshakeFrame> {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(words).await.unwrap();
+    stream.write_all(bytes).await.unwrap();
     let mut answer = BytesMut::new();
     while stream.read_buf(&mut answer).await.is_ok_and(|n| n > 0) {
         let len = answer.first_chunk().map_or(usize::MAX, |b| u32::from_le_bytes(*b) as usize);
@@ -29,8 +29,8 @@ async fn say(address: &str, words: &[u8]) -> Option<HandshakeFrame> {
     None
 }
 
-async fn refusal(address: &str, word: &HandshakeFrame) -> Option<Reason> {
-    match say(address, &word.encode()).await {
+async fn refusal(address: &str, frame: &HandshakeFrame) -> Option<Reason> {
+    match exchange(address, &frame.encode()).await {
         Some(HandshakeFrame::Refusal(refuse)) => Some(refuse.code),
         _ => None,
     }
@@ -38,7 +38,7 @@ async fn refusal(address: &str, word: &HandshakeFrame) -> Option<Reason> {
 
 #[tokio::test]
 async fn two_nests_of_one_flock_open_a_link_and_frames_pass_both_ways() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.is_linked_to(&b).await;
     a.links.send(b.id, &control("to b"));
     b.links.send(a.id, &control("to a"));
@@ -47,7 +47,7 @@ async fn two_nests_of_one_flock_open_a_link_and_frames_pass_both_ways() {
 
 #[tokio::test]
 async fn a_nest_of_another_flock_is_refused() {
-    let (a, b) = (body("a", 1).await, body_of("sparrows", "b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest_of("sparrows", "b", 2).await);
     b.links.dial(a.address.clone());
     until(|| b.failed().is_some()).await;
     let failed = b.failed().unwrap_or_default();
@@ -62,7 +62,7 @@ async fn a_nest_of_another_flock_is_refused() {
 
 #[tokio::test]
 async fn a_nest_that_speaks_only_another_version_is_refused() {
-    let a = body("a", 1).await;
+    let a = nest("a", 1).await;
     let mut hello = stranger("b", 2);
     (hello.min, hello.max) = (7, 9);
     assert_eq!(refusal(&a.address, &HandshakeFrame::Hello(hello)).await, Some(Reason::VERSION));
@@ -70,7 +70,7 @@ async fn a_nest_that_speaks_only_another_version_is_refused() {
 
 #[tokio::test]
 async fn a_nest_whose_clock_is_far_off_is_refused_and_an_event_says_so() {
-    let a = body("a", 1).await;
+    let a = nest("a", 1).await;
     for hour in [3_600_000_000, -3_600_000_000_i64] {
         let mut hello = stranger("b", 2);
         let wrong = Clock::new().now().as_micros().saturating_add_signed(hour);
@@ -86,7 +86,7 @@ async fn a_nest_whose_clock_is_far_off_is_refused_and_an_event_says_so() {
 
 #[tokio::test]
 async fn a_hello_that_waited_while_its_dialler_gave_up_reports_no_wrong_clock() {
-    let a = body("a", 1).await;
+    let a = nest("a", 1).await;
     let mut hello = stranger("b", 2);
     hello.clock = Hlc::at(Clock::new().now().shifted(-14_000_000));
     let mut stream = TcpStream::connect(&a.address).await.unwrap();
@@ -100,7 +100,7 @@ async fn a_hello_that_waited_while_its_dialler_gave_up_reports_no_wrong_clock() 
 async fn a_corrected_system_clock_allows_links_in_both_directions() {
     let hour = 3_600_000_000;
     for wrong_one_dials in [true, false] {
-        let (a, b) = (body("a", 1).await, body("b", 2).await);
+        let (a, b) = (nest("a", 1).await, nest("b", 2).await);
         a.links.set_clock(-hour, Some(0));
         let (from, to) = if wrong_one_dials { (&a, &b) } else { (&b, &a) };
         from.is_linked_to(to).await;
@@ -109,7 +109,7 @@ async fn a_corrected_system_clock_allows_links_in_both_directions() {
 
 #[tokio::test]
 async fn a_nest_that_is_refused_for_its_clock_reports_that_once() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.links.set_clock(-14_000_000, None);
     for dials in 1..=3 {
         a.links.dial(b.address.clone());
@@ -121,22 +121,23 @@ async fn a_nest_that_is_refused_for_its_clock_reports_that_once() {
 
 #[tokio::test]
 async fn a_nest_that_also_speaks_this_version_is_welcome() {
-    let a = body("a", 1).await;
+    let a = nest("a", 1).await;
     let mut hello = stranger("b", 2);
     hello.max = 9;
-    let answer = say(&a.address, &HandshakeFrame::Hello(hello).encode()).await;
+    let answer = exchange(&a.address, &HandshakeFrame::Hello(hello).encode()).await;
     assert!(matches!(answer, Some(HandshakeFrame::Welcome(_))));
 }
 
 #[tokio::test]
 async fn a_nest_whose_name_is_taken_learns_what_the_holder_does() {
-    let (a, silence) = (body("a", 1).await, Some(Duration::from_millis(7)));
+    let (a, silence) = (nest("a", 1).await, Some(Duration::from_millis(7)));
     for (by, may_go) in [(Holder::Joining, true), (Holder::Running, false)] {
-        *lock(&a.heard.refusal) = Some(NameRefusal::Taken { by, silent_for: silence });
-        let b = body("b", 2).await;
+        *lock(&a.recorded.refusal) = Some(NameRefusal::Taken { by, silent_for: silence });
+        let b = nest("b", 2).await;
         b.links.dial(a.address.clone());
         until(|| b.is_taken()).await;
-        let Some(Input::NameTaken { soon_free, silent_for }) = lock(&b.heard.inputs).pop() else {
+        let Some(Input::NameTaken { soon_free, silent_for }) = lock(&b.recorded.inputs).pop()
+        else {
             panic!("the refusal isn't the last input");
         };
         assert_eq!((soon_free, silent_for), (may_go, silence));
@@ -147,15 +148,15 @@ async fn a_nest_whose_name_is_taken_learns_what_the_holder_does() {
 
 #[tokio::test]
 async fn a_link_opens_if_the_core_is_too_busy_to_judge_the_name() {
-    let a = body("a", 1).await;
-    *lock(&a.heard.unanswered) = Some(Vec::new());
-    let answer = say(&a.address, &HandshakeFrame::Hello(stranger("b", 2)).encode()).await;
+    let a = nest("a", 1).await;
+    *lock(&a.recorded.unanswered) = Some(Vec::new());
+    let answer = exchange(&a.address, &HandshakeFrame::Hello(stranger("b", 2)).encode()).await;
     assert!(matches!(answer, Some(HandshakeFrame::Welcome(_))));
 }
 
 #[tokio::test]
 async fn the_link_of_a_namesake_closes_no_other_link() {
-    let (a, b, twin) = (body("a", 1).await, body("b", 2).await, body("b", 3).await);
+    let (a, b, twin) = (nest("a", 1).await, nest("b", 2).await, nest("b", 3).await);
     a.is_linked_to(&b).await;
     a.links.dial(twin.address.clone());
     until(|| a.opened() == 2).await;
@@ -167,18 +168,18 @@ async fn the_link_of_a_namesake_closes_no_other_link() {
 
 #[tokio::test]
 async fn an_outdated_incarnation_learns_the_latest_one() {
-    let (a, b) = (body("a", 1).await, body("b", 4).await);
-    *lock(&a.heard.refusal) = Some(NameRefusal::Outdated { above: NestId(5) });
+    let (a, b) = (nest("a", 1).await, nest("b", 4).await);
+    *lock(&a.recorded.refusal) = Some(NameRefusal::Outdated { above: NestId(5) });
     b.links.dial(a.address.clone());
     until(|| b.inputs(|i| matches!(i, Input::Outdated { above: NestId(5) })) == 1).await;
-    *lock(&a.heard.refusal) = None;
+    *lock(&a.recorded.refusal) = None;
     b.links.rename(NestId(6));
     b.is_linked_to(&a).await;
 }
 
 #[tokio::test]
 async fn a_nest_that_takes_a_new_id_still_sends_its_last_frames() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.is_linked_to(&b).await;
     let frames = [control("first"), control("last")];
     frames.iter().for_each(|frame| a.links.send(b.id, frame));
@@ -190,7 +191,7 @@ async fn a_nest_that_takes_a_new_id_still_sends_its_last_frames() {
 
 #[tokio::test]
 async fn a_nest_notices_that_it_dialled_itself() {
-    let a = body("a", 1).await;
+    let a = nest("a", 1).await;
     a.links.dial(a.address.clone());
     until(|| a.failed().is_some()).await;
     assert_eq!(a.failed().as_deref(), Some("the address leads to this nest itself"));
@@ -200,7 +201,7 @@ async fn a_nest_notices_that_it_dialled_itself() {
 #[tokio::test]
 async fn simultaneous_dials_end_in_one_link() {
     for round in 0..20 {
-        let (a, b) = (body("a", 1).await, body("b", 2).await);
+        let (a, b) = (nest("a", 1).await, nest("b", 2).await);
         a.links.dial(b.address.clone());
         if round % 2 == 0 {
             tokio::task::yield_now().await;
@@ -222,9 +223,9 @@ async fn simultaneous_dials_end_in_one_link() {
 
 #[tokio::test]
 async fn a_dial_whose_link_gives_way_to_the_one_of_its_peer_is_reported() {
-    let plan = || LinkConfig { handshake: Duration::from_secs(60), ..LinkConfig::default() };
-    let a = body_with("canaries", "a", 1, plan()).await;
-    let b = body_with("canaries", "b", 2, plan()).await;
+    let config = || LinkConfig { handshake: Duration::from_secs(60), ..LinkConfig::default() };
+    let a = nest_with("canaries", "a", 1, config()).await;
+    let b = nest_with("canaries", "b", 2, config()).await;
     a.is_linked_to(&b).await;
     until(|| lock(&a.links.open).dialling.is_empty()).await;
     b.links.dial(a.address.clone());
@@ -235,7 +236,7 @@ async fn a_dial_whose_link_gives_way_to_the_one_of_its_peer_is_reported() {
 
 #[tokio::test]
 async fn a_replaced_link_still_sends_its_frames() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.is_linked_to(&b).await;
     let large = control(&"x".repeat(4 << 20));
     a.links.send(b.id, &large);
@@ -250,7 +251,7 @@ async fn a_replaced_link_still_sends_its_frames() {
 
 #[tokio::test]
 async fn only_a_link_that_breaks_is_reported_as_closed() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.is_linked_to(&b).await;
     a.links.disconnect(b.id);
     until(|| b.closed() == 1).await;
@@ -259,7 +260,7 @@ async fn only_a_link_that_breaks_is_reported_as_closed() {
 
 #[tokio::test]
 async fn a_dial_reports_a_closed_port_and_an_invalid_address_differently() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     let address = b.address.clone();
     drop(b);
     until(|| std::net::TcpStream::connect(&address).is_err()).await;
@@ -275,7 +276,7 @@ async fn a_dial_reports_a_closed_port_and_an_invalid_address_differently() {
 
 #[tokio::test]
 async fn a_partition_silences_both_directions_until_it_heals() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     a.is_linked_to(&b).await;
     a.links.partition.cut([b.name.to_string(), b.address.clone()]);
     a.links.send(b.id, &control("from a"));
@@ -291,10 +292,10 @@ async fn a_partition_silences_both_directions_until_it_heals() {
 #[tokio::test]
 async fn the_error_for_a_seed_that_is_no_nest_says_so() {
     for (answer, why) in FOREIGN {
-        let error = answered(body("a", 1).await, answer).await;
+        let error = answered(nest("a", 1).await, answer).await;
         assert!(error.contains(why), "{error}");
     }
     // An HTTPS server sends a TLS alert.
-    let error = answered(body("a", 1).await, &[0x15, 3, 1, 0, 2, 2, 10]).await;
+    let error = answered(nest("a", 1).await, &[0x15, 3, 1, 0, 2, 2, 10]).await;
     assert!(error.contains("doesn't speak Flock's protocol"), "{error}");
 }

@@ -6,26 +6,26 @@ use flock_proto::{CallId, DataFrame};
 
 use crate::runtime::lock;
 use crate::transport::LinkConfig;
-use crate::transport::tests::fixture::{Body, body_with, data, until};
+use crate::transport::tests::fixture::{TestNest, data, nest_with, until};
 
-async fn body(name: &str, id: u64, keep_alive: Duration) -> Body {
-    body_with("canaries", name, id, LinkConfig { keep_alive, ..LinkConfig::default() }).await
+async fn nest(name: &str, id: u64, keep_alive: Duration) -> TestNest {
+    nest_with("canaries", name, id, LinkConfig { keep_alive, ..LinkConfig::default() }).await
 }
 
 #[tokio::test]
 async fn either_end_sends_keep_alive_frames_over_an_idle_data_link() {
     let (soon, never) = (Duration::from_millis(100), Duration::from_secs(1000));
     for (of_a, of_b) in [(soon, never), (never, soon)] {
-        let (a, b) = (body("a", 1, of_a).await, body("b", 2, of_b).await);
+        let (a, b) = (nest("a", 1, of_a).await, nest("b", 2, of_b).await);
         a.data_link(&b).append(&data("opens the link"), &[]).unwrap();
-        until(|| lock(&b.heard.frames).len() == 1).await;
+        until(|| lock(&b.recorded.frames).len() == 1).await;
         a.links.keep_alive();
         b.links.keep_alive();
-        let (heard, me) = if of_a == soon { (&b.heard, b.id) } else { (&a.heard, a.id) };
+        let (recorded, me) = if of_a == soon { (&b.recorded, b.id) } else { (&a.recorded, a.id) };
         let probed = |frame: &Vec<u8>| match DataFrame::read(frame) {
             Ok(DataFrame::Reply(head, [])) => head.id == CallId::default() && head.dest == me,
             _ => false,
         };
-        until(|| lock(&heard.frames).iter().any(probed)).await;
+        until(|| lock(&recorded.frames).iter().any(probed)).await;
     }
 }

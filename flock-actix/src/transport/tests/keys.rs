@@ -16,22 +16,22 @@ use crate::transport::frame::MAX_HELLO;
 use crate::transport::hello::{HandshakeFrame, LinkKind, Reason, Refusal};
 use crate::transport::interface::LinkError;
 use crate::transport::tests::fixture::{
-    Body, FOREIGN, answered, body, body_with, control, data,
-    no_frame_is_both_delivered_and_returned, overheard, pass_frames_of_all_sizes, until,
+    FOREIGN, TestNest, answered, assert_traffic_is_protected, control, data, nest, nest_with,
+    no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
 };
 
-async fn locked_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> Body {
-    let plan = LinkConfig {
+async fn keyed_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> TestNest {
+    let config = LinkConfig {
         keys: Some(ring(keys)),
         handshake: Duration::from_secs(3),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
-    body_with(flock, name, id, plan).await
+    nest_with(flock, name, id, config).await
 }
 
-async fn locked(name: &str, id: u64, keys: &[u8]) -> Body {
-    locked_of("canaries", name, id, keys).await
+async fn keyed(name: &str, id: u64, keys: &[u8]) -> TestNest {
+    keyed_of("canaries", name, id, keys).await
 }
 
 async fn frame_of(stream: &mut TcpStream) -> Vec<u8> {
@@ -50,12 +50,12 @@ async fn rest_of(stream: &mut TcpStream) -> Vec<u8> {
     rest
 }
 
-async fn still_links(a: &Body) {
-    locked("honest", 77, &[1]).await.reaches(a).await;
+async fn still_links(a: &TestNest) {
+    keyed("honest", 77, &[1]).await.reaches(a).await;
 }
 
 /// Connects to the nest `at` and performs the key exchange with this key. Sends no hello.
-async fn session(at: &Body, key: u8) -> (TcpStream, Session) {
+async fn session(at: &TestNest, key: u8) -> (TcpStream, Session) {
     let mut stream = TcpStream::connect(&at.address).await.unwrap();
     let (call, first) = ring(&[key]).initiate("canaries").unwrap();
     stream.write_all(&SecurityFrame::First(&first).encode()).await.unwrap();
@@ -76,19 +76,19 @@ fn sealed(session: &mut Session, bytes: &[u8]) -> Vec<u8> {
     wire.into_inner()
 }
 
-fn hello(of: &Body) -> Vec<u8> {
+fn hello(of: &TestNest) -> Vec<u8> {
     HandshakeFrame::Hello(of.links.hello(LinkKind::Control, 1)).encode().to_vec()
 }
 
 #[tokio::test]
 async fn nests_with_one_key_link_and_frames_of_all_sizes_pass_both_ways() {
-    let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
+    let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     pass_frames_of_all_sizes(&a, &b, 65_519).await;
 }
 
 #[tokio::test]
 async fn frames_keep_their_order_whichever_thread_writes() {
-    let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
+    let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     let link = a.data_link(&b);
     let frames: Vec<_> = (0..2000).map(|n| data(&n.to_string().repeat(n % 90))).collect();
     for frame in &frames {
@@ -96,28 +96,28 @@ async fn frames_keep_their_order_whichever_thread_writes() {
             link.drained().await;
         }
     }
-    until(|| lock(&b.heard.frames).len() == frames.len()).await;
-    assert_eq!(*lock(&b.heard.frames), frames);
+    until(|| lock(&b.recorded.frames).len() == frames.len()).await;
+    assert_eq!(*lock(&b.recorded.frames), frames);
 }
 
 #[tokio::test]
 async fn keys_can_be_rotated() {
-    let (old, both) = (locked("old", 1, &[1]).await, locked("both", 2, &[1, 2]).await);
-    let (turned, new) = (locked("turned", 3, &[2, 1]).await, locked("new", 4, &[2]).await);
+    let (old, both) = (keyed("old", 1, &[1]).await, keyed("both", 2, &[1, 2]).await);
+    let (turned, new) = (keyed("turned", 3, &[2, 1]).await, keyed("new", 4, &[2]).await);
     for (dials, to) in [(&old, &both), (&both, &old), (&old, &turned), (&both, &turned)] {
         dials.links.dial(to.address.clone());
     }
     for (dials, to) in [(&turned, &both), (&turned, &new), (&new, &turned), (&new, &both)] {
         dials.links.dial(to.address.clone());
     }
-    let heard =
-        |of: &Body, from: &[&str]| from.iter().all(|text| of.frames().contains(&control(text)));
+    let recorded =
+        |of: &TestNest, from: &[&str]| from.iter().all(|text| of.frames().contains(&control(text)));
     until(|| {
         old.links.send(both.id, &control("old"));
         new.links.send(both.id, &control("new"));
         turned.links.send(both.id, &control("turned"));
         new.links.send(turned.id, &control("new"));
-        heard(&both, &["old", "new", "turned"]) && heard(&turned, &["new"])
+        recorded(&both, &["old", "new", "turned"]) && recorded(&turned, &["new"])
     })
     .await;
     assert_eq!(both.refusals().len() + turned.refusals().len(), 0);
@@ -127,11 +127,11 @@ async fn keys_can_be_rotated() {
 
 #[tokio::test]
 async fn another_key_another_flock_and_none_at_all_are_told_at_both_ends() {
-    let a = locked("a", 1, &[1]).await;
+    let a = keyed("a", 1, &[1]).await;
     let others = [
-        (locked("b", 2, &[2]).await, "another key"),
-        (locked_of("sparrows", "c", 3, &[1]).await, "another flock"),
-        (body("d", 4).await, "no key"),
+        (keyed("b", 2, &[2]).await, "another key"),
+        (keyed_of("sparrows", "c", 3, &[1]).await, "another flock"),
+        (nest("d", 4).await, "no key"),
     ];
     for (n, (other, why)) in others.iter().enumerate() {
         other.links.dial(a.address.clone());
@@ -153,12 +153,12 @@ async fn another_key_another_flock_and_none_at_all_are_told_at_both_ends() {
 }
 
 #[tokio::test]
-async fn whoever_says_an_overheard_first_message_again_gets_no_further() {
-    let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
+async fn a_replayed_first_handshake_message_opens_no_link() {
+    let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     // The nest `b` dials the attacker, who records the first handshake message that `b` sends.
-    let ear = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    b.links.dial(ear.local_addr().unwrap().to_string());
-    let (mut caller, _) = ear.accept().await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    b.links.dial(listener.local_addr().unwrap().to_string());
+    let (mut caller, _) = listener.accept().await.unwrap();
     let first = frame_of(&mut caller).await;
     let Some(SecurityFrame::First(message)) = SecurityFrame::decode(&first) else {
         panic!("{first:?}")
@@ -186,7 +186,7 @@ async fn whoever_says_an_overheard_first_message_again_gets_no_further() {
 
 #[tokio::test]
 async fn a_plain_hello_is_rejected_on_an_encrypted_link() {
-    let (a, b) = (locked("a", 1, &[1]).await, body("b", 2).await);
+    let (a, b) = (keyed("a", 1, &[1]).await, nest("b", 2).await);
     let (mut stream, _) = session(&a, 1).await;
     stream.write_all(&hello(&b)).await.unwrap();
     assert_eq!(rest_of(&mut stream).await, b"");
@@ -196,7 +196,7 @@ async fn a_plain_hello_is_rejected_on_an_encrypted_link() {
 
 #[tokio::test]
 async fn an_unauthenticated_peer_may_send_at_most_1_kib() {
-    let a = locked("a", 1, &[1]).await;
+    let a = keyed("a", 1, &[1]).await;
     for long in [1025, 1 << 24, u32::MAX] {
         let mut stream = TcpStream::connect(&a.address).await.unwrap();
         stream.write_all(&long.to_le_bytes()).await.unwrap();
@@ -214,7 +214,7 @@ async fn an_unauthenticated_peer_may_send_at_most_1_kib() {
 
 #[tokio::test]
 async fn a_peer_that_stops_during_the_handshake_is_disconnected_in_time() {
-    let a = locked("a", 1, &[1]).await;
+    let a = keyed("a", 1, &[1]).await;
     let silent = TcpStream::connect(&a.address).await.unwrap();
     let (half, _) = session(&a, 1).await;
     for mut stream in [silent, half] {
@@ -225,10 +225,10 @@ async fn a_peer_that_stops_during_the_handshake_is_disconnected_in_time() {
 }
 
 #[tokio::test]
-async fn a_word_from_somebody_without_the_key_moves_nobody() {
+async fn a_refusal_from_a_peer_without_the_key_is_not_believed() {
     // A peer without the key claims that the name `b` is taken. If the joining nest `b` believed
     // this, it would give up.
-    let b = locked("b", 2, &[1]).await;
+    let b = keyed("b", 2, &[1]).await;
     let liar = TcpListener::bind("127.0.0.1:0").await.unwrap();
     b.links.dial(liar.local_addr().unwrap().to_string());
     let (mut stream, _) = liar.accept().await.unwrap();
@@ -241,7 +241,7 @@ async fn a_word_from_somebody_without_the_key_moves_nobody() {
 
 #[tokio::test]
 async fn garbage_gets_no_answer_and_few_reports() {
-    let a = locked("a", 1, &[1]).await;
+    let a = keyed("a", 1, &[1]).await;
     for n in 0..100 {
         let mut stream = TcpStream::connect(&a.address).await.unwrap();
         let garbage = if n % 2 == 0 { &b"GET / HTTP/1.1\r\n\r\n"[..] } else { &[2, 0, 0, 0, 7, 7] };
@@ -254,16 +254,16 @@ async fn garbage_gets_no_answer_and_few_reports() {
 }
 
 #[tokio::test]
-async fn whoever_sits_on_the_way_reads_nothing_and_changes_nothing() {
-    for meddle in [None, Some(4000)] {
-        let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
-        overheard(a, b, 200, meddle, 4000).await;
+async fn a_man_in_the_middle_can_neither_read_nor_change_frames() {
+    for flip_at in [None, Some(4000)] {
+        let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
+        assert_traffic_is_protected(a, b, 200, flip_at, 4000).await;
     }
 }
 
 #[tokio::test]
-async fn what_a_nest_without_a_key_hears_of_one_with_a_key_is_one_byte() {
-    let (a, b) = (locked("a", 1, &[1]).await, body("b", 2).await);
+async fn a_nest_without_a_key_receives_only_a_one_byte_reason() {
+    let (a, b) = (keyed("a", 1, &[1]).await, nest("b", 2).await);
     let mut stream = TcpStream::connect(&a.address).await.unwrap();
     stream.write_all(&hello(&b)).await.unwrap();
     assert_eq!(rest_of(&mut stream).await, SecurityFrame::Refusal(Mismatch::KEY_NEEDED).encode());
@@ -271,7 +271,7 @@ async fn what_a_nest_without_a_key_hears_of_one_with_a_key_is_one_byte() {
 
 #[tokio::test]
 async fn a_hello_may_span_several_records() {
-    let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
+    let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     let (mut stream, mut session) = session(&a, 1).await;
     let hello = hello(&b);
     let pieces: Vec<_> = hello.chunks(50).flat_map(|some| sealed(&mut session, some)).collect();
@@ -282,13 +282,13 @@ async fn a_hello_may_span_several_records() {
 #[tokio::test]
 async fn the_error_for_a_seed_that_is_no_nest_says_so() {
     for (answer, why) in FOREIGN {
-        let error = answered(locked("a", 1, &[1]).await, answer).await;
+        let error = answered(keyed("a", 1, &[1]).await, answer).await;
         assert!(error.contains(why), "{error}");
     }
 }
 
 #[tokio::test]
 async fn a_link_that_ends_returns_no_frame_that_was_delivered() {
-    let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
+    let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     no_frame_is_both_delivered_and_returned(a, b).await;
 }

@@ -8,7 +8,7 @@ use crate::store::memory::MemoryStore;
 use crate::store::{NestRow, Store};
 use crate::transport::LinkConfig;
 use crate::transport::hello::Reason;
-use crate::transport::tests::fixture::{body_with, stranger};
+use crate::transport::tests::fixture::{nest_with, stranger};
 
 #[tokio::test]
 async fn a_peer_that_may_skip_its_own_check_is_admitted_only_when_its_row_is_renewed() {
@@ -16,8 +16,8 @@ async fn a_peer_that_may_skip_its_own_check_is_admitted_only_when_its_row_is_ren
     store.announce("canaries", &row(2)).await.unwrap();
     let directory = Arc::new(Directory::new(Arc::new(store.clone()), "canaries".into(), row(1)));
     directory.enter().await.unwrap();
-    let plan = LinkConfig { directory: Some(directory.clone()), ..LinkConfig::default() };
-    let nest = body_with("canaries", "new", 1, plan).await;
+    let config = LinkConfig { directory: Some(directory.clone()), ..LinkConfig::default() };
+    let nest = nest_with("canaries", "new", 1, config).await;
     tokio::spawn(async move { directory.maintain(|_| ()).await });
     let mut old = stranger("old", 2);
     old.store = Some(2);

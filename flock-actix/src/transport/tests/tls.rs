@@ -20,29 +20,29 @@ use crate::security::certificates::Tls;
 use crate::transport::LinkConfig;
 use crate::transport::hello::HandshakeFrame;
 use crate::transport::tests::fixture::{
-    self, Body, FOREIGN, answered, body, body_with, no_frame_is_both_delivered_and_returned,
-    overheard, pass_frames_of_all_sizes, until,
+    self, FOREIGN, TestNest, answered, assert_traffic_is_protected, nest, nest_with,
+    no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
 };
 
 #[path = "../../../tests/common/authority.rs"]
 mod authority;
 use authority::{Authority, Papers};
 
-async fn certified_of(flock: &str, name: &str, id: u64, tls: Tls) -> Body {
-    let plan = LinkConfig {
+async fn certified_of(flock: &str, name: &str, id: u64, tls: Tls) -> TestNest {
+    let config = LinkConfig {
         tls: Some(tls),
         handshake: Duration::from_secs(3),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
-    body_with(flock, name, id, plan).await
+    nest_with(flock, name, id, config).await
 }
 
-async fn certified(name: &str, id: u64, by: &Authority) -> Body {
+async fn certified(name: &str, id: u64, by: &Authority) -> TestNest {
     certified_of("canaries", name, id, by.tls(&[name])).await
 }
 
-async fn still_links(a: &Body, by: &Authority) {
+async fn still_links(a: &TestNest, by: &Authority) {
     certified("honest", 77, by).await.reaches(a).await;
 }
 
@@ -52,9 +52,9 @@ fn hello_of(name: &str) -> Vec<u8> {
 
 /// Accepts any certificate.
 #[derive(Debug)]
-struct Gullible;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -102,7 +102,7 @@ fn stranger(papers: Option<&Papers>) -> ClientConfig {
             .with_protocol_versions(&[&TLS13])
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Gullible));
+            .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate));
     let mut config = match papers {
         Some(Papers { certificate, key, .. }) => config
             .with_client_auth_cert(chain(certificate), PrivateKeyDer::from_pem_file(key).unwrap())
@@ -117,7 +117,7 @@ fn stranger(papers: Option<&Papers>) -> ClientConfig {
 /// the connection failed.
 async fn connect_as(
     config: Arc<ClientConfig>,
-    to: &Body,
+    to: &TestNest,
     name: &str,
 ) -> io::Result<(HandshakeFrame, HandshakeKind)> {
     let (address, hello) = (to.address.clone(), hello_of(name));
@@ -130,9 +130,9 @@ async fn connect_as(
         stream.write_all(&hello)?;
         let mut length = [0; 4];
         stream.read_exact(&mut length)?;
-        let mut word = vec![0; u32::from_le_bytes(length) as usize];
-        stream.read_exact(&mut word)?;
-        Ok((HandshakeFrame::decode(&word).unwrap(), tls.handshake_kind().unwrap()))
+        let mut frame = vec![0; u32::from_le_bytes(length) as usize];
+        stream.read_exact(&mut frame)?;
+        Ok((HandshakeFrame::decode(&frame).unwrap(), tls.handshake_kind().unwrap()))
     });
     task.await.unwrap()
 }
@@ -145,7 +145,7 @@ async fn nests_of_one_authority_link_and_frames_of_all_sizes_pass_both_ways() {
 }
 
 #[tokio::test]
-async fn whoever_shows_no_good_certificate_is_refused_told_why_and_counted() {
+async fn a_peer_without_a_valid_certificate_is_refused_told_why_and_counted() {
     let (authority, other) = (Authority::new(), Authority::new());
     let revoked = authority.papers(&["b"]);
     let tls = authority.tls(&["a"]).revoked(authority.revoke(&[&revoked])).unwrap();
@@ -178,15 +178,15 @@ async fn whoever_shows_no_good_certificate_is_refused_told_why_and_counted() {
 }
 
 #[tokio::test]
-async fn nobody_goes_by_a_name_that_isn_t_in_his_certificate() {
+async fn a_peer_is_refused_if_its_name_is_not_in_its_certificate() {
     let authority = Authority::new();
     let a = certified("a", 1, &authority).await;
     for (n, (papers, name)) in
         [("c", "b"), ("B", "b"), ("b.nests", "b"), ("b", "a")].into_iter().enumerate()
     {
         let papers = authority.papers(&[papers]);
-        let word = connect_as(stranger(Some(&papers)).into(), &a, name).await.unwrap().0;
-        let HandshakeFrame::Refusal(refuse) = word else { panic!("{word:?}") };
+        let frame = connect_as(stranger(Some(&papers)).into(), &a, name).await.unwrap().0;
+        let HandshakeFrame::Refusal(refuse) = frame else { panic!("{frame:?}") };
         assert!(refuse.why.contains(&format!("the nest calls itself {name}")), "{}", refuse.why);
         until(|| a.refusals().len() == n + 1).await;
     }
@@ -240,8 +240,8 @@ async fn another_authority_is_refused_by_both_and_both_say_so() {
 async fn an_expired_certificate_of_a_dialled_peer_is_refused() {
     let authority = Authority::new();
     let a = certified("a", 1, &authority).await;
-    let door = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let at = door.local_addr().unwrap().to_string();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = listener.local_addr().unwrap().to_string();
     let Papers { certificate, key, .. } = authority.expired(&["b"]);
     let mut config =
         ServerConfig::builder_with_provider(Arc::new(crate::security::certificates::provider()))
@@ -252,7 +252,7 @@ async fn an_expired_certificate_of_a_dialled_peer_is_refused() {
             .unwrap();
     config.alpn_protocols = vec![b"flock/1".to_vec()];
     let old = tokio::task::spawn_blocking(move || {
-        let (mut tcp, _) = door.accept().unwrap();
+        let (mut tcp, _) = listener.accept().unwrap();
         let mut tls = ServerConnection::new(config.into()).unwrap();
         let end = rustls::Stream::new(&mut tls, &mut tcp).read(&mut [0; 100]);
         end.expect_err("no hello arrives").to_string()
@@ -266,12 +266,12 @@ async fn an_expired_certificate_of_a_dialled_peer_is_refused() {
 #[tokio::test]
 async fn nests_without_a_certificate_and_nests_with_one_tell_each_other_why_not() {
     let authority = Authority::new();
-    let mut others = vec![body("plain", 2).await];
+    let mut others = vec![nest("plain", 2).await];
     #[cfg(feature = "noise")]
     {
         let keys = Some(crate::security::noise::tests::ring(&[1]));
         others.push(
-            body_with("canaries", "keyed", 3, LinkConfig { keys, ..LinkConfig::default() }).await,
+            nest_with("canaries", "keyed", 3, LinkConfig { keys, ..LinkConfig::default() }).await,
         );
     }
     for other in others {
@@ -314,7 +314,7 @@ async fn another_flock_and_another_protocol_are_refused_whatever_the_certificate
 }
 
 #[tokio::test]
-async fn garbage_gets_no_word_too_much_is_cut_short_and_silence_ends_in_time() {
+async fn garbage_oversized_and_stalled_handshakes_are_closed_without_an_answer() {
     let authority = Authority::new();
     let a = certified("a", 1, &authority).await;
     let endless: Vec<u8> = [0x16, 3, 1, 0x40, 0].into_iter().chain([1; 40_000]).collect();
@@ -345,25 +345,25 @@ async fn garbage_gets_no_word_too_much_is_cut_short_and_silence_ends_in_time() {
 }
 
 #[tokio::test]
-async fn no_link_goes_on_from_an_earlier_one() {
+async fn tls_sessions_are_never_resumed() {
     let authority = Authority::new();
     let a = certified("a", 1, &authority).await;
     // This client resumes TLS sessions if the server allows it. The nest must not allow it, because
     // the certificate of a resumed session isn't checked again.
     let config = Arc::new(stranger(Some(&authority.papers(&["b"]))));
     for _ in 0..2 {
-        let (word, kind) = connect_as(config.clone(), &a, "b").await.unwrap();
-        assert!(matches!(word, HandshakeFrame::Welcome(_)), "{word:?}");
+        let (frame, kind) = connect_as(config.clone(), &a, "b").await.unwrap();
+        assert!(matches!(frame, HandshakeFrame::Welcome(_)), "{frame:?}");
         assert_eq!(kind, HandshakeKind::Full);
     }
 }
 
 #[tokio::test]
-async fn whoever_sits_on_the_way_reads_nothing_and_changes_nothing() {
+async fn a_man_in_the_middle_can_neither_read_nor_change_frames() {
     let authority = Authority::new();
-    for meddle in [None, Some(8000)] {
+    for flip_at in [None, Some(8000)] {
         let (a, b) = (certified("a", 1, &authority).await, certified("b", 2, &authority).await);
-        overheard(a, b, 400, meddle, 8000).await;
+        assert_traffic_is_protected(a, b, 400, flip_at, 8000).await;
     }
 }
 

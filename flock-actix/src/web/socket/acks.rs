@@ -1,15 +1,15 @@
 //! Holds acknowledgements back until the client has the events of their commands.
 //!
-//! A command's answer and its events come by different ways. So when a command has ended, the socket asks the
-//! bird how far its feed is, and sends the acknowledgement once it has got there. One question covers all commands that
-//! have ended before it.
+//! A command's answer and its events reach the socket by different paths. So when a command has ended, the socket
+//! asks the bird for the feed's current position, and sends the acknowledgement once it has sent all events up to
+//! there. One such request covers all commands that have ended before it.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 
-use crate::feeds::upstream::Place;
+use crate::feeds::upstream::FeedPosition;
 use crate::runtime::tasks::BoxFuture;
 use crate::web::socket::downstream::Downstream;
 
@@ -26,12 +26,13 @@ struct Barrier {
     covers: usize,
     /// The number of snapshots so far. A new one voids the barrier, and may be older than the commands.
     snapshots: u64,
-    place: Sought,
+    target: Target,
 }
 
-enum Sought {
-    Asked(BoxFuture<'static, Place>),
-    Found(Place),
+/// The position that the feed must reach.
+enum Target {
+    Asked(BoxFuture<'static, FeedPosition>),
+    Found(FeedPosition),
 }
 
 impl Acks {
@@ -63,13 +64,13 @@ impl Acks {
             Box::new(Barrier {
                 covers: self.waiting.len(),
                 snapshots: feed.snapshots(),
-                place: Sought::Asked(feed.reader().locate()),
+                target: Target::Asked(feed.reader().locate()),
             })
         });
-        if let Sought::Asked(question) = &mut barrier.place {
-            barrier.place = Sought::Found(ready!(question.as_mut().poll(cx)));
+        if let Target::Asked(question) = &mut barrier.target {
+            barrier.target = Target::Found(ready!(question.as_mut().poll(cx)));
         }
-        if !matches!(barrier.place, Sought::Found(place) if feed.has_reached(place)) {
+        if !matches!(barrier.target, Target::Found(target) if feed.has_reached(target)) {
             return Poll::Pending;
         }
         let covers = barrier.covers;

@@ -57,7 +57,8 @@ impl Origins {
     /// the status of a failed handshake. Such a request has its page's origin only as the referrer.
     pub(super) fn no_handshake<B>(&self, socket: &Socket<B>) -> HttpError {
         match self.origin.as_deref().or(self.referrer.as_deref().map(origin_of)) {
-            // Not 403, which would end each client: a proxy may give handshakes other headers than this request.
+            // Not 403, after which the client would never reconnect. This check may be wrong, because a proxy may
+            // give handshakes other headers than this request.
             Some(origin) if !self.allows(origin, socket) => HttpError::new(421, OTHER_ORIGIN),
             _ => HttpError::new(426, NO_UPGRADE),
         }

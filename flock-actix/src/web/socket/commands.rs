@@ -120,11 +120,11 @@ pub(super) struct Commands {
     /// An older command might outlive its key, and so take effect twice.
     max_age: Duration,
     /// `step` belongs to the first of them.
-    queue: VecDeque<Pending>,
+    queue: VecDeque<PendingCommand>,
     step: Option<Step>,
 }
 
-struct Pending {
+struct PendingCommand {
     id: String,
     text: Bytes,
     received: Instant,
@@ -153,7 +153,7 @@ impl Commands {
     pub(super) fn push(&mut self, id: String, age: Duration, text: &[u8]) {
         // A copy, because the text may be part of a much larger buffer.
         let text = Bytes::copy_from_slice(text);
-        self.queue.push_back(Pending {
+        self.queue.push_back(PendingCommand {
             id,
             text,
             received: Instant::now(),
@@ -175,7 +175,7 @@ impl Commands {
                 }
                 None => match self.queue.front().map(|first| self.begin(first)) {
                     None => return Poll::Pending,
-                    Some(Err(error)) => return self.settle(Err(error)),
+                    Some(Err(error)) => return self.acknowledge(Err(error)),
                     Some(Ok(attempt)) => {
                         self.step = Some(Step::Attempt(attempt));
                         continue;
@@ -188,7 +188,7 @@ impl Commands {
                 {
                     self.step = Some(Step::Pause(Box::pin(sleep(first.backoff.advance()))));
                 }
-                _ => return self.settle(outcome),
+                _ => return self.acknowledge(outcome),
             }
         }
     }
@@ -202,7 +202,7 @@ impl Commands {
         Some(protocol::ack(&first.id, outcome))
     }
 
-    fn begin(&self, command: &Pending) -> HttpResult<Attempt> {
+    fn begin(&self, command: &PendingCommand) -> HttpResult<Attempt> {
         let run = self.run.as_ref();
         let run = run.ok_or_else(|| HttpError::new(400, "this socket takes no commands"))?;
         if command.age.saturating_add(command.received.elapsed()) > self.max_age {
@@ -216,7 +216,7 @@ impl Commands {
             .unwrap_or_else(|panic| Err(panicked(&panic)))
     }
 
-    fn settle(&mut self, outcome: HttpResult<Bytes>) -> Poll<Bytes> {
+    fn acknowledge(&mut self, outcome: HttpResult<Bytes>) -> Poll<Bytes> {
         self.step = None;
         let first = self.queue.pop_front();
         first.map_or(Poll::Pending, |first| Poll::Ready(protocol::ack(&first.id, outcome)))

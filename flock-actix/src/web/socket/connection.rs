@@ -17,15 +17,15 @@ use crate::delivery::DataPlane;
 use crate::error::FollowError;
 use crate::feeds::Feeds;
 use crate::feeds::follower::{self, Reader};
-use crate::feeds::streams::{Counted, StreamEnd};
+use crate::feeds::streams::{SocketGuard, StreamEnd};
 use crate::flock::Flock;
 use crate::runtime::panics::caught;
 use crate::web::socket::acks::Acks;
 use crate::web::socket::commands::{Commands, Run};
 use crate::web::socket::downstream::{Downstream, FeedTypes};
+use crate::web::socket::flow_control::{Heartbeat, RateLimiter};
 use crate::web::socket::history::{History, LogSource};
-use crate::web::socket::leftovers::{self, FINISH_WITHIN};
-use crate::web::socket::pace::{Pulse, Rate};
+use crate::web::socket::last_commands::{self, FINISH_WITHIN};
 use crate::web::socket::parts::Parts;
 use crate::web::socket::protocol::{Close, Code, Hello, MAX_PENDING, Message, Request};
 use crate::web::socket::signals::{Rewrite, Signals};
@@ -66,8 +66,8 @@ pub(super) enum Outgoing {
     Close(Box<Close>),
 }
 
-/// What the user's handler has chosen, without its types.
-pub(super) struct Plan {
+/// What the user's handler has configured, with its types erased.
+pub(super) struct SocketConfig {
     pub(super) user: Arc<str>,
     pub(super) follower: Result<(Arc<DataPlane>, follower::Request), FollowError>,
     pub(super) types: FeedTypes,
@@ -81,13 +81,13 @@ struct Connection {
     commands: Commands,
     acks: Acks,
     signals: Signals,
-    pulse: Pulse,
-    rate: Rate,
+    heartbeat: Heartbeat,
+    rate: RateLimiter,
     parts: Parts,
     end: StreamEnd,
-    /// Set once a restart waits for commands.
+    /// The time that pending commands get to finish. Set once the web server shuts down.
     grace: Option<Pin<Box<Sleep>>>,
-    counted: Counted,
+    open_guard: SocketGuard,
     /// The frame for which the transport had no room.
     unsent: Option<Outgoing>,
     pong: Option<Bytes>,
@@ -95,9 +95,9 @@ struct Connection {
 }
 
 /// Serves a socket until it is closed.
-pub(super) async fn serve(plan: Box<Plan>, mut transport: impl Transport) {
+pub(super) async fn serve(config: Box<SocketConfig>, mut transport: impl Transport) {
     // The steps before and after the loop are boxed, so that an idle socket doesn't pay for their futures.
-    let mut connection = match Box::pin(Connection::open(plan, &mut transport)).await {
+    let mut connection = match Box::pin(Connection::open(config, &mut transport)).await {
         Ok(connection) => connection,
         Err(why) => return Box::pin(close(transport, Vec::new(), why)).await,
     };
@@ -114,13 +114,16 @@ pub(super) async fn serve(plan: Box<Plan>, mut transport: impl Transport) {
 }
 
 impl Connection {
-    async fn open(plan: Box<Plan>, transport: &mut impl Transport) -> Result<Box<Self>, Close> {
-        let Plan { user, follower, types, log, commands, signals } = *plan;
+    async fn open(
+        config: Box<SocketConfig>,
+        transport: &mut impl Transport,
+    ) -> Result<Box<Self>, Close> {
+        let SocketConfig { user, follower, types, log, commands, signals } = *config;
         let (plane, mut request) = follower?;
         let flock = Flock::of(&plane).ok_or(Close::RESTART)?;
         let streams = &Feeds::of(&plane).streams;
         let mut end = StreamEnd::of(streams);
-        let mut rate = Rate::new();
+        let mut rate = RateLimiter::new();
         let hello = poll_fn(|cx| {
             if end.is_due(cx.waker()) {
                 Poll::Ready(Err(Close::RESTART))
@@ -132,25 +135,25 @@ impl Connection {
         // Before the bird is followed, so that the other user doesn't even become present.
         let tag =
             hello.owner.map(|owner| owner.confirm(&user).ok_or(Close::OTHER_USER)).transpose()?;
-        let greeting = tag.map(|tag| Message::<'_, ()>::Owner(tag).json()).transpose()?;
+        let owner_message = tag.map(|tag| Message::<'_, ()>::Owner(tag).json()).transpose()?;
         request.while_ok = true;
         if let Some(user) = &mut request.user {
             user.log = log.as_ref().map(|log| log.name().into());
             user.hears_signals = signals.is_some();
         }
-        let history = log.map(|log| Box::new(History::new(log, hello.wish)));
+        let history = log.map(|log| Box::new(History::new(log, hello.requested_start)));
         Ok(Box::new(Self {
             feed: Downstream::new(Reader::new(&plane, request), types, history),
             commands: Commands::new(commands, user.clone(), flock),
             acks: Acks::default(),
             signals: Signals::new(signals, user),
-            pulse: Pulse::new(),
+            heartbeat: Heartbeat::new(),
             rate,
             parts: Parts::new(hello.joins_parts),
             end,
             grace: None,
-            counted: streams.open_sockets.enter(),
-            unsent: greeting.map(Outgoing::Text),
+            open_guard: streams.open_sockets.enter(),
+            unsent: owner_message.map(Outgoing::Text),
             pong: None,
             problem: None,
         }))
@@ -159,7 +162,7 @@ impl Connection {
     /// Does all that can be done now.
     fn drive(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
         self.read(transport, cx)?;
-        self.pulse.tick(cx)?;
+        self.heartbeat.tick(cx)?;
         // Until the first snapshot, the bird may yet refuse the user.
         if self.feed.has_started() {
             while let Poll::Ready(ack) = self.commands.poll(cx) {
@@ -181,7 +184,8 @@ impl Connection {
         if self.must_restart(cx) { Err(Close::RESTART) } else { Ok(()) }
     }
 
-    /// The commands that have arrived come first, because their page may be leaving.
+    /// Whether to close the socket because the web server shuts down. The commands that have arrived first get
+    /// [`CLOSE_WITHIN`] to finish, because their page may be closing, and would never send them again.
     fn must_restart(&mut self, cx: &mut Context<'_>) -> bool {
         if !self.end.is_due(cx.waker()) {
             return false;
@@ -198,7 +202,7 @@ impl Connection {
             match incoming? {
                 Incoming::Text(text) => self.on_message(text)?,
                 Incoming::Ping(payload) => self.pong = Some(payload),
-                Incoming::Pong(payload) => self.pulse.on_pong(&payload),
+                Incoming::Pong(payload) => self.heartbeat.on_pong(&payload),
                 Incoming::Other => {}
             }
         }
@@ -255,10 +259,10 @@ impl Connection {
 
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<Outgoing, Close>> {
         let waiting = self.unsent.take().or_else(|| self.pong.take().map(Outgoing::Pong));
-        if let Some(frame) = waiting.or_else(|| self.pulse.take_ping().map(Outgoing::Ping)) {
+        if let Some(frame) = waiting.or_else(|| self.heartbeat.take_ping().map(Outgoing::Ping)) {
             return Poll::Ready(Ok(frame));
         }
-        if self.pulse.is_client_behind() {
+        if self.heartbeat.is_client_behind() {
             self.feed.skip_waiting_signals();
             return Poll::Pending;
         }
@@ -269,7 +273,7 @@ impl Connection {
                 self.parts.begin(message)?
             }
         };
-        self.pulse.count(text.len());
+        self.heartbeat.count(text.len());
         Poll::Ready(Ok(Outgoing::Text(text)))
     }
 
@@ -277,7 +281,7 @@ impl Connection {
         if let Some(problem) = self.problem.take() {
             return Poll::Ready(Ok(Message::<'_, ()>::Problem(problem).json()?));
         }
-        if self.pulse.take_beat() {
+        if self.heartbeat.take_beat() {
             self.feed.report_position()?;
             let alive: Message<'_> = Message::Alive {};
             return Poll::Ready(Ok(alive.json()?));
@@ -293,19 +297,20 @@ impl Connection {
     }
 
     async fn finish(self: Box<Self>, transport: impl Transport, why: Close) {
-        let Self { feed, mut commands, mut acks, unsent, parts, counted, .. } = *self;
+        let Self { feed, mut commands, mut acks, unsent, parts, open_guard, .. } = *self;
         let mut last = Vec::from_iter(unsent);
         // axum reports a lost connection in the same way as a broken frame.
         if matches!(why.code, Code::ClientLeft | Code::Violation) {
             let finishing = Feeds::of(feed.reader().plane()).streams.finishing_sockets.enter();
-            drop(counted);
-            let rest = leftovers::run(feed, commands, why.is_goodbye);
+            drop(open_guard);
+            let rest = last_commands::run(feed, commands, why.has_left_for_good);
             tokio::join!(rest, close(transport, last, why));
             drop(finishing);
             return;
         }
-        drop((feed, counted));
-        // A command may have caused this end. No further event comes, and its client won't ask again.
+        drop((feed, open_guard));
+        // A command may have caused the refusal, so its acknowledgement is still sent. It needn't wait for events,
+        // because no more come, and the client won't reconnect to ask for it.
         if why.is_refusal() {
             let ack = timeout(CLOSE_WITHIN, commands.finish()).await;
             ack.ok().flatten().into_iter().for_each(|ack| acks.push(ack));
@@ -320,7 +325,7 @@ impl Connection {
 /// Other frames than texts may come first, and are ignored.
 fn poll_hello(
     transport: &mut impl Transport,
-    rate: &mut Rate,
+    rate: &mut RateLimiter,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Hello, Close>> {
     let text = loop {
@@ -345,7 +350,7 @@ async fn close(mut transport: impl Transport, mut last: Vec<Outgoing>, why: Clos
     let notice: Message<'_> = Message::Close { code: why.code as u16, reason: why.reason() };
     last.extend(notice.json().ok().filter(|_| !has_left).map(Outgoing::Text));
     last.push(Outgoing::Close(Box::new(why)));
-    let farewell = async {
+    let closing = async {
         for frame in last {
             poll_fn(|cx| transport.poll_ready(cx)).await?;
             // After the client's close frame, axum takes no frame, but flushes its own answer.
@@ -357,5 +362,5 @@ async fn close(mut transport: impl Transport, mut last: Vec<Outgoing>, why: Clos
         }
         Ok::<(), Close>(())
     };
-    let _ = timeout(CLOSE_WITHIN, farewell).await;
+    let _ = timeout(CLOSE_WITHIN, closing).await;
 }

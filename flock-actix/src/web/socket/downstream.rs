@@ -14,7 +14,7 @@ use crate::delivery::DataPlane;
 use crate::error::CallError;
 use crate::feeds::follower::{Read, Reader, Start};
 use crate::feeds::record::{Change, Content, Record};
-use crate::feeds::upstream::Place;
+use crate::feeds::upstream::FeedPosition;
 use crate::feeds::wire::is_ok;
 use crate::web::socket::history::History;
 use crate::web::socket::protocol::{self, Close, Message, json};
@@ -99,11 +99,11 @@ impl Downstream {
         self.snapshots > 0
     }
 
-    /// Whether [`poll`](Self::poll) has returned all that lies before this place.
-    pub(super) fn has_reached(&self, place: Place) -> bool {
+    /// Whether [`poll`](Self::poll) has returned all that lies before this position.
+    pub(super) fn has_reached(&self, target: FeedPosition) -> bool {
         let is_behind = self.start.is_some()
             || self.history.as_ref().is_some_and(|history| history.is_behind());
-        !is_behind && self.reader.has_reached(place)
+        !is_behind && self.reader.has_reached(target)
     }
 
     /// Leaves signals out until the client has caught up. They would be stale, and delay its events.
@@ -111,7 +111,7 @@ impl Downstream {
         self.skips_signals = true;
     }
 
-    /// Tells the client how far its log is, if hidden items have passed.
+    /// Sends the client its position in the log, if items that it may not see have advanced that.
     pub(super) fn report_position(&mut self) -> Result<(), Close> {
         self.history.as_mut().map_or(Ok(()), |history| history.report_position())
     }

@@ -53,8 +53,9 @@ impl ActixUpgrade {
             return refusal.error_response();
         }
         let unparsed = Rc::<Cell<usize>>::default();
-        let mut payload: Payload =
-            Payload::Stream { payload: Box::pin(Limited { payload, unparsed: unparsed.clone() }) };
+        let mut payload: Payload = Payload::Stream {
+            payload: Box::pin(LimitedPayload { payload, unparsed: unparsed.clone() }),
+        };
         let payload = web::Payload::from_request(&request, &mut payload).into_inner();
         let Ok((response, session, messages)) =
             payload.and_then(|payload| actix_ws::handle(&request, payload))
@@ -63,7 +64,7 @@ impl ActixUpgrade {
         };
         let messages = messages.max_frame_size(MAX_MESSAGE);
         let transport = ActixSocket { session, messages, unparsed, fragments: Vec::new() };
-        actix_web::rt::spawn(serve(socket.plan, Box::new(transport)));
+        actix_web::rt::spawn(serve(socket.config, Box::new(transport)));
         response
     }
 }
@@ -75,12 +76,12 @@ impl fmt::Debug for ActixUpgrade {
 }
 
 /// actix-http buffers a whole frame before it checks the frame's size, even if that is a gigabyte.
-struct Limited {
+struct LimitedPayload {
     payload: Payload,
     unparsed: Rc<Cell<usize>>,
 }
 
-impl Stream for Limited {
+impl Stream for LimitedPayload {
     type Item = Result<Bytes, PayloadError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -54,14 +54,14 @@ impl AxumUpgrade {
         let no_handshake = || self.origins.no_handshake(&socket);
         let upgrade =
             self.origins.check(&socket).and_then(|()| self.upgrade.ok_or_else(no_handshake));
-        let plan = socket.plan;
+        let config = socket.config;
         let upgrade = upgrade.map(|upgrade| {
             upgrade
                 .max_frame_size(MAX_MESSAGE)
                 .max_message_size(MAX_MESSAGE)
                 .read_buffer_size(READ_BUFFER)
                 .write_buffer_size(WRITE_BUFFER)
-                .on_upgrade(|socket| serve(plan, Box::new(socket)))
+                .on_upgrade(|socket| serve(config, Box::new(socket)))
         });
         upgrade.into_response()
     }

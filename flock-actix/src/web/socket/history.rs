@@ -20,7 +20,7 @@ use crate::error::{CallError, LogError};
 use crate::feeds::record::{LogItem, Record};
 use crate::feeds::wire::LogExtent;
 use crate::runtime::tasks::BoxFuture;
-use crate::web::socket::protocol::{Close, Message, Wish};
+use crate::web::socket::protocol::{Close, LogStart, Message};
 
 type Reading = BoxFuture<'static, Result<Page, Close>>;
 
@@ -84,21 +84,29 @@ where
 
 pub(super) struct History {
     source: Arc<dyn LogSource>,
-    /// The client's wish, until the first snapshot.
-    wish: Option<Wish>,
+    /// Where the client has asked to begin. Taken at the first snapshot.
+    requested_start: Option<LogStart>,
     id: u64,
     /// The positions that must come from the store. It begins with the client's next item, also if it is empty.
     missed: Range<u64>,
     /// The position that the client has once it has read `messages`. Hidden items don't advance it.
-    told: u64,
+    client_position: u64,
     reading: Option<Reading>,
     messages: VecDeque<Bytes>,
 }
 
 impl History {
-    pub(super) fn new(source: Arc<dyn LogSource>, wish: Wish) -> Self {
+    pub(super) fn new(source: Arc<dyn LogSource>, requested_start: LogStart) -> Self {
         let messages = VecDeque::new();
-        Self { source, wish: Some(wish), id: 0, missed: 0..0, told: 0, reading: None, messages }
+        Self {
+            source,
+            requested_start: Some(requested_start),
+            id: 0,
+            missed: 0..0,
+            client_position: 0,
+            reading: None,
+            messages,
+        }
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -110,11 +118,11 @@ impl History {
             let why = format!("a socket asks for {:?}; check `Socket::log`", self.source.name());
             return Err(LogError::UnknownLog(why).into());
         };
-        let known = Wish::From { log: self.id, position: self.missed.start };
-        let next = match self.wish.take().unwrap_or(known) {
-            Wish::Last(count) => Some(end.saturating_sub(count).max(first)),
+        let known = LogStart::From { log: self.id, position: self.missed.start };
+        let next = match self.requested_start.take().unwrap_or(known) {
+            LogStart::Last(count) => Some(end.saturating_sub(count).max(first)),
             // An empty log isn't stored, so each instance gives it another id.
-            Wish::From { log, position } => (log == id || position == 0)
+            LogStart::From { log, position } => (log == id || position == 0)
                 .then_some(position)
                 .filter(|position| (first..=end).contains(position)),
         };
@@ -135,7 +143,7 @@ impl History {
             Some(value) => {
                 self.missed = after..after;
                 let message = self.source.live(record, next, value)?;
-                self.told = if message.is_some() { after } else { self.told };
+                self.client_position = if message.is_some() { after } else { self.client_position };
                 Ok(message)
             }
             None => {
@@ -179,7 +187,7 @@ impl History {
         // The items from `end` on must keep their place among the events.
         for (position, message) in visible.into_iter().filter(|(position, _)| *position < end) {
             self.messages.push_back(message);
-            self.told = position + 1;
+            self.client_position = position + 1;
         }
         self.missed.start = positions.end.min(end).max(positions.start);
         self.report_position()
@@ -187,12 +195,12 @@ impl History {
 
     /// Moves the client past hidden items. Otherwise a trim of those would look like a loss.
     pub(super) fn report_position(&mut self) -> Result<(), Close> {
-        if self.told < self.missed.start { self.announce(false) } else { Ok(()) }
+        if self.client_position < self.missed.start { self.announce(false) } else { Ok(()) }
     }
 
     /// Tells the client where its next item lies.
     fn announce(&mut self, trimmed: bool) -> Result<(), Close> {
-        self.told = self.missed.start;
+        self.client_position = self.missed.start;
         let id = self.id.to_string();
         let message: Message<'_> = Message::Log { id, position: self.missed.start, trimmed };
         self.messages.push_back(message.json()?);

@@ -1,7 +1,8 @@
-//! Keeps a client with one user, although each of its connections logs in anew.
+//! Checks that a client reconnects as the same user, because each of its connections logs in anew.
 //!
-//! The client learns a *tag* for its user, and shows it in each later `hello`. The tag grants nothing, so it needs no
-//! secret. It is a hash, because the user's name may be something that scripts mustn't read, such as a session's id.
+//! The client gets a tag that identifies its user, and sends it in each later `hello`. The tag grants nothing, so
+//! it needs no secret. It is a hash, because the user's name may be something that scripts mustn't read, such as a
+//! session's id.
 
 use data_encoding::HEXLOWER;
 use serde::Deserialize;

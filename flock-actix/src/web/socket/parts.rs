@@ -1,5 +1,5 @@
-//! Splits large messages. A script sees only whole messages, and a ping waits behind one. So on a slow link, both
-//! ends would take a large message for silence.
+//! Splits large messages into parts. A browser's script sees a message only when it is complete, and a ping can't
+//! overtake one. So during a large message on a slow link, both ends would think that the connection is dead.
 
 use std::mem::take;
 

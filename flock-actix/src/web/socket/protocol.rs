@@ -42,7 +42,7 @@ pub(crate) enum Request {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
-    pub(super) wish: Wish,
+    pub(super) requested_start: LogStart,
     /// The client of version 0.1.5 has neither of these.
     pub(super) owner: Option<Owner>,
     pub(super) joins_parts: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Hello {
 
 /// Where the client's history begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum LogStart {
     /// With this many of the newest items.
     Last(u64),
     /// At a position in the log with this id.
@@ -83,9 +83,9 @@ struct Bookmark {
 }
 
 impl Bookmark {
-    fn wish(self) -> Result<Wish, Close> {
+    fn log_start(self) -> Result<LogStart, Close> {
         let log = self.log.parse().map_err(|_| Close::violation("the log's id is invalid"))?;
-        Ok(Wish::From { log, position: self.position })
+        Ok(LogStart::From { log, position: self.position })
     }
 }
 
@@ -94,8 +94,9 @@ impl Request {
         let sent = serde_json::from_slice::<Sent<IgnoredAny>>(text);
         match sent.map_err(|_| Close::violation("the message isn't part of the protocol"))? {
             Sent::Hello { version: VERSION, last, from, owner, parts } => {
-                let wish = from.map_or(Ok(Wish::Last(last.unwrap_or(u64::MAX))), Bookmark::wish)?;
-                Ok(Self::Hello(Hello { wish, owner, joins_parts: parts == Some(true) }))
+                let requested_start =
+                    from.map_or(Ok(LogStart::Last(last.unwrap_or(u64::MAX))), Bookmark::log_start)?;
+                Ok(Self::Hello(Hello { requested_start, owner, joins_parts: parts == Some(true) }))
             }
             Sent::Hello { .. } => Err(Close::violation("this server speaks only version 1")),
             Sent::Command { id, age, .. } if is_id(&id) => {
@@ -208,7 +209,7 @@ pub(crate) struct Close {
     pub(super) code: Code,
     reason: Cow<'static, str>,
     /// Whether the client has closed the socket, and doesn't plan to return.
-    pub(super) is_goodbye: bool,
+    pub(super) has_left_for_good: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -236,7 +237,7 @@ impl Close {
     pub(super) const UNREADABLE: Self = Self::violation("a message is a text of up to 64 KiB");
 
     const fn new(code: Code, reason: &'static str) -> Self {
-        Self { code, reason: Cow::Borrowed(reason), is_goodbye: false }
+        Self { code, reason: Cow::Borrowed(reason), has_left_for_good: false }
     }
 
     pub(super) const fn violation(reason: &'static str) -> Self {
@@ -245,7 +246,7 @@ impl Close {
 
     /// For the client's close frame.
     pub(super) fn by_client(code: Option<u16>) -> Self {
-        Self { is_goodbye: code != Some(WILL_RETURN), ..Self::CLIENT_LEFT }
+        Self { has_left_for_good: code != Some(WILL_RETURN), ..Self::CLIENT_LEFT }
     }
 
     /// Whether the bird takes nothing more from this client.
@@ -265,7 +266,7 @@ impl Close {
             503 | 504 => Code::TryAgain,
             _ => Code::Failure,
         };
-        Self { code, reason: error.to_string().into(), is_goodbye: false }
+        Self { code, reason: error.to_string().into(), has_left_for_good: false }
     }
 }
 

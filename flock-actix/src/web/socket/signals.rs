@@ -34,12 +34,12 @@ pub(super) struct Signals {
     rewrite: Option<Rewrite>,
     user: Arc<str>,
     newest: Option<Bytes>,
-    on_its_way: Option<BoxFuture<'static, ()>>,
+    in_flight: Option<BoxFuture<'static, ()>>,
 }
 
 impl Signals {
     pub(super) const fn new(rewrite: Option<Rewrite>, user: Arc<str>) -> Self {
-        Self { rewrite, user, newest: None, on_its_way: None }
+        Self { rewrite, user, newest: None, in_flight: None }
     }
 
     pub(super) fn set(&mut self, text: &[u8]) -> HttpResult<()> {
@@ -52,12 +52,12 @@ impl Signals {
     }
 
     pub(super) fn drive(&mut self, reader: &Reader, cx: &mut Context<'_>) {
-        while self.on_its_way.as_mut().is_none_or(|sending| sending.as_mut().poll(cx).is_ready()) {
-            self.on_its_way = None;
+        while self.in_flight.as_mut().is_none_or(|sending| sending.as_mut().poll(cx).is_ready()) {
+            self.in_flight = None;
             let Some(sent) = self.newest.as_ref().and_then(|signal| reader.signal(signal)) else {
                 return;
             };
-            self.on_its_way = Some(Box::pin(async { _ = tokio::join!(sent, sleep(SIGNAL_EVERY)) }));
+            self.in_flight = Some(Box::pin(async { _ = tokio::join!(sent, sleep(SIGNAL_EVERY)) }));
             self.newest = None;
         }
     }

@@ -51,7 +51,7 @@ async fn a_lone_nest_that_leaves_right_after_an_attempt_keeps_the_rate_of_the_fl
 }
 
 #[simulated::test]
-async fn a_rate_holds_if_the_next_granters_clock_is_ahead() {
+async fn a_rate_holds_if_the_next_slot_allocators_clock_is_ahead() {
     let clock = TestClock::default();
     let shared = clock.clone();
     let mut bench = Bench::with(1, move |nest| nest.species::<Assistant>().clock(&shared)).await;
@@ -82,7 +82,7 @@ async fn a_rate_outlasts_the_death_of_all_nests() {
 }
 
 #[simulated::test]
-async fn a_granter_that_cannot_read_the_earlier_starts_spreads_the_rate() {
+async fn a_slot_allocator_that_cannot_read_the_earlier_starts_spreads_the_rate() {
     let bench = Bench::with_assistants(1).await;
     bench.store.note(b"rHourly\0later", b"\x03a later format").await;
     for id in 0..3 {
@@ -103,7 +103,7 @@ async fn a_job_that_has_waited_a_day_for_its_rate_can_still_be_put_off() {
 }
 
 #[simulated::test]
-async fn a_new_granter_waits_for_a_store_that_is_away() {
+async fn a_new_slot_allocator_waits_for_a_store_that_is_away() {
     for dying in 0..2 {
         let mut bench = Bench::with_assistants(2).await;
         for id in 0..12 {

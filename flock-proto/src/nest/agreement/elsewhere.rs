@@ -140,7 +140,7 @@ mod tests {
         elsewhere.replace_listing(from, vec![listed], 0);
         elsewhere.replace_listing(from, Vec::new(), 1);
         assert!(elsewhere.take_ready_ends(&registry, |_| true).is_empty());
-        registry.arrive();
+        registry.add_self_to_vector();
         assert!(elsewhere.take_ready_ends(&registry, |_| false).is_empty());
         assert_eq!(elsewhere.take_ready_ends(&registry, |_| true).len(), 1);
     }

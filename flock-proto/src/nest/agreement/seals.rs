@@ -34,15 +34,16 @@ const MAX_PARTS: u32 = 4096;
 
 /// A partly received list of the birds that a peer runs. The peer's `Seal` message completes it.
 #[derive(Debug, Default)]
-pub(crate) struct Parts {
+pub(crate) struct PartialListing {
     seal: u64,
     parts: u32,
     listing: Vec<Listed>,
 }
 
-/// What the new owner of names must know about them, and can't read from the registry.
+/// What a new owner must know about its names, but can't read from the registry: the requests that
+/// were already executed, and the fencing tokens that new instances must exceed.
 #[derive(Debug)]
-pub(crate) struct Past {
+pub(crate) struct OwnershipHistory {
     pub(crate) executed: Vec<Executed>,
     pub(crate) floors: Vec<(BirdName, Fence)>,
 }
@@ -145,13 +146,15 @@ impl Agreement {
         self.awaited.insert(from, after);
     }
 
-    /// Call this when nest `from` has confirmed the view. Returns whether names have waited for that.
-    /// Those that need a still later seal ask again when they are checked.
+    /// Call this when nest `from` has confirmed the view. Returns whether any names were waiting
+    /// for its seal. A name that needs an even later seal calls `await_seal` again when it is
+    /// checked.
     pub(crate) fn take_awaited_seal(&mut self, from: NestId) -> bool {
         self.awaited.remove(&from).is_some()
     }
 
-    /// Whether all members have confirmed the view, also if this nest has gained no name in it.
+    /// Whether all members have confirmed the view. Unlike `is_complete`, this waits for them even
+    /// if this nest has gained no name in the view.
     pub(crate) fn is_confirmed(
         &self,
         peers: &Peers,
@@ -181,7 +184,7 @@ impl Agreement {
         }
         let so_far = self.parts.entry(from).or_default();
         if part.part == 0 {
-            *so_far = Parts { seal: part.seal, ..Parts::default() };
+            *so_far = PartialListing { seal: part.seal, ..PartialListing::default() };
         }
         // Ignore the part if an earlier part of the same list was lost.
         if (so_far.seal, so_far.parts) == (part.seal, part.part) && part.part < MAX_PARTS {
@@ -350,8 +353,8 @@ impl Agreement {
         }
         replication.note_known(peers, registry, from, seal.vector.as_ref().filter(|_| !same));
         let is_first = !self.seals.contains_key(&from);
-        // Until its profile arrives, the view takes the peer for version 0.1.0 and ignores all
-        // labels.
+        // Don't count the seal before the peer's profile has arrived. Until then, this nest's view
+        // treats the peer as version 0.1.0, and ignores all labels.
         let is_mistaken = seal.rule != 0 && peers.profile_of(from).is_none();
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !registry.vector().covers_all(v));
@@ -377,7 +380,7 @@ impl Agreement {
         to: NestId,
         wanted: bool,
         listing: Vec<Listed>,
-        past: &Past,
+        past: &OwnershipHistory,
     ) {
         self.seal_seq += 1;
         let known = registry.vector_digest();
@@ -430,11 +433,11 @@ impl Agreement {
         // recognized by its sequence number and ignored.
         self.ready.clear();
         self.entered = self.seal_seq;
-        let strangers = self.strangers.len();
-        self.strangers.retain(|id| !self.newcomers.contains(id));
+        let from_other_side = self.from_other_side.len();
+        self.from_other_side.retain(|id| !self.newcomers.contains(id));
         Arrivals {
             any: !self.newcomers.is_empty(),
-            from_partition: self.strangers.len() < strangers,
+            from_partition: self.from_other_side.len() < from_other_side,
             has_rivals: self.newcomers.iter().any(|id| self.rivals.contains(id)),
         }
     }

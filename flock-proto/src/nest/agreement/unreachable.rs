@@ -15,8 +15,9 @@
 //! that time if any bird might run on the missing nest. It must assume so just after it joins or
 //! regains its quorum, and if the missing nest hadn't finished handing birds over.
 //!
-//! A new nest takes over the members' wait. Each member with a quorum says in `Held` how much
-//! longer it waits. If all have said so, the new nest waits only for the longest of these times.
+//! A new nest needn't start the wait from the beginning. Each member with a quorum says in its
+//! `Held` message how much longer it waits. If all have said so, the new nest waits only for the
+//! longest of these times.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,30 +78,32 @@ impl Missing {
 
     /// Under a quorum policy, treats a new member as missing if it may already run birds. The
     /// member tells this nest which birds it runs only after it has entered the hash ring.
-    pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
-        let has_lived = io.peers().roster.card(member.id).is_some_and(Card::has_lived);
-        if io.config.policy != Policy::Available && member.state == NestState::Joining && has_lived
+    pub(crate) fn note_from_other_side(&mut self, io: &Io, member: &Member) {
+        let has_been_up = io.peers().roster.card(member.id).is_some_and(Card::has_been_up);
+        if io.config.policy != Policy::Available
+            && member.state == NestState::Joining
+            && has_been_up
         {
             self.add_missing(io, member.id, &member.name, None, Self::full_wait(io));
         }
     }
 
     /// Records the nests that are unreachable when this nest comes up or regains its quorum. Any
-    /// bird may still run on one of them. `rest_of_wait` says how much longer the other members
+    /// bird may still run on one of them. `remaining_wait` says how much longer the other members
     /// wait for a nest, if that is known.
     pub(crate) fn note_absent(
         &mut self,
         io: &Io,
-        rest_of_wait: impl Fn(&NestName) -> Option<Duration>,
+        remaining_wait: impl Fn(&NestName) -> Option<Duration>,
     ) {
         for card in Self::absent(io) {
-            let wait = rest_of_wait(&card.name).unwrap_or(Duration::MAX).min(Self::full_wait(io));
+            let wait = remaining_wait(&card.name).unwrap_or(Duration::MAX).min(Self::full_wait(io));
             self.add_missing(io, card.id, &card.name, None, wait);
         }
     }
 
     /// How much longer this nest waits for each absent nest. Only meaningful while it has a quorum.
-    pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
+    pub(crate) fn remaining_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
         let rest = |name: &NestName| {
             let waits =
                 self.0.iter().filter(|missing| !missing.only_fenced && missing.name == *name);
@@ -232,7 +235,7 @@ mod tests {
             io.change_card(1, |card| (card.state, card.renewed) = (NestState::Joining, renewed));
             io.see(1);
             let (mut missing, registry) = (Missing::default(), io.registry());
-            missing.note_stranger(&io, io.view().member(NestId(1)).expect("a member"));
+            missing.note_from_other_side(&io, io.view().member(NestId(1)).expect("a member"));
             assert!(!missing.expire(io.now(), io.peers()));
             assert_eq!(missing.may_run_on_missing_nest(&registry, &bird("a")), renewed);
             io.change_card(1, |card| card.state = NestState::Up);
@@ -255,10 +258,10 @@ mod tests {
         ] {
             let mut missing = Missing::default();
             missing.note_absent(&io, |_| told);
-            assert_eq!(missing.rests_of_waits(&io), [(nest(1), waits)]);
+            assert_eq!(missing.remaining_waits(&io), [(nest(1), waits)]);
             io.pass(waits);
             assert_eq!(missing.expire(io.now(), io.peers()), !waits.is_zero());
-            assert_eq!(missing.rests_of_waits(&io), [(nest(1), Duration::ZERO)]);
+            assert_eq!(missing.remaining_waits(&io), [(nest(1), Duration::ZERO)]);
         }
     }
 

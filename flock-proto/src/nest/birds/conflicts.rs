@@ -35,30 +35,30 @@ impl Birds {
     }
 
     /// Decides whether the local instance of this name stays, moves to the name's owner, or ends
-    /// because another record won. `sound` is true if the name has only one registry record, which
-    /// belongs to this instance.
+    /// because another record won. `is_only_record` is true if the name has only one registry
+    /// record, which belongs to this instance.
     pub(super) fn consider_living(
         &mut self,
         io: &mut Io,
         name: &BirdName,
         hash: u64,
         birth: Dot,
-        sound: bool,
+        is_only_record: bool,
     ) {
-        if !sound && !self.registry.is_alive(name, birth) {
+        if !is_only_record && !self.registry.is_alive(name, birth) {
             let lost = self.registry.winner_birth(name).is_some();
             if lost && planted(Bug::LivingLosers) {
                 return;
             }
-            // A stop would end a durable bird in its store, too, so it must be certain.
-            let may_live_on = self
-                .instances
-                .bird(name)
-                .is_some_and(|bird| !bird.ends_here && io.me.hosting.rules(bird.species).durable);
+            // `EndWhy::Stopped` would end a durable bird in its store, too. So use it for such a
+            // bird only if the stop is certain.
+            let may_live_on = self.instances.bird(name).is_some_and(|bird| {
+                !bird.has_ended_for_good && io.me.hosting.rules(bird.species).durable
+            });
             let why = if may_live_on { EndWhy::Unregistered } else { EndWhy::Stopped };
             return self.instances.end(io, name, if lost { EndWhy::LostConflict } else { why });
         }
-        if self.quorum.is_stopped() || io.peers().leaves_nobody() {
+        if self.quorum.is_stopped() || io.peers().leaves_without_successor() {
             return self.suspend(io, name);
         }
         if !self.owns(io, name, hash) {
@@ -71,7 +71,7 @@ impl Birds {
         if !self.offers_complete(name) {
             return;
         }
-        if !sound && !self.is_winner(name, birth) && !planted(Bug::LivingLosers) {
+        if !is_only_record && !self.is_winner(name, birth) && !planted(Bug::LivingLosers) {
             // This bird's record lost a conflict with another bird's record. Once this instance has
             // ended, the other bird can hatch.
             return self.instances.end(io, name, EndWhy::LostConflict);
@@ -86,7 +86,7 @@ impl Birds {
         // fails, one of the losers gets the name.
         let hatched =
             self.instances.birds.get(name).is_some_and(|bird| bird.phase == InstancePhase::Running);
-        if !sound && hatched && self.registry.siblings(name).len() > 1 {
+        if !is_only_record && hatched && self.registry.siblings(name).len() > 1 {
             self.rewrite(io, name, None);
         }
         if !self.diversions.asked.is_empty() {

@@ -6,11 +6,13 @@
 //! 3. The owner writes a [`Diversion`] into the bird's record. That gives the name another owner, to
 //!    which the bird moves as usual.
 //!
-//! The record may reach the new owner before the seal that lists the running bird. So the diversion names
-//! that seal, and the new owner waits for it.
+//! The record may reach the new owner before the seal that lists the running bird. The new owner
+//! could then hatch a second instance. So the diversion contains the sequence number of its
+//! writer's last seal, and the new owner waits for a later one.
 //!
-//! A bird never returns to a build that it has left, so a release that adds and removes can't move it
-//! back and forth. The diversion ends when the bird's record does, or when the flock has one build again.
+//! A bird never returns to a build that it has left, so it can't move back and forth between two
+//! builds that each lack something of the other. The diversion ends when the bird's record does, or
+//! when the flock has one build again.
 
 use crate::base::diversion::Diversion;
 use crate::collections::name_map::NameMap;
@@ -27,7 +29,8 @@ pub(super) struct Diversions {
     pub(super) asked: NameMap<Vec<BuildId>>,
     /// Whether one of them waits until the view tells builds apart.
     needs_separation: bool,
-    /// The members whose seals a diversion can wait for. Empty once a view without diversions is confirmed.
+    /// The members that may have written diversions, so that this nest may have to wait for their
+    /// seals. Empty once a view without diversions is confirmed.
     pub(super) writers: Vec<NestId>,
     /// Whether the registry may have diversions, and whether it has been searched for them in this view.
     may_be_registered: bool,
@@ -148,7 +151,9 @@ impl Birds {
         }
     }
 
-    /// Each owner removes its own diversions. The first member that knows them acts for those that don't.
+    /// Whether this nest removes the diversions of the names that `owner` owns. Normally each owner
+    /// removes its own. If the owner's version doesn't support diversions, the first member that
+    /// supports them does it instead.
     fn writes_for(io: &Io, owner: NestId) -> bool {
         let knows_diversions = |member: &&Member| {
             member.state != NestState::Joining

@@ -1,10 +1,11 @@
-//! Keeps durable birds away from nests that run their species without a store (*plain hosts*).
+//! Keeps durable birds away from nests that run their species without a store (non-durable hosts).
 //!
-//! A bird can get a row as soon as it hatches on a durable host. So before that, its record says
-//! that it needs a store, and every plain host has acknowledged the record. If the durable host
-//! then dies or is cut off, no plain host takes the bird over.
+//! A bird can get a row as soon as it hatches on a durable host. So it hatches only when its
+//! registry record says that it needs a store, and every non-durable host has acknowledged that
+//! record. If the durable host then dies or is cut off, no non-durable host takes the bird over.
 //!
-//! The need is written even if the flock has no plain host, because it may merge with one that has.
+//! The need is written even if the flock has no non-durable host, because it may merge with one
+//! that has.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
@@ -15,7 +16,7 @@ use crate::{Arguments, Dot, Needs, NestId, SpeciesId, Time};
 /// The acknowledgements for which hatches wait. One request covers all birds that wait.
 #[derive(Debug, Default)]
 pub(crate) struct AwaitedAcks {
-    /// The plain hosts that haven't acknowledged the record of a waiting bird.
+    /// The non-durable hosts that haven't acknowledged the record of a waiting bird.
     from: Vec<NestId>,
     /// The last operation in the open request, and when to give up on the request.
     request: Option<(Dot, Time)>,
@@ -23,13 +24,13 @@ pub(crate) struct AwaitedAcks {
 
 impl Birds {
     /// Returns the arguments for the record of a new bird. If the bird will hatch here and is
-    /// durable, they have the need for a store, which saves a second registry operation.
+    /// durable, they already say that it needs a store. That saves a second registry operation.
     pub(super) fn args_for_record(io: &Io, species: SpeciesId, args: Arguments) -> Arguments {
         if Self::runs_durably(io, args.needs(species)) { args.with_store(species) } else { args }
     }
 
-    /// Whether the bird must not hatch yet, because a plain host could still take it over. If so,
-    /// its name is checked again later.
+    /// Whether the bird must not hatch yet, because a non-durable host could still take it over. If
+    /// so, its name is checked again later.
     pub(super) fn awaits_durable_record(&mut self, io: &mut Io, record: &Record) -> bool {
         if record.halt.is_some() || !Self::runs_durably(io, record.needs()) {
             return false;
@@ -42,10 +43,11 @@ impl Birds {
             self.dirty.insert(record.name.clone());
             return true;
         }
-        // A record from another nest has reached the plain hosts with that nest's operations.
+        // A record from another nest has reached the non-durable hosts with that nest's operations.
         let is_own = record.dot.origin == io.id();
         let lacks = |host: &NestId| is_own && self.replication.acked_by(*host) < record.dot.seq;
-        let lacking: Vec<NestId> = io.peers().plain_hosts(record.species).filter(lacks).collect();
+        let lacking: Vec<NestId> =
+            io.peers().non_durable_hosts(record.species).filter(lacks).collect();
         if lacking.is_empty() {
             return false;
         }
@@ -58,7 +60,8 @@ impl Birds {
     }
 
     /// Checks the waiting birds again when the open request has been answered or has timed out. The
-    /// timeout needs no timer of its own, because heartbeats cause a round at least once a second.
+    /// timeout needs no timer of its own, because heartbeats make `reconcile` run at least once a
+    /// second.
     pub(super) fn check_awaited_acks(&mut self, io: &Io) {
         let AwaitedAcks { from, request: Some((last, until)) } = &self.awaited_acks else {
             return;
@@ -71,7 +74,7 @@ impl Birds {
         }
     }
 
-    /// Asks the plain hosts to acknowledge this nest's operations, if birds wait for that.
+    /// Asks the non-durable hosts to acknowledge this nest's operations, if birds wait for that.
     pub(super) fn request_awaited_acks(&mut self, io: &mut Io) {
         let awaited = &mut self.awaited_acks;
         if awaited.from.is_empty() || awaited.request.is_some() {

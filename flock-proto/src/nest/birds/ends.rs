@@ -2,7 +2,7 @@
 //! has ended. Until the message arrives, the owner assumes that the instance still runs.
 
 use crate::nest::birds::Birds;
-use crate::nest::fencing::Lost;
+use crate::nest::fencing::EndedInstance;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::wire::{Ended, Frame, InstanceKey, Listed, Snapshot};
@@ -42,7 +42,8 @@ impl Birds {
     }
 
     pub(super) fn on_listed_ended(&mut self, io: &mut Io, from: NestId, ended: Ended) {
-        // The fence can't wait with the rest of the message, which a later `Seal` may discard.
+        // Handle the fencing token at once. The rest of the message is buffered, and a later `Seal`
+        // may discard it.
         self.fences.on_ended_elsewhere(io, &mut self.instances, &ended.name, from, ended.fence);
         if ended.left.is_some() {
             // Even if this nest drops the state, it may arrive as part of a bird that moves here.
@@ -118,7 +119,9 @@ impl Birds {
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
     pub(super) fn report_lost_instance(&mut self, io: &mut Io, name: &BirdName) {
-        let Some(Lost { instance, mut left, .. }) = self.fences.lost_instance(name).cloned() else {
+        let Some(EndedInstance { instance, mut left, .. }) =
+            self.fences.lost_instance(name).cloned()
+        else {
             return;
         };
         left.retain(|state| !self.merges.saved.contains(name, state));
@@ -163,7 +166,7 @@ impl Birds {
         if !self.diversions.asked.is_empty() {
             self.diversions.asked.remove(name);
         }
-        if !bird.ends_here && self.reminders.has_reminders(name) {
+        if !bird.has_ended_for_good && self.reminders.has_reminders(name) {
             self.demand.backups.keep(bird.record(name), io.now() + io.config.aftermath);
         }
         Some(*bird)

@@ -8,7 +8,7 @@ use crate::nest::birds::Birds;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::requests::claims::Grant;
-use crate::nest::requests::owner::{Key, Served, Stage};
+use crate::nest::requests::owner::{IncomingRequest, Key, Stage};
 use crate::wire::{Action, Claimed, Outcome};
 use crate::{BirdName, Hlc, NestId};
 
@@ -22,12 +22,12 @@ impl Birds {
     }
 
     fn serve(&mut self, io: &mut Io, name: &BirdName, hash: u64, key: Key) {
-        let Some(served) = self.requests.served(name, key) else { return };
-        if served.deadline <= io.now() || io.view().member(key.0).is_none() {
+        let Some(incoming) = self.requests.incoming(name, key) else { return };
+        if incoming.deadline <= io.now() || io.view().member(key.0).is_none() {
             self.requests.remove(name, key);
             return;
         }
-        let (stage, mine) = (served.stage, self.owns(io, name, hash));
+        let (stage, mine) = (incoming.stage, self.owns(io, name, hash));
         let bird = || self.instances.bird(name);
         let runs = |birth| {
             bird().is_some_and(|bird| bird.birth == birth && bird.phase == InstancePhase::Running)
@@ -74,15 +74,18 @@ impl Birds {
             && (io.view().is_uniform() || !self.overtakes(io, name, key))
     }
 
-    /// Whether this request could give the name a new owner while a more urgent request waits for
-    /// its permission. If nests differ in species or labels, any start or stop can do that. The
-    /// other request would have to ask again there, and over a slow link it could lose every time.
+    /// Whether this request must wait for a more urgent one, which is still waiting for its
+    /// permission.
+    ///
+    /// If nests differ in species or labels, any start or stop can give the name a new owner. The
+    /// urgent request would then have to ask for permission again from that owner. Over a slow
+    /// link, other requests could overtake it every time.
     fn overtakes(&self, io: &Io, name: &BirdName, key: Key) -> bool {
-        let changes_record = |served: &Served| {
-            let is_start = matches!(served.request.action, Action::Start { .. });
+        let changes_record = |incoming: &IncomingRequest| {
+            let is_start = matches!(incoming.request.action, Action::Start { .. });
             is_start != self.registry.winner_birth(name).is_some()
         };
-        self.requests.served(name, key).is_some_and(changes_record)
+        self.requests.incoming(name, key).is_some_and(changes_record)
             && self.requests.has_more_urgent_claim(io.now(), name, key)
     }
 
@@ -98,7 +101,7 @@ impl Birds {
                 Some(grant) => self.decide(io, name, key, Some(grant)),
                 None => drop(self.requests.remove(name, key)),
             }
-        } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
+        } else if self.requests.incoming(name, key).is_some_and(|incoming| !incoming.needs_claim) {
             self.decide(io, name, key, None);
         } else {
             let (requests, cx) = &mut self.requests_with(io);
@@ -106,9 +109,12 @@ impl Birds {
         }
     }
 
-    /// Executes a request. `grant` is the permission, if there is one whose time can be trusted.
+    /// Executes a request. `grant` is the requesting nest's permission. It is `None` if the request
+    /// needed none, or if the permission has no timestamp that can be trusted.
     fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, grant: Option<Grant>) {
-        let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
+        let Some(IncomingRequest { request, .. }) = self.requests.incoming(name, key) else {
+            return;
+        };
         let again = request.again;
         match request.action {
             Action::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),

@@ -1,4 +1,4 @@
-//! Passes each frame about birds or the registry to its topic.
+//! Passes each frame about birds or the registry to its component.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;

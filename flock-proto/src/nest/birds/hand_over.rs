@@ -73,11 +73,15 @@ impl Birds {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return false };
         let carried = self.merges.carried_by(io, &self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
-        let Instance { birth, fence, ends_here, .. } = bird;
-        let handover =
-            Handover { crashes, unhatched, ends_here, ..Handover::new(birth, fence, carried) };
+        let Instance { birth, fence, has_ended_for_good, .. } = bird;
+        let handover = Handover {
+            crashes,
+            unhatched,
+            has_ended_for_good,
+            ..Handover::new(birth, fence, carried)
+        };
         self.instances.suspended.insert(name.clone(), handover);
-        if io.peers().leaves_nobody() {
+        if io.peers().leaves_without_successor() {
             // Fail the calls to this bird now instead of letting them time out. The callers may be
             // other birds, which can't finish until they get a reply.
             io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
@@ -177,8 +181,9 @@ impl Birds {
         self.moves.count_done(io, &instance.name);
         self.fences.forget_lost_fence(&instance.name);
         self.drop_handover(io, &instance.name, Route::To(from), Vec::new());
-        // A loser's state wasn't reported while the bird was here. The bird may have taken it
-        // along, but its new nest must learn that this nest repeats it.
+        // If an instance lost a conflict here, its state wasn't reported while the winner was here
+        // too. Report it now. The winner may have taken that state along, but its new nest must
+        // still learn that this nest keeps resending the state.
         self.report_lost_instance(io, &instance.name);
     }
 
@@ -195,17 +200,17 @@ impl Birds {
     fn abandon_handover(&mut self, io: &mut Io, name: &BirdName, route: Route) {
         let Some(handover) = self.instances.suspended.get(name) else { return };
         let instance = handover.key(name);
-        let outdone = !handover.ends_here
+        let has_lost_conflict = !handover.has_ended_for_good
             && !handover.carried.copy
             && !self.registry.is_alive(name, handover.birth)
             && self.registry.winner_birth(name).is_some();
-        let carried = outdone.then(|| handover.carried.clone());
+        let carried = has_lost_conflict.then(|| handover.carried.clone());
         let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
         self.drop_handover(io, name, route, left.clone());
         if !left.is_empty() {
             self.merge_if_owner(io, name, &left);
             self.fences.note_lost(io, &self.registry, &self.replication, instance, left);
-        } else if outdone {
+        } else if has_lost_conflict {
             self.fences.note_lost_fence(io.now(), &io.config, instance);
         }
     }
@@ -302,8 +307,8 @@ impl Birds {
             self.fences.note_floor(io, name, last);
         }
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
-        let givers = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
-        let givers = givers.map(|(from, _)| *from).collect();
+        let backup_holders = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
+        let backup_holders = backup_holders.map(|(from, _)| *from).collect();
         // After a partition, the bird counts as unhatched only if it is unhatched on both sides.
         let unhatched = winners().all(|(_, offer)| offer.unhatched);
         let latest = offers.pop_if(|(_, offer)| wins(offer));
@@ -323,7 +328,7 @@ impl Birds {
                 self.merges.merge(io, &mut self.instances, &mut self.standby, name, state)
             });
         }
-        (latest, givers)
+        (latest, backup_holders)
     }
 
     /// Merges the states of all offered instances into the instance that runs here.
@@ -331,7 +336,7 @@ impl Birds {
         if !self.instances.offers.contains_key(name) {
             return;
         }
-        let (latest, givers) = self.take_offers(io, name, Some(birth));
+        let (latest, backup_holders) = self.take_offers(io, name, Some(birth));
         self.fences.raise(io, &mut self.instances, name, Fence(0));
         if let Some(Handover { carried, .. }) = latest {
             // Report a merge only if two instances ran at the same time. That isn't the case if the
@@ -347,7 +352,7 @@ impl Birds {
                 io.report(Event::Merged(name.clone()));
             }
         }
-        self.standby.note_givers(io, &self.instances, name, givers);
+        self.standby.note_backup_holders(io, &self.instances, name, backup_holders);
     }
 
     /// Ends all local birds, because no nest has taken them over in time. Returns their names.

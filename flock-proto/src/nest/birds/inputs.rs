@@ -1,4 +1,4 @@
-//! Passes each input about birds to its topic.
+//! Passes each input about birds to its component.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
@@ -52,7 +52,7 @@ impl Birds {
                 self.on_grounded(io, name, fence, reason, crashes);
             }
             Input::Divert { name, fence, to } => self.on_divert(name, fence, to),
-            Input::Lingers { name } => self.on_lingers(io, &name),
+            Input::SlowToDepart { name } => self.on_slow_to_depart(io, &name),
             Input::Checkpoint { name, fence, number, snapshot } => {
                 self.standby.on_checkpoint_taken(
                     io,
@@ -63,8 +63,8 @@ impl Birds {
                     snapshot,
                 );
             }
-            Input::Audience(audience) => self.audience = audience,
-            // These concern other topics, too, so `Nest::handle` has handled them.
+            Input::HasListeners(has_listeners) => self.has_listeners = has_listeners,
+            // These concern other components, too, so `Nest::handle` has handled them.
             Input::Many(_)
             | Input::Frame { .. }
             | Input::LinkOpened { .. }

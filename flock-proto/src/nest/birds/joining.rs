@@ -16,14 +16,14 @@ impl Birds {
         self.replication.note_known(io.peers(), &self.registry, with, Some(vector));
     }
 
-    /// `rest_of_wait` says how much longer the members wait for a missing nest, if that is known.
+    /// `remaining_wait` says how much longer the members wait for a missing nest, if that is known.
     pub(crate) fn come_up(
         &mut self,
         io: &Io,
-        rest_of_wait: impl Fn(&NestName) -> Option<Duration>,
+        remaining_wait: impl Fn(&NestName) -> Option<Duration>,
     ) {
-        self.registry.arrive();
-        self.missing.note_absent(io, rest_of_wait);
+        self.registry.add_self_to_vector();
+        self.missing.note_absent(io, remaining_wait);
     }
 
     /// Replaces the ID of a nest that has issued no operation yet.

@@ -11,7 +11,7 @@ use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::registry::{Halt, Record};
 use crate::wire::{Carried, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
@@ -35,9 +35,9 @@ impl Birds {
                     self.review_move(io, name);
                 }
                 // The common case needs no conflict check: the name's only registry record belongs
-                // to this instance, and has no halt.
-                let sound = self.registry.is_sound(hash, name, birth);
-                if !sound && self.registry.winner_birth(name) == Some((birth, true)) {
+                // to this instance, and isn't halted.
+                let is_only_record = self.registry.is_only_record(hash, name, birth);
+                if !is_only_record && self.registry.winner_birth(name) == Some((birth, true)) {
                     if self.registry.is_stopping(hash, name) {
                         return self.end_stopped(io, name);
                     }
@@ -48,7 +48,7 @@ impl Birds {
                     self.rewrite(io, name, None);
                 }
                 if !matches!(phase, InstancePhase::Departing(_)) {
-                    self.consider_living(io, name, hash, birth, sound);
+                    self.consider_living(io, name, hash, birth, is_only_record);
                 }
             }
         }
@@ -68,7 +68,7 @@ impl Birds {
         {
             return;
         }
-        let (handover, givers) =
+        let (handover, backup_holders) =
             self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
             && record.halt.is_none()
@@ -94,7 +94,7 @@ impl Birds {
         let handover = self.copies.with_copy(&winner, why, handover);
         let why = if handover.carried.copy { Why::NestLost } else { why };
         self.hatch(io, winner, why, handover);
-        self.standby.note_givers(io, &self.instances, name, givers);
+        self.standby.note_backup_holders(io, &self.instances, name, backup_holders);
     }
 
     /// Whether this nest has a quorum, and knows of every instance of a name that it owns.
@@ -244,12 +244,12 @@ impl Birds {
             merges,
             origin: is_durable.then(|| Box::new(self.demand.origin(&record))),
         });
-        if self.audience {
+        if self.has_listeners {
             io.report(Event::Hatching { bird: name.clone(), why });
         }
         let Record { birth, species, started_by, args, .. } = record;
         let phase = InstancePhase::Hatching;
-        let (born, first, ends_here) = (false, why == Why::Start, false);
+        let (has_hatched, first, has_ended_for_good) = (false, why == Why::Start, false);
         let bird = Instance {
             birth,
             species,
@@ -258,9 +258,9 @@ impl Birds {
             fence,
             lineage,
             phase,
-            born,
+            has_hatched,
             first,
-            ends_here,
+            has_ended_for_good,
         };
         self.instances.birds.insert(name, Box::new(bird));
     }
@@ -268,7 +268,7 @@ impl Birds {
     /// Ends the local instance of a bird whose registry record is marked as stopping.
     fn end_stopped(&mut self, io: &mut Io, name: &BirdName) {
         if let Some(bird) = self.instances.bird_mut(name).filter(|bird| bird.is_alive()) {
-            bird.ends_here = true;
+            bird.has_ended_for_good = true;
             self.instances.end(io, name, EndWhy::Stopped);
         }
     }
@@ -294,7 +294,7 @@ impl Birds {
             self.instances.suspended.insert(name.clone(), handover);
         }
         if self.unplaced.insert(name.clone()) {
-            let event = if io.view().supports(Newer::Eligibility) {
+            let event = if io.view().supports(Capability::Eligibility) {
                 Event::NoEligibleNest
             } else {
                 Event::UnknownSpecies

@@ -5,7 +5,7 @@ use crate::base::diversion::Diversion;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::owner_in;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::wire::Listed;
 use crate::{BirdName, Dot, Needs, NestId};
 
@@ -53,7 +53,7 @@ impl Birds {
     pub(super) fn may_decide(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
         // Wait until stopped instances have ended. A new bird may hatch on another nest, which
         // wouldn't know that an old instance still runs.
-        let have_ended = || !io.view().supports(Newer::TwoStepStops) || self.is_over(name);
+        let have_ended = || !io.view().supports(Capability::TwoStepStops) || self.is_over(name);
         self.is_settled(name, hash)
             && self.knows_listed(name)
             && !self.registry.is_stopping(hash, name)

@@ -83,7 +83,7 @@ impl Birds {
     }
 
     fn retire(&mut self, io: &mut Io, horizon: NestId, gone: &[NestId], finals: &[Dot]) -> bool {
-        self.registry.remove_anew(gone);
+        self.registry.reissue_removals(gone);
         if !self.registry.retire(horizon, gone) {
             return false;
         }
@@ -109,7 +109,8 @@ impl Birds {
     /// Rewrites or drops all records of the nests that a peer has pruned. `theirs` is its version
     /// vector.
     fn adopt_records(&mut self, io: &mut Io, theirs: &Vector) {
-        // That includes nests that the version vector doesn't list yet. A comparison brings records first.
+        // Include nests that the local version vector doesn't list yet. During a comparison of
+        // registries, records arrive before the vector is updated.
         let (orphans, _) = self.registry.written_by(|id| theirs.is_retired(id), 0, usize::MAX);
         // If this nest has pruned a nest that was only unreachable, it ignores that nest's later
         // operations. One of them may have replaced a record, so the bird may not be stopped.
@@ -120,8 +121,9 @@ impl Birds {
             // If the peer has seen this record, it has removed or replaced it, and a copy could
             // revive a stopped bird.
             //
-            // A new nest leaves an original to the member that sent it. It must keep any other
-            // record, because it passes on that this one has replaced the original.
+            // A nest that joins for the first time also drops a bird's original record, because the
+            // member that sent the record takes care of it. It must keep a record that has replaced
+            // the original, because it passes that replacement on to other nests.
             let is_left = io.peers().is_first_join() && self.registry.is_alive(&name, dot);
             if (theirs.has_seen(dot) && !ignores_some) || is_left {
                 let change = self.registry.drop_removed(&name, dot);

@@ -2,7 +2,7 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::{BirdName, Effect, Route};
 
 impl Birds {
@@ -69,7 +69,7 @@ impl Birds {
             && !Self::can_run(io, needs)
         {
             let unknown = Route::UnknownSpecies(needs.species);
-            return Some(if io.view().supports(Newer::Eligibility) {
+            return Some(if io.view().supports(Capability::Eligibility) {
                 Route::NoEligibleNest
             } else {
                 unknown

@@ -29,7 +29,7 @@ impl Birds {
     pub(super) fn matters(&self, io: &Io, change: &Change) -> bool {
         let Change { name, hash, before, after, conflict, .. } = change;
         let is_start = before.is_none() && matches!(after, Some((_, false))) && conflict.is_none();
-        !is_start || self.audience || self.concerns(io, name, *hash)
+        !is_start || self.has_listeners || self.concerns(io, name, *hash)
     }
 
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
@@ -44,8 +44,9 @@ impl Birds {
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good, and neither has the loser of a conflict.
-        let has_lost =
-            |birth| cause.is_none() && (conflict.is_some() || self.may_have_heir(&name, birth));
+        let has_lost = |birth| {
+            cause.is_none() && (conflict.is_some() || self.may_have_successor(&name, birth))
+        };
         let ended = before.filter(|(birth, _)| !is_idle && !has_lost(*birth));
         if let Some(at) = stopped_at {
             self.demand.note_stopped(io.now(), &io.config, &name, at);
@@ -60,10 +61,11 @@ impl Birds {
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.instances.bird_mut(&name);
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
-                // This would end a durable bird in its store, too. What has happened to another
-                // instance, such as a failed hatch, is no reason for that.
+                // `has_ended_for_good` also ends a durable bird in its store, so only a stop sets
+                // it for such a bird. What has happened to another instance, such as a failed
+                // hatch, must not set it.
                 let is_durable = io.me.hosting.rules(bird.species).durable;
-                bird.ends_here |= cause == Some(Cause::Stopped) || !is_durable;
+                bird.has_ended_for_good |= cause == Some(Cause::Stopped) || !is_durable;
             }
             self.instances.suspended.note_end(&name, birth);
             self.requests.note_start_stopped(&name, birth);
@@ -77,7 +79,7 @@ impl Birds {
         }
         match (before, after) {
             (None, Some(_)) => {
-                if self.audience {
+                if self.has_listeners {
                     io.report(Event::Started(name.clone()));
                 }
                 if !own {
@@ -149,14 +151,14 @@ impl Birds {
 
     /// Whether the name's present bird may have replaced the bird `birth` without a stop, and so
     /// inherits its reminders. A nest that compares registries doesn't learn why a record is gone.
-    fn may_have_heir(&self, name: &BirdName, birth: Dot) -> bool {
-        let Some(heir) = self.registry.winner(name) else { return false };
+    fn may_have_successor(&self, name: &BirdName, birth: Dot) -> bool {
+        let Some(successor) = self.registry.winner(name) else { return false };
         let instance = self.instances.bird(name).filter(|instance| instance.birth == birth);
-        if instance.is_some_and(|instance| instance.ends_here) {
+        if instance.is_some_and(|instance| instance.has_ended_for_good) {
             return false;
         }
         // The nest that settles a conflict rewrites the winner's record. A start after a stop doesn't.
-        let may_have_won = heir.dot != heir.birth;
+        let may_have_won = successor.dot != successor.birth;
         // A nest that lacked the reminders may have removed the record as idle.
         let former =
             instance.map(|instance| instance.record(name)).or_else(|| self.demand.backup_of(name));
@@ -199,7 +201,7 @@ impl Birds {
     ) -> bool {
         let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|bird| match cause {
-            Cause::HatchFailed => bird.born,
+            Cause::HatchFailed => bird.has_hatched,
             cause => matches!(cause, Cause::Ended | Cause::Idle),
         });
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
@@ -210,7 +212,7 @@ impl Birds {
             io.report(Event::Conflict { bird: name.clone(), winner: nest.clone(), loser: nest });
         }
         if let Some(bird) = self.instances.birds.get_mut(name) {
-            bird.ends_here = false;
+            bird.has_ended_for_good = false;
         }
         self.standby.renew_checkpoint(io, &self.instances, name);
         self.fences.raise(io, &mut self.instances, name, fence);
@@ -225,10 +227,11 @@ impl Birds {
         if !self.reminders.has_reminders(name) {
             return false;
         }
-        let ending = self.instances.bird(name).filter(|bird| !bird.ends_here);
+        let ending = self.instances.bird(name).filter(|bird| !bird.has_ended_for_good);
         let record = ending.map(|bird| bird.record(name)).or_else(|| self.demand.backup_of(name));
         let Some(record) = record else { return false };
-        // The bird doesn't run, so it yields to any that has got the name meanwhile.
+        // The bird doesn't run, so use a low-priority timestamp. Any bird that has got the name
+        // meanwhile then wins.
         self.registry.re_add(&record, io.stamp().yielding());
         true
     }
@@ -308,9 +311,9 @@ mod tests {
             fence: Fence(1),
             lineage: Lineage::new(InstanceId(io.id(), Fence(1))),
             phase: InstancePhase::Hatching,
-            born: false,
+            has_hatched: false,
             first: false,
-            ends_here: false,
+            has_ended_for_good: false,
         };
         birds.instances.birds.insert(name.clone(), Box::new(instance));
         let change = birds.registry.remove(&name, cause);

@@ -23,7 +23,7 @@ impl Birds {
             return false;
         };
         self.on_changes(io, changes);
-        self.remove_outdone(io);
+        self.remove_racing_rewrites(io);
         self.finish_early_ends(io);
         true
     }
@@ -54,7 +54,7 @@ impl Birds {
             next,
             self.agreement.sealed_vectors().chain(held),
         );
-        self.remove_outdone(io);
+        self.remove_racing_rewrites(io);
         self.finish_early_ends(io);
     }
 
@@ -78,8 +78,8 @@ impl Birds {
         self.on_change(io, change, false);
     }
 
-    fn remove_outdone(&mut self, io: &mut Io) {
-        for change in self.registry.remove_outdone() {
+    fn remove_racing_rewrites(&mut self, io: &mut Io) {
+        for change in self.registry.remove_racing_rewrites() {
             // Treat the removal as remote (`own = false`), because it only repeats another nest's
             // removal.
             self.on_change(io, change, false);

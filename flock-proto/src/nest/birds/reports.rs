@@ -13,10 +13,11 @@ impl Birds {
         if let Some(bird) = self.instances.birds.get_mut(&name)
             && fence >= bird.first_fence()
         {
-            // Set `born` even if the bird has already begun to move. Otherwise the move would carry
-            // the snapshot that the instance hatched from, instead of its current state.
-            bird.born = true;
-            bird.lineage.forget_unborn();
+            // Set `has_hatched` even if the bird has already begun to move. Otherwise the move
+            // would carry the snapshot that the instance hatched from, instead of its current
+            // state.
+            bird.has_hatched = true;
+            bird.lineage.forget_hatch_states();
             if bird.phase == InstancePhase::Hatching {
                 bird.phase = InstancePhase::Running;
                 self.standby.ensure_copy(io, &self.instances, &name);
@@ -37,8 +38,8 @@ impl Birds {
         self.forget_failed(io, bird.key(&name));
     }
 
-    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the
-    /// start requests, the name was taken all along.
+    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. Waiting
+    /// start requests are answered as if the name had been taken from the beginning.
     pub(crate) fn on_displaced(
         &mut self,
         io: &mut Io,
@@ -55,8 +56,9 @@ impl Birds {
         self.displaced.push(bird.key(&name));
     }
 
-    /// Reports the ends of the displaced instances. Each report pushes the registry's operations
-    /// first, so the idle birds that fall asleep after a join share one push.
+    /// Reports the ends of the displaced instances. Each report first pushes this nest's registry
+    /// operations. So the reports are collected and made together, which lets many birds share one
+    /// push.
     #[inline]
     pub(crate) fn forget_displaced(&mut self, io: &mut Io) {
         if !self.displaced.is_empty() {
@@ -133,7 +135,7 @@ impl Birds {
         state: Option<BirdState>,
     ) -> Vec<Snapshot> {
         let winner = self.registry.winner_birth(name);
-        if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {
+        if bird.has_ended_for_good || winner.is_none_or(|(winner, _)| winner == bird.birth) {
             return Vec::new();
         }
         let left: Vec<Snapshot> =

@@ -1,6 +1,6 @@
 //! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
-use crate::nest::agreement::seals::{Past, Received};
+use crate::nest::agreement::seals::{OwnershipHistory, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
@@ -15,7 +15,7 @@ impl Birds {
         self.reminders.send_digest(io, to, true);
         let listing = self.instances.listing_for(to);
         let is_theirs = |name: &BirdName| may_own(io.view(), &self.registry, to, name);
-        let past = Past {
+        let past = OwnershipHistory {
             executed: self
                 .requests
                 .all_executed()
@@ -31,9 +31,10 @@ impl Birds {
             self.fences.ensure_fence_above(io, &mut self.instances, &name, fence);
         }
         // Birds from the other side of a partition may already have lost their conflicts.
-        let is_stranger = io.view().member(from).is_none() || self.agreement.is_returning(from);
+        let is_from_other_side =
+            io.view().member(from).is_none() || self.agreement.is_returning(from);
         for request in std::mem::take(&mut part.executed) {
-            if request.birth.is_none() || !is_stranger {
+            if request.birth.is_none() || !is_from_other_side {
                 self.requests.executed.insert(request, io.now() + io.config.aftermath);
             }
         }

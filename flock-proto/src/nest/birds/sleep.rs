@@ -49,8 +49,8 @@ impl Birds {
             Some(sleeper) => sleeper.orphan_until,
             None => is_removable.then(|| io.now() + idle_after),
         };
-        // A started bird has a row for certain only once it has run here. It may have been asleep
-        // since before its species became durable.
+        // A durable bird that a request has started may have no row in the store, unless it has run
+        // on this nest. It may have been asleep since before its species became durable.
         let may_lack_row =
             rules.durable && record.started_by != StartedBy::Call && sleeper.is_none();
         if may_lack_row
@@ -68,7 +68,7 @@ impl Birds {
                 &self.registry,
                 &self.replication,
                 &self.reminders,
-            ) && !Demand::keeps_off_plain_hosts(io.peers(), record)
+            ) && !Demand::keeps_off_non_durable_hosts(io.peers(), record)
             {
                 self.demand.asleep.remove(name);
                 self.reminders.push(io, &self.registry, &mut self.replication);

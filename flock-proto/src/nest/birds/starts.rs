@@ -2,8 +2,8 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
-use crate::older::Newer;
+use crate::nest::requests::owner::{Key, Stage, StartRole, hatch_failed};
+use crate::older::Capability;
 use crate::registry::StartedBy;
 use crate::wire::{Action, Outcome};
 use crate::{BirdName, Dot, Needs, NestId};
@@ -22,13 +22,13 @@ impl Birds {
             };
             return self.answer(io, name, key, outcome, None);
         }
-        let Some(served) = self.requests.served_mut(name, key) else { return };
-        let Action::Start { species, ref args, or_get } = served.request.action else { return };
-        let (token, args) = (served.request.token, args.clone());
+        let Some(incoming) = self.requests.incoming_mut(name, key) else { return };
+        let Action::Start { species, ref args, or_get } = incoming.request.action else { return };
+        let (token, args) = (incoming.request.token, args.clone());
         let winner = self.registry.winner(name);
-        let is_finder =
+        let has_found =
             winner.as_ref().is_some_and(|record| record.started_by != StartedBy::Request(token));
-        served.kin = if is_finder { Kin::Finder } else { Kin::Starter };
+        incoming.start_role = if has_found { StartRole::Found } else { StartRole::Created };
         if let Some(record) = winner {
             let found = or_get && record.species == species;
             // If the idempotency tokens are equal, an earlier copy of this request started the
@@ -99,9 +99,11 @@ impl Birds {
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(io, name, hash) {
             return;
         }
-        let is_bereaved =
-            self.requests.served(name, key).is_some_and(|served| served.kin == Kin::Bereaved);
-        if self.registry.winner_birth(name).is_some() && !is_bereaved {
+        let was_stopped = self
+            .requests
+            .incoming(name, key)
+            .is_some_and(|incoming| incoming.start_role == StartRole::CreatedThenStopped);
+        if self.registry.winner_birth(name).is_some() && !was_stopped {
             // Another bird has got the name in the meantime. With `or_get`, the user may accept
             // that bird.
             return self.decide_start(io, name, key);
@@ -113,7 +115,7 @@ impl Birds {
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
     fn find_runner(io: &Io, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
-        if needs.has_labels() && !io.view().supports(Newer::Eligibility) {
+        if needs.has_labels() && !io.view().supports(Capability::Eligibility) {
             return Err(Outcome::OldNests);
         }
         if Self::can_run(io, needs) {

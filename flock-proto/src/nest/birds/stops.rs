@@ -66,7 +66,7 @@ impl Birds {
         let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
-            let is_inherited = record.anew && io.view().member(record.birth.origin).is_none();
+            let is_inherited = record.is_copy && io.view().member(record.birth.origin).is_none();
             (record.dot == record.birth || is_inherited) && started > made && started <= latest
         })
     }

@@ -16,7 +16,8 @@ impl Birds {
         }
     }
 
-    /// Tells a bird in an ordinary move if that move has stopped being ordinary.
+    /// Makes a departing bird stop taking calls at once, if its reason to depart is no longer an
+    /// ordinary move.
     pub(super) fn review_move(&mut self, io: &mut Io, name: &BirdName) {
         let why = self.reason_to_suspend(io, name);
         if why != Suspension::Move
@@ -26,9 +27,10 @@ impl Birds {
         }
     }
 
-    /// Lets the next bird of a leaving nest begin to move. If birds with long calls kept their
-    /// slots, they would wait for these calls in batches, and the last would be left behind.
-    pub(crate) fn on_lingers(&mut self, io: &Io, name: &BirdName) {
+    /// Lets the next bird of a leaving nest begin to move. Birds with long calls give up their
+    /// slots in the limit on concurrent moves. Otherwise each batch of birds would wait for its
+    /// calls in sequence, and the last birds would miss the deadline for leaving.
+    pub(crate) fn on_slow_to_depart(&mut self, io: &Io, name: &BirdName) {
         if io.state() == NestState::Leaving {
             self.moves.free_slot(name);
         }
@@ -39,11 +41,13 @@ impl Birds {
         let removed = bird.filter(|bird| !self.registry.is_alive(name, bird.birth));
         match removed {
             _ if self.quorum.is_stopped() => Suspension::NoQuorum,
-            Some(bird) if bird.ends_here => Suspension::Stopped,
+            Some(bird) if bird.has_ended_for_good => Suspension::Stopped,
             Some(_) if self.registry.winner_birth(name).is_some() => Suspension::LostConflict,
             Some(_) => Suspension::Stopped,
             None if self.registry.is_stopping(name.hash64(), name) => Suspension::Stopped,
-            None if io.peers().leaves_nobody() && !Self::expects_host(io) => Suspension::LastNest,
+            None if io.peers().leaves_without_successor() && !Self::expects_host(io) => {
+                Suspension::LastNest
+            }
             None if io.now() < self.duplicates_until => Suspension::Heal,
             None => Suspension::Move,
         }

@@ -11,7 +11,7 @@ use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::wire::KeptOut;
 use crate::{Member, NestId, NestName, NestState, Policy, View};
 
@@ -45,7 +45,8 @@ impl Birds {
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
     pub(crate) fn enter_ring(&mut self, io: &mut Io, before: &Arc<View>) {
         let arrivals = self.agreement.begin_agreement(io.peers(), before);
-        // The moves that this ring causes don't belong to an earlier heal whose moves are done.
+        // If all moves of an earlier heal are done, restore the rate limit first, so that it
+        // applies to the moves that this ring causes.
         self.moves.note_away(self.instances.has_birds_to_move());
         if arrivals.from_partition {
             self.moves.on_partition_ended();
@@ -54,7 +55,7 @@ impl Birds {
             self.duplicates_until = io.now() + io.config.aftermath;
         }
         if arrivals.any {
-            self.fences.on_reunion(io, &mut self.instances, arrivals.from_partition);
+            self.fences.on_new_members(io, &mut self.instances, arrivals.from_partition);
         }
         self.enter_ring_with_diversions(io, arrivals.from_partition);
         self.demand.note_cut(io, &self.registry, &self.replication);
@@ -65,7 +66,7 @@ impl Birds {
             self.send_seal(io, id);
         }
         let (requests, cx) = &mut self.requests_with(io);
-        requests.resend_asks(cx, None);
+        requests.resend_outgoing(cx, None);
     }
 
     /// Handles the news that peers have wrongly declared this nest dead, for example while it was
@@ -122,17 +123,17 @@ impl Birds {
 
     /// How much longer the quorum policy makes this nest wait for each missing nest. Empty without
     /// a quorum, because the missing nests may then have one, and keep their birds.
-    pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
+    pub(crate) fn remaining_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
         if io.config.policy == Policy::Available || self.quorum.lacks_quorum() {
             return Vec::new();
         }
-        self.missing.rests_of_waits(io)
+        self.missing.remaining_waits(io)
     }
 
     /// Notes that a new member comes from the other side of a partition.
-    pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
-        self.agreement.note_stranger(io.peers(), member.id);
-        self.missing.note_stranger(io, member);
+    pub(crate) fn note_from_other_side(&mut self, io: &Io, member: &Member) {
+        self.agreement.note_from_other_side(io.peers(), member.id);
+        self.missing.note_from_other_side(io, member);
     }
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
@@ -157,7 +158,7 @@ impl Birds {
     fn check_birds_after(&mut self, before: &View, view: &View) {
         let are_equal = before.is_uniform()
             && view.is_uniform()
-            && before.supports(Newer::Eligibility) == view.supports(Newer::Eligibility);
+            && before.supports(Capability::Eligibility) == view.supports(Capability::Eligibility);
         let me = Some(view.me());
         let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
         self.dirty.extend(self.unplaced.iter().filter(|name| !stays(name.hash64())).cloned());
@@ -205,7 +206,7 @@ impl Birds {
         self.standby.forgets.resend(io, id);
         self.report_lost(io, Some(id));
         let (requests, cx) = &mut self.requests_with(io);
-        requests.resend_asks(cx, Some(id));
+        requests.resend_outgoing(cx, Some(id));
     }
 
     pub(crate) fn on_confirmation(

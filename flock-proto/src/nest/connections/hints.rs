@@ -11,12 +11,12 @@ use crate::Time;
 /// The maximum number of hints. One nest that answers is enough to learn of all others.
 pub const MAX_HINTS: usize = 32;
 
-/// How long hints are used if the driver doesn't repeat them, because the store is away.
+/// How long hints are used if the driver doesn't repeat them, because the store is unavailable.
 const VALID_FOR: Duration = Duration::from_secs(6);
 
 /// How long a joining nest waits for a hint that doesn't answer. The driver stops repeating the
 /// hint of a dead nest sooner, so a hint that lasts this long belongs to a live nest.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Hints {
@@ -49,8 +49,9 @@ impl Hints {
     /// lead to one.
     pub(super) fn awaited_until(&self, began: Time, has_answered: impl Fn(&str) -> bool) -> Time {
         let is_open = self.renewed.is_none() || self.since.keys().any(|hint| !has_answered(hint));
-        // The expiry doesn't shorten the wait: a store that is away says nothing about the nest.
-        if is_open { began + PATIENCE } else { Time::default() }
+        // Wait even for expired hints. They expire if the store is unavailable, which doesn't mean
+        // that their nests are dead.
+        if is_open { began + ANSWER_TIMEOUT } else { Time::default() }
     }
 
     fn expiry(&self) -> Time {
@@ -58,6 +59,6 @@ impl Hints {
     }
 
     fn given_up_at(&self, address: &str) -> Option<Time> {
-        self.since.get(address).map(|&since| since + PATIENCE)
+        self.since.get(address).map(|&since| since + ANSWER_TIMEOUT)
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a joining nest from taking a pause of its own process for the silence of its seeds.
+//! Extends a joining nest's wait for its seeds by the time in which its own process was paused.
 //!
 //! A frozen or starved process neither dials nor reads answers. If that time counted as waiting, the
 //! nest would form a second flock the moment that it runs again.

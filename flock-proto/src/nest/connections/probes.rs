@@ -11,7 +11,7 @@ use crate::{Config, NestId, Time};
 
 /// What is known about a nest whose link broke, and whose process may be dead.
 #[derive(Debug)]
-struct Death {
+struct BrokenLink {
     since: Time,
     /// When to dial the nest again.
     next: Time,
@@ -25,7 +25,7 @@ struct Death {
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     /// Nests whose links broke and whose processes may be dead, with the results of dialling them.
-    broken: NestMap<Death>,
+    broken: NestMap<BrokenLink>,
     /// The nests that this nest is dialling on behalf of peers, to check whether they are dead.
     /// Each maps to the peers that are waiting for the result.
     probing: NestMap<BTreeSet<NestId>>,
@@ -35,8 +35,8 @@ impl Probes {
     /// Starts to dial a live nest whose link has broken.
     pub(crate) fn begin(&mut self, io: &mut Io, id: NestId, address: &str) {
         let (since, next) = (io.now(), io.now() + io.config.probe_every);
-        let death = Death { since, next, refusals: 0, witnesses: BTreeSet::new() };
-        self.broken.insert(id, death);
+        let broken_link = BrokenLink { since, next, refusals: 0, witnesses: BTreeSet::new() };
+        self.broken.insert(id, broken_link);
         io.timers.advance(Timer::Probe, next);
         io.dial(address);
     }
@@ -56,15 +56,17 @@ impl Probes {
         let (now, alive) = (io.now(), io.peers().alive());
         let Config { probe_for, probe_every, .. } = io.config;
         let broken = &mut self.broken;
-        broken.retain(|id, death| now < death.since + probe_for && alive.contains(id));
+        broken.retain(|id, broken_link| now < broken_link.since + probe_for && alive.contains(id));
         let mut due = Vec::new();
-        for (id, death) in broken.iter_mut().filter(|(_, death)| death.next <= now) {
-            death.next = now + probe_every;
+        for (id, broken_link) in
+            broken.iter_mut().filter(|(_, broken_link)| broken_link.next <= now)
+        {
+            broken_link.next = now + probe_every;
             due.extend(io.peers().roster.card(*id).map(|card| card.address.clone()));
         }
         io.timers.set(
             Timer::Probe,
-            broken.values().map(|death| death.next).min().unwrap_or(Time::NEVER),
+            broken.values().map(|broken_link| broken_link.next).min().unwrap_or(Time::NEVER),
         );
         for address in due {
             io.dial(&address);
@@ -79,12 +81,12 @@ impl Probes {
         let is_witness = |other: &NestId| *other != id && io.peers().alive().contains(other);
         let witnesses: Vec<NestId> = io.peers().linked().filter(is_witness).collect();
         let witnesses = io.some_of(witnesses, io.config.witnesses);
-        let Some(death) = self.broken.get_mut(&id) else { return false };
-        death.refusals += 1;
+        let Some(broken_link) = self.broken.get_mut(&id) else { return false };
+        broken_link.refusals += 1;
         if witnesses.is_empty() {
-            return death.refusals >= io.config.lone_refusals;
+            return broken_link.refusals >= io.config.lone_refusals;
         }
-        death.witnesses = witnesses.iter().copied().collect();
+        broken_link.witnesses = witnesses.iter().copied().collect();
         io.send_to_all(witnesses, &Frame::Probe(Probe { target: id }));
         false
     }
@@ -95,7 +97,7 @@ impl Probes {
         let is_linked = io.peers().is_linked(target);
         let broken = self.broken.get(&target);
         let is_dead = !io.peers().alive().contains(&target);
-        if is_linked || is_dead || broken.is_some_and(|death| death.refusals > 0) {
+        if is_linked || is_dead || broken.is_some_and(|broken_link| broken_link.refusals > 0) {
             return io.send(from, &Frame::Probed(Probed { target, refused: !is_linked }));
         }
         let address = card.address.clone();
@@ -107,8 +109,10 @@ impl Probes {
     /// Counts the report of a witness. Returns whether `target` is dead, which it is once all
     /// witnesses have reported "connection refused".
     pub(crate) fn on_probed(&mut self, from: NestId, target: NestId, refused: bool) -> bool {
-        let death = self.broken.get_mut(&target).filter(|_| refused);
-        death.is_some_and(|death| death.witnesses.remove(&from) && death.witnesses.is_empty())
+        let broken_link = self.broken.get_mut(&target).filter(|_| refused);
+        broken_link.is_some_and(|broken_link| {
+            broken_link.witnesses.remove(&from) && broken_link.witnesses.is_empty()
+        })
     }
 
     pub(crate) fn answer_probers(&mut self, io: &mut Io, target: NestId, refused: bool) {

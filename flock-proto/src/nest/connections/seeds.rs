@@ -19,9 +19,10 @@ use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
 use crate::{Config, DialFailure, Effect, Event, Me, NestId, NestName, NestState, Time};
 
-/// Pause before [`Event::Alone`] is repeated. It doubles with each event, up to [`LAST_REMINDER`].
-const FIRST_REMINDER: Duration = Duration::from_secs(5);
-const LAST_REMINDER: Duration = Duration::from_secs(3600);
+/// Pause before [`Event::Alone`] is repeated. It doubles with each event, up to
+/// [`LAST_ALONE_PAUSE`].
+const FIRST_ALONE_PAUSE: Duration = Duration::from_secs(5);
+const LAST_ALONE_PAUSE: Duration = Duration::from_secs(3600);
 
 /// How long after startup [`Event::Alone`] is suppressed, because nests that boot together need a
 /// moment to find each other. Capped by [`Config::form_after`](crate::Config::form_after).
@@ -189,8 +190,8 @@ impl Seeds {
 
     /// Reports [`Event::Alone`] if this nest has no open link and dialling a seed has failed. In
     /// the first seconds after startup, the event is held back until all seeds have failed.
-    pub(crate) fn remind_of_seeds(&mut self, io: &mut Io) {
-        let (at, pause) = self.alone.unwrap_or((io.now(), FIRST_REMINDER));
+    pub(crate) fn report_if_alone(&mut self, io: &mut Io) {
+        let (at, pause) = self.alone.unwrap_or((io.now(), FIRST_ALONE_PAUSE));
         let early = io.now() < self.since() + io.config.form_after.min(GRACE);
         if !io.peers().links.is_empty() || early || io.now() < at {
             return;
@@ -214,7 +215,7 @@ impl Seeds {
                 // Report soon what the nest has done at the end of its wait.
                 next = next.min(names_until + FIRST_PAUSE);
             }
-            self.alone = Some((next, (pause * 2).min(LAST_REMINDER)));
+            self.alone = Some((next, (pause * 2).min(LAST_ALONE_PAUSE)));
             let waiting = format!(
                 "it waits up to {:?} for the names of its seeds to resolve, because they may lead \
                  to a running flock (`Builder::form_after` sets another time)",
@@ -257,7 +258,7 @@ impl Seeds {
         }
     }
 
-    /// Whether this joining nest may come up among these members, as far as their stores go.
+    /// Whether the check for a shared store lets this joining nest come up among these members.
     ///
     /// Only a handshake shows that two nests share a store, and a nest without a store would relay
     /// between two that don't. So a nest with a store waits for the result of dialling each member,
@@ -325,8 +326,8 @@ impl Seeds {
         self.dial_hints(io);
     }
 
-    /// Goes round the addresses in the order of their hashes. Each nest has its own order, so that
-    /// a flock tries many addresses at once.
+    /// Chooses the next address round-robin, in the order of the hashes. Each nest has its own
+    /// order, so that a flock tries many addresses at once.
     fn next_in_turn(&mut self, me: NestId, addresses: &[Arc<str>]) -> Option<Arc<str>> {
         let hashed =
             addresses.iter().map(|address| (xxh3_64_with_seed(address.as_bytes(), me.0), address));

@@ -5,7 +5,8 @@
 //! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
 //! bird is removed from the registry if it has no reminders here, and a call can bring it back: it
 //! was started on demand, or a store keeps it. If this nest has taken such a bird over and never
-//! ran it, the bird is an *orphan*. It may have been busy, so it stays for its idle time first.
+//! ran it, the bird is an orphan. An orphan may have been busy on its previous nest, so it is
+//! removed only after its idle time has passed here.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::registry::{Record, Registry};
 use crate::{BirdName, Time};
 
@@ -53,15 +54,15 @@ impl Demand {
         reminders: &Reminders,
     ) -> bool {
         let is_healing = io.now() < self.healed_at;
-        io.view().supports(Newer::OnDemand)
+        io.view().supports(Capability::OnDemand)
             && reminders.knows_all_reminders(io.view())
             && !is_healing
             && !Self::is_cut(io.peers(), registry, replication)
     }
 
     /// Whether this record must stay, because a nest without a store would start the bird anew.
-    pub(crate) fn keeps_off_plain_hosts(peers: &Peers, record: &Record) -> bool {
-        record.needs().is_durable() && peers.plain_hosts(record.species).next().is_some()
+    pub(crate) fn keeps_off_non_durable_hosts(peers: &Peers, record: &Record) -> bool {
+        record.needs().is_durable() && peers.non_durable_hosts(record.species).next().is_some()
     }
 
     /// Whether a former member is unreachable, but may still be running.
@@ -118,7 +119,7 @@ impl Demand {
         });
         self.note_cut(io, registry, replication);
         let may_remove = self.may_remove_sleepers(io, registry, replication, reminders)
-            && !io.peers().has_plain_hosts();
+            && !io.peers().has_non_durable_hosts();
         if may_remove && std::mem::take(&mut self.removals_wait) {
             self.check_sleepers(dirty);
         }

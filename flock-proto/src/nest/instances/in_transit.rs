@@ -21,7 +21,7 @@ pub(crate) struct Handover {
     pub(crate) unhatched: bool,
     /// True if the bird is gone for good, because it was stopped or ended itself. If its name is
     /// started again, that is a different bird.
-    pub(crate) ends_here: bool,
+    pub(crate) has_ended_for_good: bool,
     /// The nest to which the bird was offered, if that nest hasn't answered yet.
     pub(crate) sent_to: Option<NestId>,
 }
@@ -29,8 +29,8 @@ pub(crate) struct Handover {
 impl Handover {
     /// Creates hand-over data that hasn't been offered to any nest.
     pub(crate) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
-        let (crashes, unhatched, ends_here, sent_to) = (Vec::new(), false, false, None);
-        Self { birth, fence, crashes, carried, unhatched, ends_here, sent_to }
+        let (crashes, unhatched, has_ended_for_good, sent_to) = (Vec::new(), false, false, None);
+        Self { birth, fence, crashes, carried, unhatched, has_ended_for_good, sent_to }
     }
 
     /// Creates hand-over data from the checkpoint of a bird whose nest is gone.
@@ -101,7 +101,7 @@ impl Handovers {
     /// the operation that started it.
     pub(crate) fn note_end(&mut self, name: &BirdName, birth: Dot) {
         if let Some(handover) = self.all.get_mut(name).filter(|handover| handover.birth == birth) {
-            handover.ends_here = true;
+            handover.has_ended_for_good = true;
         }
     }
 

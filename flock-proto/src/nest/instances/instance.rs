@@ -18,12 +18,12 @@ pub(crate) struct Instance {
     pub(crate) lineage: Lineage,
     pub(crate) phase: InstancePhase,
     /// True if this instance has hatched.
-    pub(crate) born: bool,
+    pub(crate) has_hatched: bool,
     /// True if no earlier instance of this bird has hatched on any nest.
     pub(crate) first: bool,
     /// True if the bird is gone for good, because it was stopped or ended itself. If its name is
     /// started again, that is a different bird.
-    pub(crate) ends_here: bool,
+    pub(crate) has_ended_for_good: bool,
 }
 
 impl Instance {
@@ -34,7 +34,7 @@ impl Instance {
 
     /// True if the bird was started but has never hatched on any nest.
     pub(crate) fn is_unhatched(&self) -> bool {
-        !self.born && self.first
+        !self.has_hatched && self.first
     }
 
     pub(crate) fn needs(&self) -> crate::Needs<'_> {
@@ -62,7 +62,7 @@ impl Instance {
             args: self.args.clone(),
             started_by: self.started_by,
             halt: None,
-            anew: false,
+            is_copy: false,
         }
     }
 

@@ -9,17 +9,17 @@ pub(crate) struct Lineage {
     pub(crate) own: InstanceId,
     /// The snapshots inherited from other instances of the bird. Usually `None`, because most birds
     /// have had no earlier instance.
-    more: Option<Box<More>>,
+    inherited: Option<Box<Inherited>>,
 }
 
 /// The snapshots that an instance has inherited from other instances of its bird.
 #[derive(Debug, Default)]
-struct More {
+struct Inherited {
     /// Identifies the snapshots that were restored or merged into this instance's state.
     past: Vec<Moment>,
     /// The snapshots that this instance will restore or merge when it hatches. They are kept until
     /// then, in case the bird has to move first.
-    unborn: Carried,
+    hatch_states: Carried,
     /// Snapshots that were passed to the driver, and that the instance hasn't received yet. The
     /// oldest comes first.
     queued: Vec<Snapshot>,
@@ -27,40 +27,40 @@ struct More {
 
 impl Lineage {
     pub(crate) const fn new(own: InstanceId) -> Self {
-        Self { own, more: None }
+        Self { own, inherited: None }
     }
 
     pub(crate) fn past(&self) -> &[Moment] {
-        self.more.as_deref().map_or(&[], |more| &more.past)
+        self.inherited.as_deref().map_or(&[], |inherited| &inherited.past)
     }
 
     /// The snapshots that this instance will restore or merge when it hatches. Empty afterwards.
-    pub(crate) fn unborn(&mut self) -> &mut Carried {
-        &mut self.more.get_or_insert_default().unborn
+    pub(crate) fn hatch_states(&mut self) -> &mut Carried {
+        &mut self.inherited.get_or_insert_default().hatch_states
     }
 
     /// Remembers a snapshot until the instance has received it.
     pub(crate) fn queue(&mut self, snapshot: Snapshot) {
-        self.more.get_or_insert_default().queued.push(snapshot);
+        self.inherited.get_or_insert_default().queued.push(snapshot);
     }
 
     /// Removes and returns the oldest snapshot that the instance hasn't received yet.
     pub(crate) fn dequeue(&mut self) -> Option<Snapshot> {
-        let queued = &mut self.more.as_mut()?.queued;
+        let queued = &mut self.inherited.as_mut()?.queued;
         (!queued.is_empty()).then(|| queued.remove(0))
     }
 
     #[cfg(feature = "sim")]
     pub(crate) fn to_hatch_from(&self) -> Option<&Carried> {
-        self.more.as_deref().map(|more| &more.unborn)
+        self.inherited.as_deref().map(|inherited| &inherited.hatch_states)
     }
 
     /// Drops the snapshots that were kept for hatching, once the instance has hatched.
-    pub(crate) fn forget_unborn(&mut self) {
-        if let Some(more) = &mut self.more {
-            more.unborn = Carried::default();
+    pub(crate) fn forget_hatch_states(&mut self) {
+        if let Some(inherited) = &mut self.inherited {
+            inherited.hatch_states = Carried::default();
         }
-        self.more.take_if(|more| more.past.is_empty());
+        self.inherited.take_if(|inherited| inherited.past.is_empty());
     }
 
     /// Whether this instance's state already includes `snapshot`, or a later snapshot from the same
@@ -73,7 +73,7 @@ impl Lineage {
 
     /// Records that this instance has restored or merged `snapshot`.
     pub(crate) fn take_in(&mut self, snapshot: &Snapshot) {
-        let all = &mut self.more.get_or_insert_default().past;
+        let all = &mut self.inherited.get_or_insert_default().past;
         // Keep one entry per source instance, for its newest snapshot. Move that entry to the end,
         // because entries are evicted from the front.
         for moment in snapshot.past.iter().copied().chain([snapshot.moment()]) {

@@ -1,22 +1,23 @@
 //! Handles jumps of the system clock: decides whether this nest's timestamps follow the new time.
 //!
-//! Small jumps are adopted at once ([`WallClock`]). A large jump is *disputed*: the nest keeps its
-//! old time, and lets its peers' clocks vote. It adopts the new time once at least one peer votes
-//! for the new time and none votes for the old time.
+//! Small jumps are adopted at once ([`WallClock`]). A large jump needs confirmation: the nest keeps
+//! its old time, and lets its peers' clocks vote. It adopts the new time once at least one peer
+//! votes for the new time and none votes for the old time.
 //!
 //! Nests on one machine see the same jump, and could keep voting for each other's old time forever.
 //! To prevent that, each nest also tells its peers what its system clock shows. A vote for the old
 //! time is ignored if the voter's system clock shows the new time.
 //!
 //! Reminders need less proof than timestamps, because users compute their times from the system
-//! clock. They follow a disputed jump unless a peer votes against it.
+//! clock. They follow an unconfirmed jump unless a peer votes against it.
 //!
 //! A jump is large if it exceeds 10 s. Following a wrong one could do permanent damage. For
 //! example, a fencing token with next year's date would make a database reject all later writes
 //! with correct tokens.
 //!
-//! During a dispute, the nest accepts links from nests with either time. If a peer rejects the old
-//! time, it repeats the handshake with the new one. A clock within 10 s of both times has no vote.
+//! While a jump is unconfirmed, the nest accepts links from nests with either time. If a peer
+//! rejects the old time, it repeats the handshake with the new one. A clock within 10 s of both
+//! times has no vote.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,14 +36,14 @@ const HEARD_FOR: Duration = Duration::from_secs(3);
 
 /// Evidence from peers' clocks on whether a large jump of the local system clock was correct.
 #[derive(Debug, Default)]
-pub(super) struct Dispute {
+pub(super) struct JumpVotes {
     since: Time,
     /// Each peer's vote, and when its last frame arrived. The vote says whether the peer's clock
     /// matches this nest's old time or the new time of the system clock.
     sides: NestMap<(Side, Time)>,
     /// Peers whose system clocks jumped to the same time as the local system clock, each with the
     /// time of its last report.
-    doubters: NestMap<Time>,
+    jumped_alike: NestMap<Time>,
     /// The time that reminders follow. `None` until the peers have had time to vote.
     calendar: Option<Side>,
     /// True if [`Event::ClockSkew`] has been reported for this machine's clock.
@@ -57,7 +58,7 @@ pub(crate) struct Clocks {
     wall: WallClock,
     hlc: Clock,
     max_skew: Duration,
-    dispute: Dispute,
+    jump: JumpVotes,
     /// Nests whose clocks were reported in [`Event::ClockSkew`].
     skewed: BTreeSet<NestId>,
     flock: FlockTime,
@@ -69,7 +70,7 @@ impl Clocks {
             wall: WallClock::new(max_skew),
             hlc: Clock::new(max_skew),
             max_skew,
-            dispute: Dispute::default(),
+            jump: JumpVotes::default(),
             skewed: BTreeSet::new(),
             flock: FlockTime::default(),
         }
@@ -84,10 +85,10 @@ impl Clocks {
     /// the earlier one, so that no reminder fires early.
     pub(crate) fn calendar_time(&self, now: Time) -> Time {
         let wall = self.wall.at(now);
-        let Some(system) = self.wall.disputed().map(|ahead| now.shifted(ahead)) else {
+        let Some(system) = self.wall.unconfirmed().map(|ahead| now.shifted(ahead)) else {
             return wall;
         };
-        match self.dispute.calendar {
+        match self.jump.calendar {
             Some(Side::System) => system,
             Some(Side::Ours) => wall,
             None => wall.min(system),
@@ -114,9 +115,10 @@ impl Clocks {
     /// A timestamp for a fencing token: see [`FlockTime`].
     pub(crate) fn fence_stamp(&mut self, now: Time, view: &View) -> Hlc {
         let own = self.stamp(now);
-        // A disputed system clock counts as this nest's vote, once a peer shows the same time.
-        let is_seconded = || self.dispute.sides.values().any(|(side, _)| *side == Side::System);
-        let system = self.wall.disputed().filter(|_| is_seconded());
+        // After an unconfirmed jump, the new time counts as this nest's own in `FlockTime`,
+        // provided that a peer shows the same time.
+        let has_peer_vote = || self.jump.sides.values().any(|(side, _)| *side == Side::System);
+        let system = self.wall.unconfirmed().filter(|_| has_peer_vote());
         self.flock.note(view.me(), system.map(|ahead| Hlc::at(now.shifted(ahead))), now);
         self.flock.tick(own, view, now)
     }
@@ -140,11 +142,11 @@ impl Clocks {
         }
         if self.wall.read(ahead) {
             let trusted = peers.links.iter().filter(|(id, _)| !self.skewed.contains(id));
-            self.dispute = Dispute {
+            self.jump = JumpVotes {
                 since: now,
                 sides: trusted.map(|(id, link)| (*id, (Side::Ours, link.last_received))).collect(),
-                shown: self.dispute.shown,
-                ..Dispute::default()
+                shown: self.jump.shown,
+                ..JumpVotes::default()
             };
         }
         self.choose_calendar(now, out);
@@ -161,7 +163,7 @@ impl Clocks {
         out: &mut Vec<Effect>,
     ) {
         let Header { author, stamp, .. } = *header;
-        if self.wall.disputed().is_some() && self.count_vote(now, author, stamp.time()) {
+        if self.wall.unconfirmed().is_some() && self.count_vote(now, author, stamp.time()) {
             self.wall.follow_system();
             if peers.is_first_join() {
                 // A joining nest hasn't issued any fencing tokens yet, so its clock may go back.
@@ -190,13 +192,13 @@ impl Clocks {
     /// this peer votes for the new time and no peer votes for the old time.
     fn count_vote(&mut self, now: Time, author: NestId, clock: Time) -> bool {
         let Some(side) = self.wall.side(now, clock) else { return false };
-        self.dispute.sides.insert(author, (side, now));
+        self.jump.sides.insert(author, (side, now));
         side == Side::System && !self.is_time_backed(now)
     }
 
     pub(crate) fn on_peers_system_clock(&mut self, now: Time, from: NestId, clock: SystemClock) {
         if self.wall.is_system(now, Time::from_micros(clock.micros)) {
-            self.dispute.doubters.insert(from, now);
+            self.jump.jumped_alike.insert(from, now);
         }
     }
 
@@ -208,18 +210,18 @@ impl Clocks {
     /// message, peers would conclude that the old time is right, and wouldn't correct their clocks.
     pub(super) fn hidden_system_clock(&self, now: Time) -> Option<SystemClock> {
         let stamps_are_ahead = self.last().time() > self.wall_time(now) + self.max_skew;
-        let system = self.wall.disputed().or(stamps_are_ahead.then_some(self.wall.ahead()))?;
+        let system = self.wall.unconfirmed().or(stamps_are_ahead.then_some(self.wall.ahead()))?;
         Some(SystemClock { micros: now.shifted(system).as_micros() })
     }
 
     /// Runs once a second, and acts only while a large jump of the system clock is unconfirmed.
     /// Reports `ClockSkew` if the peers' clocks show that the jump was wrong.
-    pub(super) fn settle_dispute(&mut self, now: Time, me: &NestName, out: &mut Vec<Effect>) {
-        let Some(system) = self.wall.disputed() else { return };
-        self.dispute.sides.retain(|_, (_, at)| now < *at + HEARD_FOR);
-        self.dispute.doubters.retain(|_, at| now < *at + HEARD_FOR);
-        if self.is_system_clock_wrong(now) && !self.dispute.reported {
-            self.dispute.reported = true;
+    pub(super) fn evaluate_jump(&mut self, now: Time, me: &NestName, out: &mut Vec<Effect>) {
+        let Some(system) = self.wall.unconfirmed() else { return };
+        self.jump.sides.retain(|_, (_, at)| now < *at + HEARD_FOR);
+        self.jump.jumped_alike.retain(|_, at| now < *at + HEARD_FOR);
+        if self.is_system_clock_wrong(now) && !self.jump.reported {
+            self.jump.reported = true;
             let ahead_ms = system.saturating_sub(self.wall.ahead()) / 1000;
             out.push(Effect::Tell(Event::ClockSkew { nest: me.clone(), ahead_ms }));
         }
@@ -230,16 +232,18 @@ impl Clocks {
     /// Whether any peer's clock still shows the old time, from before the local system clock
     /// jumped. Ignores peers whose own system clocks made the same jump.
     fn is_time_backed(&self, now: Time) -> bool {
-        let Dispute { sides, doubters, .. } = &self.dispute;
+        let JumpVotes { sides, jumped_alike, .. } = &self.jump;
         let lately = |at: Time| now < at + HEARD_FOR;
-        let doubts = |id| doubters.get(id).is_some_and(|at| lately(*at));
-        sides.iter().any(|(id, (side, at))| *side == Side::Ours && lately(*at) && !doubts(id))
+        let has_jumped_alike = |id| jumped_alike.get(id).is_some_and(|at| lately(*at));
+        sides
+            .iter()
+            .any(|(id, (side, at))| *side == Side::Ours && lately(*at) && !has_jumped_alike(id))
     }
 
     /// Whether the jump of the system clock seems to be a mistake: at least `HEARD_FOR` has passed
     /// since the jump, and some peer's clock still shows the old time.
     fn is_system_clock_wrong(&self, now: Time) -> bool {
-        now >= self.dispute.since + HEARD_FOR && self.is_time_backed(now)
+        now >= self.jump.since + HEARD_FOR && self.is_time_backed(now)
     }
 
     /// Whether a peer's `clock` may be right although it looks skewed. True if the local system
@@ -248,30 +252,30 @@ impl Clocks {
         self.wall.is_system(now, clock) && !self.is_system_clock_wrong(now)
     }
 
-    /// Decides whether reminders follow a disputed jump of the system clock. A clock that peers
+    /// Decides whether reminders follow an unconfirmed jump of the system clock. A clock that peers
     /// have shown to be wrong stays wrong when they fall silent.
     fn choose_calendar(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let Some(system) = self.wall.disputed() else { return };
-        let Dispute { calendar, doubters, .. } = &self.dispute;
+        let Some(system) = self.wall.unconfirmed() else { return };
+        let JumpVotes { calendar, jumped_alike, .. } = &self.jump;
         let may_follow = match calendar {
             None => true,
-            Some(Side::Ours) => !doubters.is_empty(),
+            Some(Side::Ours) => !jumped_alike.is_empty(),
             Some(Side::System) => false,
         };
         if self.is_system_clock_wrong(now) {
-            self.dispute.calendar = Some(Side::Ours);
+            self.jump.calendar = Some(Side::Ours);
         } else if may_follow && !self.is_time_backed(now) {
-            self.dispute.calendar = Some(Side::System);
+            self.jump.calendar = Some(Side::System);
             let ahead_ms = system.saturating_sub(self.wall.ahead()) / 1000;
             out.push(Effect::Tell(Event::ClockSet { ahead_ms }));
         }
     }
 
     fn show_wall_clock(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let system = self.wall.disputed().filter(|_| !self.is_system_clock_wrong(now));
+        let system = self.wall.unconfirmed().filter(|_| !self.is_system_clock_wrong(now));
         let ahead = self.wall.ahead();
-        if self.dispute.shown != (ahead, system) {
-            self.dispute.shown = (ahead, system);
+        if self.jump.shown != (ahead, system) {
+            self.jump.shown = (ahead, system);
             out.push(Effect::WallClock { ahead, system });
         }
     }

@@ -1,28 +1,29 @@
-//! Which peers run a durable species without a store. `placement/plain_hosts.rs` has the rule.
+//! Which peers run a durable species without a store. `placement/non_durable_hosts.rs` has the
+//! rule.
 
 use crate::nest::io::peers::Peers;
-use crate::placement::plain_hosts::{Host, ignores_needs};
+use crate::placement::non_durable_hosts::{Host, ignores_needs};
 use crate::wire::Card;
 use crate::{Exclusion, NestId, NestState, SpeciesId};
 
 impl Peers {
     /// The peers that may run this species without a store. Admitted joining nests count, too.
-    pub(crate) fn plain_hosts(&self, species: SpeciesId) -> impl Iterator<Item = NestId> {
+    pub(crate) fn non_durable_hosts(&self, species: SpeciesId) -> impl Iterator<Item = NestId> {
         let is_in =
             |card: &&Card| self.is_up(card) || (!card.left && self.admitted.contains(&card.id));
         let cards = self.roster.cards().filter(is_in);
-        cards.filter(move |card| self.host(card).is_plain(species)).map(|card| card.id)
+        cards.filter(move |card| self.host(card).is_non_durable(species)).map(|card| card.id)
     }
 
     /// Whether a peer may run one of this nest's durable species without a store.
-    pub(crate) fn has_plain_hosts(&self) -> bool {
+    pub(crate) fn has_non_durable_hosts(&self) -> bool {
         let mut durable = self.profile.iter().flat_map(|profile| &profile.durable);
-        durable.any(|&species| self.plain_hosts(species).next().is_some())
+        durable.any(|&species| self.non_durable_hosts(species).next().is_some())
     }
 
     pub(crate) fn has_durable_species(&self) -> bool {
         let mut profiles = self.profile.iter().chain(self.profiles.values());
-        // A nest without a profile imitates version 0.1.0, which judges nobody.
+        // A nest without a profile imitates version 0.1.0, which has no admission check.
         self.profile.is_some() && profiles.any(|profile| !profile.durable.is_empty())
     }
 

@@ -48,9 +48,10 @@ pub(crate) struct Peers {
     pub(crate) withheld: BTreeSet<SpeciesId>,
     /// The species, labels and zone of each nest in `features`.
     pub(crate) profiles: NestMap<Arc<Profile>>,
-    /// The linked peers and members against which this nest has no objection.
+    /// The linked peers and members that have passed the check in `membership/admission.rs`.
     pub(crate) admitted: BTreeSet<NestId>,
-    /// The nests that are known to have this nest's store, or none. `None` if this nest has none.
+    /// The nests that are known to use the same store as this nest, or no store. `None` if this
+    /// nest has no store.
     pub(super) proven: Option<BTreeSet<NestId>>,
 }
 
@@ -102,8 +103,8 @@ impl Peers {
         self.links.keys().copied()
     }
 
-    /// Whether a nest is linked or a member. What other nests send isn't kept, because nothing
-    /// would drop it.
+    /// Whether a nest is linked or a member. Data from any other nest must not be stored, because
+    /// no closed link or view change would ever remove it.
     pub(crate) fn is_present(&self, id: NestId) -> bool {
         self.is_linked(id) || self.view.member(id).is_some()
     }
@@ -190,7 +191,7 @@ impl Peers {
         self.failed.get(address).is_some_and(|failure| failure.how == DialFailure::Closed)
     }
 
-    pub(crate) fn leaves_nobody(&self) -> bool {
+    pub(crate) fn leaves_without_successor(&self) -> bool {
         self.is_leaving && self.view.ring().is_empty()
     }
 

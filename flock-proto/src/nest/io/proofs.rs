@@ -1,17 +1,20 @@
 //! Keeps a relay from connecting nests that may have different stores.
 //!
-//! The driver opens no link between such nests. But a nest without a store has links to both, and so
-//! may one of version 0.1.2. An *unproven* nest has no route: it gets no `Held`, no seal and no call,
-//! so it can't come up or take over birds.
+//! The driver opens no link between such nests. But a nest without a store has links to both, and
+//! so may one of version 0.1.2. So a peer counts as unproven until it is known to use the same
+//! store as this nest, or no store. An unproven nest has no route: it gets no `Held`, no seal and
+//! no call, so it can't come up or take over birds.
 //!
-//! A nest is proven once a row with its name and address is renewed, after about 4 s.
+//! A frame over a direct link proves a nest. So does the renewal of a row with its name and address
+//! in this nest's store, which takes about 4 s.
 
 use crate::nest::io::peers::Peers;
 use crate::wire::{Frame, Header};
 use crate::{DialFailure, NestId};
 
 impl Peers {
-    /// Notes that a peer has this nest's store, or none. That holds through partitions and outages.
+    /// Notes that a peer uses the same store as this nest, or no store. This is remembered through
+    /// partitions and outages.
     pub(crate) fn note_proof(&mut self, peer: NestId) {
         let Some(proven) = &mut self.proven else { return };
         if proven.insert(peer) {
@@ -26,7 +29,8 @@ impl Peers {
         if peer == self.id || proven.contains(&peer) || self.links.contains_key(&peer) {
             return false;
         }
-        // Only a handshake shows the store of a nest that just calls.
+        // A nest without durable species may still have a store, to call durable birds. Only a
+        // failed handshake reveals that.
         let failure = self.roster.card(peer).and_then(|card| self.failed.get(&*card.address));
         let may_have_store =
             self.profiles.get(&peer).is_none_or(|profile| !profile.durable.is_empty())
@@ -40,7 +44,8 @@ impl Peers {
     /// Whether to handle this frame. An unproven nest may only introduce itself.
     pub(super) fn takes(&mut self, header: &Header, frame: &Frame) -> bool {
         if header.hops == 0 {
-            // Not when the link opens, because the dialling nest makes its check after that.
+            // A frame over a direct link is the proof. The open link alone isn't, because the
+            // dialling nest checks the store only after the link has opened.
             self.note_proof(header.author);
             return true;
         }

@@ -1,4 +1,4 @@
-//! An [`Io`] for the tests of single topics.
+//! An [`Io`] for the tests of single components.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -4,17 +4,17 @@
 //!
 //! 1. Add a variant to [`Timer`].
 //! 2. In `nest/tick.rs`, the compiler then asks when the timer is due (`due_at`) and what it does
-//!    (`fire`). Work on birds goes through a method in `nest/birds/round.rs`.
+//!    (`fire`). Work on birds goes through a method in `nest/birds/reconcile.rs`.
 //! 3. Set it with `io.timers.set` or `advance`. If it is periodic, start it in [`Timers::new`].
 //!    Periodic or not, its task must set or stop it, or it fires again at once. Instead, `due_at`
-//!    may compute the time from a topic's state.
+//!    may compute the time from a component's state.
 //!
 //! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
-//! need no change. The method that `fire` calls can change only what it is given: a topic about
+//! need no change. The method that `fire` calls can change only what it is given: a component about
 //! nests can't reach a bird, and `Birds` can't change the members. The arm is empty if a step of
-//! the round compares the time itself. The round follows every tick, so an extra tick may send a
-//! waiting frame sooner, which shifts the runs of simulator seeds. Timers also fire while the nest
-//! joins, or joins again.
+//! `Nest::reconcile` compares the time itself. `reconcile` runs after every tick, so an extra tick
+//! may send a waiting frame sooner, which shifts the runs of simulator seeds. Timers also fire
+//! while the nest joins, or joins again.
 //!
 //! A timer can tell users something with `Io::report`. A new `Event` needs a text in
 //! `interface/event.rs`. `flock-actix` logs it at the level `INFO`,
@@ -95,7 +95,7 @@ timers! {
 
 /// When each timer is due. A timer stays set after it has fired, until its task sets or stops it.
 ///
-/// Some timers follow from a topic's state, and are never set here: see `Nest::due_at`.
+/// Some timers follow from a component's state, and are never set here: see `Nest::due_at`.
 #[derive(Debug)]
 pub(crate) struct Timers([Time; Timer::ALL.len()]);
 

@@ -1,5 +1,5 @@
-//! Keeps out nests that would run durable birds without their store. `placement/plain_hosts.rs` has
-//! the rule.
+//! Keeps out nests that would run durable birds without their store.
+//! `placement/non_durable_hosts.rs` has the rule.
 //!
 //! A peer is judged once, when it introduces itself. If the flock has durable species, only a peer
 //! that was admitted gets `Held`, without which it can't come up.
@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::nest::io::Io;
-use crate::placement::plain_hosts::exclusion;
+use crate::placement::non_durable_hosts::exclusion;
 use crate::registry::Registry;
 use crate::wire::Card;
 use crate::{Exclusion, NestState};
@@ -31,7 +31,8 @@ pub(crate) fn judge(io: &mut Io, registry: &Registry, card: &Card) -> Verdict {
     let is_newcomer = registry.vector().seq(peer) == 0 && !io.peers().is_up(card);
     let judges =
         is_newcomer && io.state() != NestState::Joining && io.peers().has_durable_species();
-    // A nest without the species doesn't know. The nests that run it judge the peer, too.
+    // If this nest lacks the species, it doesn't know whether its birds may sleep, and assumes that
+    // they don't. That is safe, because the nests that run the species check the peer, too.
     let sleeps = |species| {
         let rules = io.me.hosting.rules(species);
         rules.idle_after.is_some() || rules.on_demand

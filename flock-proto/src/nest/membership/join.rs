@@ -80,10 +80,10 @@ impl Joining {
 
     /// How much longer the members wait for a missing nest. `None` unless all that are up have said
     /// so.
-    pub(crate) fn rest_of_wait(&self, missing: &NestName) -> Option<Duration> {
+    pub(crate) fn remaining_wait(&self, missing: &NestName) -> Option<Duration> {
         let of_up_nests = self.held.iter().filter(|(id, held)| held.up.contains(id));
-        let rests = of_up_nests.map(|(_, held)| held.waits.iter().find(|wait| wait.0 == *missing));
-        rests.map(|wait| Some(wait?.1)).reduce(|a, b| Some(a?.max(b?)))?
+        let waits = of_up_nests.map(|(_, held)| held.waits.iter().find(|wait| wait.0 == *missing));
+        waits.map(|wait| Some(wait?.1)).reduce(|a, b| Some(a?.max(b?)))?
     }
 
     /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
@@ -285,7 +285,7 @@ mod tests {
     fn a_nest_comes_up_once_every_up_nest_holds_it_and_it_has_their_operations() {
         let mut joiner = Joiner::among(2, NestState::Up);
         let (empty, mut ahead) = (joiner.io.registry(), joiner.io.registry());
-        ahead.arrive();
+        ahead.add_self_to_vector();
         joiner.on_held(1, &empty, &[1, 2]);
         assert!(!joiner.may_be_up(), "peer 2 hasn't answered");
         joiner.on_held(2, &empty, &[1]);
@@ -301,12 +301,12 @@ mod tests {
     #[test]
     fn the_wait_for_a_missing_nest_is_the_longest_that_a_member_reports() {
         let (mut joining, secs) = (Joining::default(), Duration::from_secs);
-        assert_eq!(joining.rest_of_wait(&nest(9)), None);
+        assert_eq!(joining.remaining_wait(&nest(9)), None);
         let mut after = |from, is_up: bool, rest: Option<u64>| {
             let up = Vec::from_iter(is_up.then_some(NestId(from)));
             let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
             joining.on_held(NestId(from), Held { vector: Vector::new(), up, waits });
-            joining.rest_of_wait(&nest(9))
+            joining.remaining_wait(&nest(9))
         };
         assert_eq!(after(1, true, Some(3)), Some(secs(3)));
         assert_eq!(after(2, true, Some(0)), Some(secs(3)));

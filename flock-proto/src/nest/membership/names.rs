@@ -11,8 +11,9 @@
 //! - a member, until it has left or is declared dead;
 //! - a linked nest that isn't a member, until its link closes or has been silent for 4.7 s;
 //! - a joining nest of which only the card has arrived, for 1 s;
-//! - a nest that was up, whose link has closed, and whose card a joining namesake has replaced. It
-//!   holds the name until its port is closed, or for 4.7 s after its last frame.
+//! - a nest that was up, whose link has closed, and whose card was replaced by that of a joining
+//!   nest with the same name. It holds the name until its port is closed, or for 4.7 s after its
+//!   last frame.
 //!
 //! If two joining nests claim a name at different members, the greater ID wins. If two nests with
 //! one name have come up without seeing each other, members keep one, refuse the other, and report
@@ -24,7 +25,7 @@ use std::time::Duration;
 use crate::nest::io::Io;
 use crate::nest::io::links::Link;
 use crate::wire::{Card, Frame, Roster};
-use crate::{Claim, Holder, Member, NameRefusal, NestId, NestName, NestState, Time, Via};
+use crate::{Holder, Member, NameClaim, NameRefusal, NestId, NestName, NestState, Time, Via};
 
 /// Maximum number of entries in each table of [`Names`].
 const MAX_NAMES: usize = 10_000;
@@ -51,7 +52,7 @@ struct Reservation {
 }
 
 /// How this nest knows of the holder of a name.
-enum Known<'a> {
+enum KnownHolder<'a> {
     Reserved(&'a Reservation),
     Linked(&'a Link),
     Member(&'a Card),
@@ -59,7 +60,12 @@ enum Known<'a> {
 
 impl Names {
     /// Decides whether a peer may have a link under its name.
-    pub(crate) fn judge(&self, io: &Io, now: Time, claim: Claim<'_>) -> Result<(), NameRefusal> {
+    pub(crate) fn judge(
+        &self,
+        io: &Io,
+        now: Time,
+        claim: NameClaim<'_>,
+    ) -> Result<(), NameRefusal> {
         let taken = |by, silent_for| Err(NameRefusal::Taken { by, silent_for });
         if *claim.name == io.me.name {
             if io.state() == NestState::Joining && claim.id < io.id() {
@@ -68,11 +74,15 @@ impl Names {
             return taken(io.state().into(), Some(Duration::ZERO));
         }
         match self.holder(io, claim) {
-            Some(Known::Linked(link)) => {
+            Some(KnownHolder::Linked(link)) => {
                 taken(link.state.into(), Some(now.since(link.last_received)))
             }
-            Some(Known::Member(card)) if is_relayed(io, card.id) => taken(card.state.into(), None),
-            Some(Known::Member(_) | Known::Reserved(_)) => taken(Holder::Unreachable, None),
+            Some(KnownHolder::Member(card)) if is_relayed(io, card.id) => {
+                taken(card.state.into(), None)
+            }
+            Some(KnownHolder::Member(_) | KnownHolder::Reserved(_)) => {
+                taken(Holder::Unreachable, None)
+            }
             None => match self.latest.get(claim.name) {
                 Some(&above) if above > claim.id => Err(NameRefusal::Outdated { above }),
                 _ => Ok(()),
@@ -82,30 +92,30 @@ impl Names {
 
     /// Whether this nest may confirm a join. If the name has another holder, that nest is prompted
     /// to give the name up or to take it back.
-    pub(crate) fn clear_for(&self, io: &mut Io, joiner: &Member) -> bool {
+    pub(crate) fn may_confirm_join(&self, io: &mut Io, joiner: &Member) -> bool {
         let Member { id, name, address, .. } = joiner;
-        let claim = Claim { id: *id, name, address, is_address_proven: true };
+        let claim = NameClaim { id: *id, name, address, is_address_proven: true };
         if Self::is_outbid(io, claim) {
             return false;
         }
         match self.holder(io, claim) {
             None => return true,
-            Some(Known::Linked(link)) => {
+            Some(KnownHolder::Linked(link)) => {
                 let cards = Vec::from_iter(io.peers().roster.card(*id).cloned());
                 let holder = link.peer.id;
                 io.send(holder, &Frame::Roster(Roster { cards }));
             }
-            Some(Known::Reserved(reservation)) => {
+            Some(KnownHolder::Reserved(reservation)) => {
                 let address = reservation.address.clone();
                 io.dial(&address);
             }
-            Some(Known::Member(_)) => {}
+            Some(KnownHolder::Member(_)) => {}
         }
         false
     }
 
     /// Whether a nest with a greater ID at another address claims the name, too.
-    pub(crate) fn is_outbid(io: &Io, claim: Claim<'_>) -> bool {
+    pub(crate) fn is_outbid(io: &Io, claim: NameClaim<'_>) -> bool {
         let card = io.peers().roster.named(claim.name).map(|card| (card.id, &*card.address));
         let linked = Self::links_of(io, claim.name).map(|link| (link.peer.id, &*link.peer.address));
         linked.chain(card).any(|(id, address)| id > claim.id && address != claim.address)
@@ -127,13 +137,13 @@ impl Names {
     }
 
     /// Finds another nest that has the claimed name, and may still run.
-    fn holder<'a>(&'a self, io: &'a Io, claim: Claim<'_>) -> Option<Known<'a>> {
+    fn holder<'a>(&'a self, io: &'a Io, claim: NameClaim<'_>) -> Option<KnownHolder<'a>> {
         let card = io.peers().roster.named(claim.name);
         if let Some(reserved) =
             self.reserved.get(claim.name).filter(|reserved| io.now() < reserved.until)
-            && card.is_some_and(|card| !card.has_lived() && *card.address != reserved.address)
+            && card.is_some_and(|card| !card.has_been_up() && *card.address != reserved.address)
         {
-            return (reserved.address != claim.address).then_some(Known::Reserved(reserved));
+            return (reserved.address != claim.address).then_some(KnownHolder::Reserved(reserved));
         }
         // Only one process listens on an address, so its earlier incarnations are gone. But two
         // nests may advertise one address by mistake.
@@ -149,10 +159,10 @@ impl Names {
         let is_announced = |id| self.announced.get(&id).is_some_and(|until| io.now() < *until);
         let member = card.filter(|card| {
             !card.left
-                && (is_alive(card.id) || (!card.has_lived() && is_announced(card.id)))
+                && (is_alive(card.id) || (!card.has_been_up() && is_announced(card.id)))
                 && is_other(card.id, &card.address, is_relayed(io, card.id))
         });
-        link.map(Known::Linked).or(member.map(Known::Member))
+        link.map(KnownHolder::Linked).or(member.map(KnownHolder::Member))
     }
 
     pub(crate) fn on_link_opened(&mut self, id: NestId, name: &NestName) {
@@ -169,13 +179,14 @@ impl Names {
         {
             oldest.remove();
         }
-        let is_joining = io.peers().roster.card(id).is_some_and(|card| !card.has_lived());
+        let is_joining = io.peers().roster.card(id).is_some_and(|card| !card.has_been_up());
         if is_joining && self.announced.len() < MAX_NAMES {
             self.announced.insert(id, io.now() + DETECTED_WITHIN);
         }
     }
 
-    /// Notes the state of a linked peer. The roster drops the card if it has a namesake's.
+    /// Records a linked peer's state in its link. The roster isn't enough, because it drops the
+    /// card if it has a newer one of another nest with the same name.
     pub(crate) fn on_own_card(io: &mut Io, card: &Card) {
         if let Some(link) = io.peers_mut().links.get_mut(&card.id) {
             let is_rejoining = card.state == NestState::Joining && card.renewed;
@@ -201,8 +212,8 @@ fn is_relayed(io: &Io, id: NestId) -> bool {
     io.view().member(id).is_some_and(|member| matches!(member.via, Via::Relay(_)))
 }
 
-/// The failure detector watches only one nest of each name. The others get as much time as it gives
-/// a suspect.
+/// The failure detector watches only one nest of each name. Any other nest of that name counts as
+/// dead once it has been silent for the suspicion timeout.
 fn presumed_dead_at(io: &Io, link: &Link) -> Time {
     link.last_received + io.config.swim.suspect_for
 }
@@ -226,7 +237,7 @@ mod tests {
 
     /// The holder because of which a namesake of the peer is refused.
     fn holder(io: &Io, names: &Names, address: &str, is_address_proven: bool) -> Option<Holder> {
-        let claim = Claim { id: NestId(9), name: &nest(1), address, is_address_proven };
+        let claim = NameClaim { id: NestId(9), name: &nest(1), address, is_address_proven };
         match names.judge(io, io.now(), claim).err()? {
             NameRefusal::Taken { by, .. } => Some(by),
             other => panic!("{other:?}"),
@@ -256,7 +267,8 @@ mod tests {
         let (mut io, mut names, _) = pair();
         names.on_link_opened(NestId(5), &nest(7));
         let judge = |io: &Io, id, name: &NestName| {
-            let claim = Claim { id: NestId(id), name, address: "a:1", is_address_proven: false };
+            let claim =
+                NameClaim { id: NestId(id), name, address: "a:1", is_address_proven: false };
             names.judge(io, io.now(), claim)
         };
         assert_eq!(judge(&io, 4, &nest(7)), Err(NameRefusal::Outdated { above: NestId(5) }));

@@ -20,16 +20,16 @@ pub(crate) struct Balance {
     waits: bool,
     /// True if this nest may enter the hash ring without further waiting: a user requested a
     /// rebalancing, or another nest dropped out of the ring.
-    called: bool,
+    is_rebalance_requested: bool,
     /// How many times users of this nest have requested a rebalancing of the flock.
-    calls: u64,
+    rebalance_requests: u64,
     /// When the ring last changed in this nest's view.
     changed: Time,
 }
 
 /// Which of the delayed changes [`Balance::take_share`] has applied.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Taken {
+pub(crate) struct AppliedChanges {
     /// This nest's card must be written again, with its configured weight.
     pub(crate) share: bool,
     pub(crate) rule: bool,
@@ -40,8 +40,8 @@ impl Balance {
         Self {
             weight,
             waits: weight > 0 && delays_rebalancing(config),
-            called: false,
-            calls: 0,
+            is_rebalance_requested: false,
+            rebalance_requests: 0,
             changed: Time::NEVER,
         }
     }
@@ -50,7 +50,11 @@ impl Balance {
     /// `(current weight, configured weight, number of rebalancing requests)`. The second value is 0
     /// unless this nest is waiting for a rebalancing.
     pub(super) const fn on_card(&self) -> (u32, u32, u64) {
-        if self.waits { (0, self.weight, self.calls) } else { (self.weight, 0, self.calls) }
+        if self.waits {
+            (0, self.weight, self.rebalance_requests)
+        } else {
+            (self.weight, 0, self.rebalance_requests)
+        }
     }
 }
 
@@ -68,14 +72,14 @@ impl Balance {
     ///
     /// Returns what has changed.
     #[inline]
-    pub(crate) fn take_share(&mut self, io: &mut Io, registry: &Registry) -> Taken {
+    pub(crate) fn take_share(&mut self, io: &mut Io, registry: &Registry) -> AppliedChanges {
         let kept = io.peers().keeps_plain_ring();
         if kept && (registry.is_empty() || self.has_cooled_down(io.now(), &io.config)) {
             Self::allow_balanced_ring(io);
         }
         let takes = self.waits && io.state() == NestState::Up && self.may_take_share(io, registry);
         self.waits &= !takes;
-        Taken { share: takes, rule: kept != io.peers().keeps_plain_ring() }
+        AppliedChanges { share: takes, rule: kept != io.peers().keeps_plain_ring() }
     }
 
     fn has_cooled_down(&self, now: Time, config: &Config) -> bool {
@@ -85,7 +89,7 @@ impl Balance {
     /// Decides whether this nest stays out of the hash ring at first. Called when it becomes `Up`.
     /// Earlier requests to rebalance are discarded.
     pub(crate) fn begin_to_wait(&mut self, io: &mut Io, registry: &Registry) {
-        self.called = false;
+        self.is_rebalance_requested = false;
         Self::inherit_rule(io);
         self.waits = self.weight > 0
             && delays_rebalancing(&io.config)
@@ -94,7 +98,7 @@ impl Balance {
     }
 
     fn may_take_share(&self, io: &Io, registry: &Registry) -> bool {
-        self.called
+        self.is_rebalance_requested
             // There is no reason to wait if the flock has no birds to move.
             || registry.records() == 0
             || !Self::has_another_a_share(io.peers())
@@ -142,7 +146,7 @@ impl Balance {
         let have = before.members().iter().filter(|m| m.state == NestState::Up && m.weight > 0);
         let mut others = have.filter(|m| m.id != io.id());
         if self.waits && is_up(before, io.id()) && others.any(|m| !is_up(view, m.id)) {
-            self.called = true;
+            self.is_rebalance_requested = true;
         }
         for member in view.members().iter().filter(|m| m.state != NestState::Joining) {
             let changed = before
@@ -157,25 +161,31 @@ impl Balance {
 
     /// Whether this nest is waiting for a rebalancing, and nest `id` has just requested one.
     ///
-    /// `calls` is the request counter that `id` publishes, and an increase means a new request. The
-    /// first value seen from a nest is only a baseline, because it may count old requests.
-    pub(crate) fn is_called_by(&self, peers: &Peers, id: NestId, calls: u64) -> bool {
+    /// `rebalance_requests` is the request counter that `id` publishes, and an increase means a new
+    /// request. The first value seen from a nest is only a baseline, because it may count old
+    /// requests.
+    pub(crate) fn is_rebalance_requested_by(
+        &self,
+        peers: &Peers,
+        id: NestId,
+        rebalance_requests: u64,
+    ) -> bool {
         (self.waits || peers.keeps_plain_ring())
-            && peers.roster.card(id).is_some_and(|card| calls > card.rebalances)
+            && peers.roster.card(id).is_some_and(|card| rebalance_requests > card.rebalances)
             && !planted(Bug::DeafShares)
     }
 
-    pub(crate) fn on_called(&mut self, io: &mut Io) {
+    pub(crate) fn on_rebalance_requested(&mut self, io: &mut Io) {
         // A joining nest ignores requests to rebalance. It decides whether to enter the hash ring
         // when it becomes `Up`.
-        self.called |= io.state() == NestState::Up;
+        self.is_rebalance_requested |= io.state() == NestState::Up;
         Self::allow_balanced_ring(io);
     }
 
     /// Counts a local user's request to rebalance. Peers see the count on this nest's card.
-    pub(crate) fn call_for_rebalance(&mut self, io: &mut Io) {
-        self.calls += 1;
-        self.on_called(io);
+    pub(crate) fn request_rebalance(&mut self, io: &mut Io) {
+        self.rebalance_requests += 1;
+        self.on_rebalance_requested(io);
     }
 
     pub(crate) fn set_weight(&mut self, weight: u32) {
@@ -222,13 +232,13 @@ mod tests {
     #[test]
     fn a_passive_nest_publishes_its_weight_only_after_a_request_that_follows_its_join() {
         let (mut io, registry, mut balance) = newcomer(passive());
-        balance.on_called(&mut io);
+        balance.on_rebalance_requested(&mut io);
         balance.begin_to_wait(&mut io, &registry);
         change_view(&mut balance, &mut io, |io| io.hear(3));
         io.pass(Duration::from_secs(3600));
         assert!(!balance.take_share(&mut io, &registry).share);
         assert_eq!(balance.on_card(), (0, WEIGHT, 0));
-        balance.call_for_rebalance(&mut io);
+        balance.request_rebalance(&mut io);
         assert!(balance.take_share(&mut io, &registry).share);
         assert_eq!(balance.on_card(), (WEIGHT, 0, 1));
     }

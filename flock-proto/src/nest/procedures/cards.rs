@@ -43,13 +43,14 @@ impl Nest {
                 self.on_outdated(card.id);
             }
             let id = card.id;
-            let calls = self.balance.is_called_by(self.io.peers(), id, card.rebalances);
+            let requests_rebalance =
+                self.balance.is_rebalance_requested_by(self.io.peers(), id, card.rebalances);
             let is_new = self.io.peers_mut().roster.put(card);
             if is_new {
                 self.names.on_new_card(&self.io, id);
             }
-            if is_new && calls {
-                self.balance.on_called(&mut self.io);
+            if is_new && requests_rebalance {
+                self.balance.on_rebalance_requested(&mut self.io);
             }
             self.io.peers_mut().changed |= is_new;
             of_lost |= is_new && self.birds.registry().vector().is_retired(id);
@@ -90,7 +91,7 @@ impl Nest {
         let waits = |m: &&Member| m.state == NestState::Up && m.due > 0;
         let waiting =
             self.io.view().members().iter().filter(waits).map(|m| m.name.clone()).collect();
-        self.balance.call_for_rebalance(&mut self.io);
+        self.balance.request_rebalance(&mut self.io);
         self.gossip.write_card(&mut self.io, &self.balance);
         self.io.answer(req, Answer::Rebalancing { waiting });
     }

@@ -18,7 +18,7 @@ impl Nest {
     pub(super) fn send_held(&mut self, to: NestId) {
         let view = self.io.view().clone();
         let joiner = view.member(to).filter(|member| member.state == NestState::Joining);
-        if !joiner.is_some_and(|joiner| self.names.clear_for(&mut self.io, joiner))
+        if !joiner.is_some_and(|joiner| self.names.may_confirm_join(&mut self.io, joiner))
             || (self.io.state() == NestState::Joining && !Joining::may_form(&self.io, &self.seeds))
         {
             return;
@@ -38,7 +38,7 @@ impl Nest {
         let others = self.io.peers().alive().iter().copied().filter(is_up);
         let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
-        let waits = self.birds.rests_of_waits(&self.io);
+        let waits = self.birds.remaining_waits(&self.io);
         self.io.send(to, &Frame::Held(Held { vector, up, waits }));
     }
 

@@ -24,7 +24,7 @@ impl Nest {
         if self.joining.may_be_up(&mut self.io, self.birds.registry(), &mut self.seeds)
             && self.try_follow()
         {
-            self.birds.come_up(&self.io, |name| self.joining.rest_of_wait(name));
+            self.birds.come_up(&self.io, |name| self.joining.remaining_wait(name));
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.forget_held();

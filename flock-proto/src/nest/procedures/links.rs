@@ -7,7 +7,7 @@ use crate::nest::Nest;
 use crate::nest::io::links::Link;
 use crate::nest::membership::names::Names;
 use crate::{
-    Claim, DialFailure, Effect, Event, Holder, NameRefusal, NestId, NestName, NestState, Peer,
+    DialFailure, Effect, Event, Holder, NameClaim, NameRefusal, NestId, NestName, NestState, Peer,
     Time, wire,
 };
 
@@ -18,7 +18,7 @@ impl Nest {
     /// # Errors
     ///
     /// Fails with the reason for which the driver should refuse the peer.
-    pub fn judge_claim(&self, now: Time, claim: Claim<'_>) -> Result<(), NameRefusal> {
+    pub fn judge_claim(&self, now: Time, claim: NameClaim<'_>) -> Result<(), NameRefusal> {
         self.names.judge(&self.io, now, claim)
     }
 
@@ -33,7 +33,7 @@ impl Nest {
             }
             return;
         }
-        match self.judge_claim(self.io.now(), Claim::proven(&peer)) {
+        match self.judge_claim(self.io.now(), NameClaim::proven(&peer)) {
             // An outdated peer learns of the later incarnation by gossip.
             Ok(()) | Err(NameRefusal::Outdated { .. }) => self.names.on_link_opened(id, &name),
             Err(refusal) => return self.refuse_link(peer, dialled, refusal),
@@ -82,7 +82,7 @@ impl Nest {
         let Peer { name, address, .. } = &link.peer;
         if !self.io.peers().alive().contains(&id) {
             self.seeds.on_cut_off(&mut self.io, address);
-        } else if !Names::is_outbid(&self.io, Claim::proven(&link.peer)) {
+        } else if !Names::is_outbid(&self.io, NameClaim::proven(&link.peer)) {
             // Don't probe a nest that has lost its name. It is backing off under a new, greater ID,
             // and a new link would let it replace the winner.
             self.probes.begin(&mut self.io, id, address);
@@ -134,7 +134,7 @@ impl Nest {
         } else {
             self.io.note_failure(address, how, why);
         }
-        self.seeds.remind_of_seeds(&mut self.io);
+        self.seeds.report_if_alone(&mut self.io);
     }
 
     /// Sends heartbeats over idle links, and closes links that have been silent for too long.
@@ -214,11 +214,11 @@ impl Nest {
     }
 
     /// Introduces this nest to the linked nests that the failure detector doesn't know.
-    pub(crate) fn announce_to_strangers(&mut self) {
-        let strangers = self.io.peers().links.iter();
-        let strangers = strangers.filter(|(id, _)| !self.io.peers().alive().contains(id));
-        let strangers = strangers.map(|(id, link)| (*id, link.peer.name.clone()));
-        for (id, name) in strangers.collect::<Vec<_>>() {
+    pub(crate) fn announce_to_unknown_peers(&mut self) {
+        let unknown = self.io.peers().links.iter();
+        let unknown = unknown.filter(|(id, _)| !self.io.peers().alive().contains(id));
+        let unknown = unknown.map(|(id, link)| (*id, link.peer.name.clone()));
+        for (id, name) in unknown.collect::<Vec<_>>() {
             self.with_swim(|swim, now| swim.announce(now, id, name));
         }
     }

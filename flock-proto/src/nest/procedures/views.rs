@@ -1,4 +1,4 @@
-//! Publishes a new view, and tells each topic about it.
+//! Publishes a new view, and tells each component about it.
 
 use std::sync::Arc;
 
@@ -64,8 +64,8 @@ impl Nest {
             // Take the new member's state from its gossiped metadata (`Card`). The view may still
             // show the member as joining when it is already `Up`.
             let comes_back = self.io.peers().is_renewed && self.io.state() == NestState::Joining;
-            if comes_back || self.io.peers().roster.card(new.id).is_some_and(Card::has_lived) {
-                self.birds.note_stranger(&self.io, new);
+            if comes_back || self.io.peers().roster.card(new.id).is_some_and(Card::has_been_up) {
+                self.birds.note_from_other_side(&self.io, new);
             }
         }
         if new_ring {

@@ -17,7 +17,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::reminders::Reminders;
 use crate::nest::reminders::pages::{PAGE, fitting};
 use crate::nest::replication::Replication;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::registry::Registry;
 use crate::wire::{Frame, ReminderEntry, ReminderValue};
 use crate::{
@@ -140,10 +140,11 @@ impl Reminders {
     ) -> Result<ReminderEntry, Answer> {
         let ReminderRequest { name, fence, action, .. } = request;
         let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
-        let bird = bird.filter(|bird| !bird.ends_here && registry.is_alive(&name, bird.birth));
+        let bird =
+            bird.filter(|bird| !bird.has_ended_for_good && registry.is_alive(&name, bird.birth));
         let (birth, species) =
             bird.map(|bird| (bird.birth, bird.species)).ok_or(Answer::NoSuchBird)?;
-        let has_values = io.view().supports(Newer::ReminderValues);
+        let has_values = io.view().supports(Capability::ReminderValues);
         let (key, due, every, value) = match action {
             ReminderAction::List => {
                 // A placeholder never fires. If it were listed, its bird wouldn't set it again.
@@ -152,7 +153,7 @@ impl Reminders {
                 return Err(Answer::Reminders(all));
             }
             ReminderAction::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
-            ReminderAction::Set { .. } if !io.view().supports(Newer::Reminders) => {
+            ReminderAction::Set { .. } if !io.view().supports(Capability::Reminders) => {
                 return Err(Answer::OldNests);
             }
             ReminderAction::Set { value: Some(_), .. } if !has_values => {
@@ -341,11 +342,11 @@ impl Reminders {
             }
             self.map.remove(&entry);
             let passes = ended != Some(entry.birth);
-            if let Some(heir) =
+            if let Some(successor) =
                 registry.winner(name).filter(|winner| passes && winner.species == entry.species)
             {
                 let set = Hlc(entry.set.0.saturating_add(1));
-                self.write(now, ReminderEntry { birth: heir.birth, set, ..entry });
+                self.write(now, ReminderEntry { birth: successor.birth, set, ..entry });
             }
         }
     }

@@ -60,9 +60,9 @@ impl WakeUps {
         }
     }
 
-    /// Returns the queued birds whose turn has come. Such a turn passes on at the next call of this
-    /// function, unless the bird is [admitted](Self::admit) first. It may have been stopped
-    /// meanwhile.
+    /// Returns the queued birds whose turn has come. Each of them must be [admitted](Self::admit)
+    /// before the next call of this function, or its slot goes to the next bird. That frees the
+    /// slots of birds that were stopped while they were queued.
     pub(super) fn take_turns(
         &mut self,
         now: Time,

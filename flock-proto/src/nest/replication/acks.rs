@@ -129,7 +129,7 @@ mod tests {
     fn a_barrier_passes_with_the_last_acknowledgement_or_after_a_second() {
         let io = Io::with_peers(2, Config::default());
         let mut registry = io.registry();
-        registry.arrive();
+        registry.add_self_to_vector();
         for (acked, after, passes) in [
             (1, std::time::Duration::ZERO, false),
             (2, std::time::Duration::ZERO, true),

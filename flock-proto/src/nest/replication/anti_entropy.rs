@@ -14,7 +14,7 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::replication::Replication;
 use crate::registry::{
-    Change, Changes, Compared, Delta, Joined, Ranges, RangesWanted, Registry, Standing, Status,
+    Change, Changes, Compared, Delta, Joined, Ranges, RangesWanted, Registry, Status, SyncState,
     Vector,
 };
 use crate::wire::{Acked, Frame, Ops, OpsWanted};
@@ -143,13 +143,13 @@ impl Replication {
         from: NestId,
         status: Status,
     ) {
-        let standing = registry.standing(&status);
-        if standing != Some(Standing::Diverged) {
+        let sync_state = registry.sync_state(&status);
+        if sync_state != Some(SyncState::Diverged) {
             self.catch_up.diverged.remove(&from);
         }
-        match (&status.vector, standing) {
-            (_, Some(Standing::Equal)) => self.note_known(io.peers(), registry, from, None),
-            (_, Some(Standing::Diverged)) => {
+        match (&status.vector, sync_state) {
+            (_, Some(SyncState::Equal)) => self.note_known(io.peers(), registry, from, None),
+            (_, Some(SyncState::Diverged)) => {
                 self.note_known(io.peers(), registry, from, None);
                 self.on_divergence(io, registry, from);
             }
@@ -169,8 +169,8 @@ impl Replication {
             }
         }
         if status.answer && Self::is_peer_leaving(io.view(), from) {
-            match standing {
-                Some(Standing::Equal | Standing::Diverged) => {
+            match sync_state {
+                Some(SyncState::Equal | SyncState::Diverged) => {
                     Self::send_status_frame(io, registry, from, None, false, false);
                 }
                 _ => self.send_vector(
@@ -362,7 +362,7 @@ impl Replication {
         let (changes, next) = match registry.compare(from, ranges) {
             Compared::Going(changes, wanted) => (changes, Next::Going(wanted)),
             Compared::Done(changes) => (changes, Next::Done),
-            Compared::Stray => return None,
+            Compared::Ignored => return None,
             Compared::Bad(error) => {
                 Self::on_bad_ops(io, from, &error.to_string());
                 return None;

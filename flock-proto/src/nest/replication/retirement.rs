@@ -177,9 +177,10 @@ impl Replication {
 
     /// Those of the `due` nests whose records are gone, and whose operations all members have.
     ///
-    /// If a missing nest may come back, no member may still hold such a record either. The version
-    /// vector then gets no [finals](Self::finals_of), so that member would copy the record, even if
-    /// its bird has been stopped.
+    /// If a missing nest may come back, all members must have dropped these records, too. In that
+    /// case the version vector doesn't keep the [last operations](Self::finals_of) of the retired
+    /// nests. A member that still held one of their records would copy it, even if its bird has
+    /// been stopped.
     pub(crate) fn ready_to_retire(
         &mut self,
         peers: &Peers,

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::io::Io;
-use crate::nest::requests::requester::Ask;
+use crate::nest::requests::requester::OutgoingRequest;
 use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
 use crate::wire::{Frame, Request, Response, Responses};
@@ -30,7 +30,7 @@ pub(crate) struct Lane {
     queue: VecDeque<ReqId>,
 }
 
-impl Ask {
+impl OutgoingRequest {
     /// Adds this request to the queue of nest `to`, unless it is queued already.
     pub(super) fn enqueue(&mut self, req: ReqId, to: NestId, lanes: &mut NestMap<Lane>) {
         let queue = &mut lanes.entry(to).or_default().queue;
@@ -74,14 +74,16 @@ impl Requests {
     fn next_requests(&mut self, io: &Io, to: NestId, lane: &mut Lane) -> Vec<Request> {
         let mut reqs = Vec::new();
         while let Some(&req) = lane.queue.front() {
-            if let Some(ask) = self.asks.get_mut(req.0).filter(|ask| ask.to == Some(to)) {
-                if !ask.has_room {
+            if let Some(outgoing) =
+                self.outgoing.get_mut(req.0).filter(|outgoing| outgoing.to == Some(to))
+            {
+                if !outgoing.has_room {
                     // A request that is larger than the whole limit is sent alone.
-                    if lane.unanswered > 0 && lane.unanswered + ask.size() > ROOM {
+                    if lane.unanswered > 0 && lane.unanswered + outgoing.size() > ROOM {
                         break;
                     }
-                    lane.unanswered += ask.size();
-                    ask.has_room = true;
+                    lane.unanswered += outgoing.size();
+                    outgoing.has_room = true;
                 }
                 reqs.push(req);
             }
@@ -93,7 +95,7 @@ impl Requests {
 
     fn send_requests(&self, io: &mut Io, registry: &Registry, to: NestId, requests: Vec<Request>) {
         let known = registry.vector().seq(to);
-        let oldest = self.asks.first().unwrap_or(0);
+        let oldest = self.outgoing.first().unwrap_or(0);
         for requests in in_frames(requests, Request::size) {
             let requests = wire::Requests { origin: io.id(), hops: 0, known, oldest, requests };
             io.send(to, &Frame::Requests(requests));

@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::nest::requests::executed::{lists, lists_all};
-use crate::nest::requests::owner::{Key, Served, Stage};
+use crate::nest::requests::owner::{IncomingRequest, Key, Stage};
 use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
@@ -40,16 +40,16 @@ impl Requests {
     /// because another nest may have received a duplicate. An earlier permission doesn't count.
     pub(crate) fn claim_later(&mut self, name: &BirdName, key: Key) {
         self.claimed.remove(&key);
-        if let Some(served) = self.served_mut(name, key) {
-            served.needs_claim = true;
+        if let Some(incoming) = self.incoming_mut(name, key) {
+            incoming.needs_claim = true;
         }
     }
 
-    pub(super) fn claim(&mut self, cx: &mut Context<'_>, (asker, id): Key) {
+    pub(super) fn claim(&mut self, cx: &mut Context<'_>, (requester, id): Key) {
         cx.replication.flush_owner_changes(cx.io, cx.registry);
         self.claims_sent += 1;
         let number = Some(self.claims_sent);
-        cx.io.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
+        cx.io.send(requester, &Frame::Claims(Claims { ids: vec![id], number }));
     }
 
     pub(crate) fn on_claims(
@@ -64,11 +64,11 @@ impl Requests {
         for id in claims.ids {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
-            let is_late = self.asks.get(id).is_some_and(|ask| {
+            let is_late = self.outgoing.get(id).is_some_and(|outgoing| {
                 if !io.view().is_uniform() {
-                    return owner_of(io.view(), registry, &ask.name) != Some(from);
+                    return owner_of(io.view(), registry, &outgoing.name) != Some(from);
                 }
-                ask.to != Some(from) && ask.decider.is_some_and(|decider| decider != from)
+                outgoing.to != Some(from) && outgoing.decider.is_some_and(|decider| decider != from)
             });
             if is_late {
                 continue;
@@ -93,23 +93,26 @@ impl Requests {
     /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None`
     /// if the request isn't open any more, or if this nest has executed it and holds the answer.
     pub(crate) fn grant(&mut self, io: &Io, id: u64, to: NestId) -> Option<Grant> {
-        let ask = self.asks.get_mut(id).filter(|ask| !ask.is_held)?;
-        ask.decider = Some(to);
-        ask.grants = ask.grants.saturating_add(1);
-        ask.is_traced &= lists(io, to);
-        Some(Grant { made: ask.made, is_traced: ask.is_traced && lists_all(io, io.view()) })
+        let outgoing = self.outgoing.get_mut(id).filter(|outgoing| !outgoing.is_held)?;
+        outgoing.decider = Some(to);
+        outgoing.grants = outgoing.grants.saturating_add(1);
+        outgoing.is_traced &= lists(io, to);
+        Some(Grant {
+            made: outgoing.made,
+            is_traced: outgoing.is_traced && lists_all(io, io.view()),
+        })
     }
 
     /// Whether a local user's request was granted more than once. Another nest may then have
     /// executed a retry before the first copy has arrived anywhere.
     pub(crate) fn is_regranted(&self, id: u64) -> bool {
-        self.asks.get(id).is_some_and(|ask| ask.grants > 1)
+        self.outgoing.get(id).is_some_and(|outgoing| outgoing.grants > 1)
     }
 
     /// Treats this copy of a request as a retry, because another copy may have been executed.
     pub(crate) fn count_as_retry(&mut self, name: &BirdName, key: Key) {
-        if let Some(served) = self.served_mut(name, key) {
-            served.request.again = true;
+        if let Some(incoming) = self.incoming_mut(name, key) {
+            incoming.request.again = true;
         }
     }
 
@@ -123,20 +126,20 @@ impl Requests {
     /// Whether a retried request about this name, with an earlier deadline than the request `key`,
     /// still waits for its permission. Both must have arrived within [`PRECEDENCE_FOR`].
     pub(crate) fn has_more_urgent_claim(&self, now: Time, name: &BirdName, key: Key) -> bool {
-        let is_recent = |served: &&Served| now < served.arrived + PRECEDENCE_FOR;
-        let Some(own) = self.served(name, key).filter(is_recent) else { return false };
-        let waits = |served: &Served| {
-            matches!(served.stage, Stage::New) && served.request.again && is_recent(&served)
+        let is_recent = |incoming: &&IncomingRequest| now < incoming.arrived + PRECEDENCE_FOR;
+        let Some(own) = self.incoming(name, key).filter(is_recent) else { return false };
+        let waits = |incoming: &IncomingRequest| {
+            matches!(incoming.stage, Stage::New) && incoming.request.again && is_recent(&incoming)
         };
-        let mut all = self.served.get(name).into_iter().flatten();
+        let mut all = self.incoming.get(name).into_iter().flatten();
         all.any(|(_, other)| other.deadline < own.deadline && waits(other))
     }
 
     /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the
     /// permission answers the claim `number` of an earlier copy of the request.
     pub(crate) fn take_claim(&mut self, key: Key, number: Option<u64>) -> Option<BirdName> {
-        let served = self.claimed.get(&key).and_then(|name| self.served(name, key));
-        if served.zip(number).is_some_and(|(served, number)| number < served.first_claim) {
+        let incoming = self.claimed.get(&key).and_then(|name| self.incoming(name, key));
+        if incoming.zip(number).is_some_and(|(incoming, number)| number < incoming.first_claim) {
             return None;
         }
         self.claimed.remove(&key)

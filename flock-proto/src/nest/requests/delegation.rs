@@ -26,12 +26,12 @@ impl Requests {
         runner: NestId,
         birth: Dot,
     ) {
-        let Some(served) = self.remove(name, key) else { return };
-        let (mut request, claimed) = (served.request, served.needs_claim || key.0 == io.id());
+        let Some(incoming) = self.remove(name, key) else { return };
+        let (mut request, claimed) = (incoming.request, incoming.needs_claim || key.0 == io.id());
         let (origin, id) = key;
         let start = Executed { origin, id, name: name.clone(), birth: Some(birth), hatched: false };
-        self.executed.insert(start, served.deadline + LATE_FOR);
-        request.remaining = served.deadline.since(io.now());
+        self.executed.insert(start, incoming.deadline + LATE_FOR);
+        request.remaining = incoming.deadline.since(io.now());
         if let Action::Start { args, .. } = &mut request.action {
             *args = Arguments::default();
         }
@@ -41,8 +41,8 @@ impl Requests {
     pub(crate) fn on_delegated(&mut self, now: Time, dirty: &mut NameList, start: Delegated) {
         let Delegated { origin, request, birth, claimed } = start;
         self.remove(&request.name, (origin, request.id));
-        if let Some(served) = self.enqueue_request(now, dirty, origin, request) {
-            (served.stage, served.delegated) = (Stage::Hatching(birth, birth), claimed);
+        if let Some(incoming) = self.enqueue_request(now, dirty, origin, request) {
+            (incoming.stage, incoming.delegated) = (Stage::Hatching(birth, birth), claimed);
         }
     }
 

@@ -5,16 +5,20 @@
 //! `Seal` message the requests that it has executed, and whose requesters may lack the answer. The
 //! new owner executes no request before it has that message.
 //!
-//! The new owner keeps the list for a minute. A stop *may have been executed* if it is listed, or
-//! if the lists may be incomplete. They may be if a nest has died meanwhile, runs an older version,
-//! or differs in species or labels. Only such a stop succeeds if it finds no bird. It spares a bird
-//! that was started after it was requested.
+//! The new owner keeps the list for a minute. A retried stop counts as possibly executed if it is
+//! on the list, or if the lists may be incomplete. They may be incomplete if a nest has died
+//! meanwhile, runs an older version, or differs in species or labels.
+//!
+//! A stop that was possibly executed differs from others in two ways. It succeeds even if it finds
+//! no bird. And it doesn't stop a bird that was started after the stop was requested.
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
 use crate::nest::requests::Requests;
-use crate::nest::requests::owner::{Key, Kin, LATE_FOR, MAX_SERVED, Served, Stage};
-use crate::older::Newer;
+use crate::nest::requests::owner::{
+    IncomingRequest, Key, LATE_FOR, MAX_INCOMING, Stage, StartRole,
+};
+use crate::older::Capability;
 use crate::wire::Executed;
 use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
 
@@ -29,7 +33,7 @@ pub(crate) struct ExecutedRequests {
 
 impl ExecutedRequests {
     pub(crate) fn insert(&mut self, request: Executed, until: Time) {
-        if self.count >= MAX_SERVED {
+        if self.count >= MAX_INCOMING {
             return;
         }
         let all = self.by_name.get_or_insert_with(&request.name, Vec::new);
@@ -60,7 +64,7 @@ impl ExecutedRequests {
     }
 
     /// Forgets the starts of a name whose bird is gone without having been stopped: it has lost a
-    /// conflict, or is left to the store. A retry must find the bird that has the name.
+    /// conflict, or its record was removed as idle. A retry must find the bird that has the name.
     pub(crate) fn forget_starts(&mut self, name: &BirdName) {
         if let Some(all) = self.by_name.get_mut(name) {
             all.retain(|(request, _)| request.birth.is_none());
@@ -76,11 +80,11 @@ impl ExecutedRequests {
     }
 }
 
-impl Served {
+impl IncomingRequest {
     /// Describes this request if it is a start or a stop that has been executed.
     pub(super) fn executed(&self, (origin, id): Key) -> Option<Executed> {
         let birth = match self.stage {
-            Stage::Hatching(_, birth) if self.kin != Kin::Finder => Some(birth),
+            Stage::Hatching(_, birth) if self.start_role != StartRole::Found => Some(birth),
             Stage::Ending(_) | Stage::Stopping(_) | Stage::Stopped(_) => None,
             Stage::New | Stage::Hatching(..) | Stage::Reviving(..) => return None,
         };
@@ -91,18 +95,19 @@ impl Served {
 impl Requests {
     /// Stops working on an executed request, because its name has a new owner.
     pub(crate) fn leave_to_owner(&mut self, name: &BirdName, key: Key) {
-        if let Some(served) = self.remove(name, key)
-            && let Some(request) = served.executed(key)
+        if let Some(incoming) = self.remove(name, key)
+            && let Some(request) = incoming.executed(key)
         {
-            self.executed.insert(request, served.deadline + LATE_FOR);
+            self.executed.insert(request, incoming.deadline + LATE_FOR);
         }
     }
 
     /// The executed requests that may still be retried.
     pub(crate) fn all_executed(&self) -> impl Iterator<Item = Executed> {
         let left = self.executed.by_name.values().flatten().map(|(request, _)| request.clone());
-        let open = self.served.values().flatten().filter_map(|(key, served)| served.executed(*key));
-        let answered = self.askers.values().flat_map(|asker| asker.answered.values());
+        let open =
+            self.incoming.values().flatten().filter_map(|(key, incoming)| incoming.executed(*key));
+        let answered = self.requesters.values().flat_map(|requester| requester.answered.values());
         let answered = answered.filter_map(|answered| answered.executed.clone());
         left.chain(open).chain(answered)
     }
@@ -110,7 +115,7 @@ impl Requests {
     /// Notes that the open requests of local users may have been executed without the next owner
     /// learning of it.
     pub(crate) fn lose_trace(&mut self) {
-        self.asks.values_mut().for_each(|ask| ask.is_traced = false);
+        self.outgoing.values_mut().for_each(|outgoing| outgoing.is_traced = false);
     }
 }
 
@@ -121,7 +126,8 @@ impl Requests {
 pub(crate) fn lists_all(io: &Io, view: &View) -> bool {
     let mut joined = view.members().iter().filter(|member| member.state != NestState::Joining);
     view.is_uniform()
-        && (view.supports(Newer::ExecutedRequests) || joined.all(|member| lists(io, member.id)))
+        && (view.supports(Capability::ExecutedRequests)
+            || joined.all(|member| lists(io, member.id)))
 }
 
 /// Whether this nest lists the requests that it has executed.

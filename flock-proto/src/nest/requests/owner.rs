@@ -15,11 +15,11 @@ use crate::{BirdName, Dot, NestId, SpeciesId, Time, View, wire};
 
 /// How many requests this nest handles at a time. Further requests are dropped, and the nests that
 /// sent them retry.
-pub(super) const MAX_SERVED: usize = 1 << 20;
+pub(super) const MAX_INCOMING: usize = 1 << 20;
 
 /// The longest deadline that is accepted from another nest. Without this limit, a wrong value would
 /// keep a request in memory for ever.
-const MAX_PATIENCE: Duration = Duration::from_secs(3600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How long an answer is kept after the deadline of its request. A duplicate of the request that
 /// arrives in this time gets the same answer.
@@ -34,7 +34,7 @@ pub(crate) type Key = (NestId, u64);
 
 /// A request that this nest is working on, because it owns the name.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct IncomingRequest {
     pub(crate) request: Request,
     hops: u8,
     pub(crate) deadline: Time,
@@ -48,7 +48,7 @@ pub(crate) struct Served {
     /// permission, and then forwarded here. This nest only hatches the bird and answers.
     pub(crate) delegated: bool,
     /// For a start request that waits for a hatch: how the request is related to that bird.
-    pub(crate) kin: Kin,
+    pub(crate) start_role: StartRole,
     /// Filters out stale permissions. This nest numbers its `Claims` messages, and each reply
     /// repeats the number. A reply numbered below `first_claim` belongs to an earlier copy of this
     /// request.
@@ -56,13 +56,13 @@ pub(crate) struct Served {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kin {
+pub(crate) enum StartRole {
     /// Another request has started the bird.
-    Finder,
+    Found,
     /// This request has started the bird.
-    Starter,
+    Created,
     /// This request has started the bird, and somebody has stopped it since.
-    Bereaved,
+    CreatedThenStopped,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +90,7 @@ pub(crate) enum Stage {
 
 /// How a request has come to this nest.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Way {
+pub(crate) struct RequestSource {
     /// The nest whose user made the request.
     pub(super) origin: NestId,
     pub(super) hops: u8,
@@ -101,7 +101,7 @@ pub(crate) struct Way {
 
 /// The state for deduplicating the requests from one nest.
 #[derive(Debug, Default)]
-pub(crate) struct Asker {
+pub(crate) struct RequesterState {
     /// The ID of the requester's oldest pending request. All requests with lower IDs were answered
     /// or have timed out.
     oldest: u64,
@@ -128,63 +128,68 @@ impl Requests {
         requests: wire::Requests,
     ) {
         let wire::Requests { origin, hops, known, oldest, requests } = requests;
-        let asker = self.askers.entry(origin).or_default();
+        let requester = self.requesters.entry(origin).or_default();
         if header.author == origin && hops == 0 {
             cx.replication.note_acked(origin, known);
             // A request that was relayed despite a direct link suggests that this link drops frames. So
             // the next response resends the unacknowledged registry operations.
             let is_detour = header.hops > 0 && cx.io.peers().is_linked(origin);
-            if is_detour && asker.resend_after.is_none_or(|after| after <= cx.io.now()) {
-                asker.resend_after = Some(cx.io.now() + cx.io.config.retry_every / 2);
+            if is_detour && requester.resend_after.is_none_or(|after| after <= cx.io.now()) {
+                requester.resend_after = Some(cx.io.now() + cx.io.config.retry_every / 2);
                 cx.replication.forget_in_flight(origin);
             }
         }
-        if asker.oldest < oldest {
-            asker.oldest = oldest;
-            asker.answered = asker.answered.split_off(&oldest);
+        if requester.oldest < oldest {
+            requester.oldest = oldest;
+            requester.answered = requester.answered.split_off(&oldest);
         }
 
         let first =
             hops == 0 && cx.io.wall_time().since(header.stamp.time()) < cx.io.config.retry_every;
         for request in requests {
-            self.on_request(cx, Way { origin, hops, first }, request);
+            self.on_request(cx, RequestSource { origin, hops, first }, request);
         }
     }
 
     /// Handles a request for a name that this nest may own.
-    pub(crate) fn on_request(&mut self, cx: &mut Context<'_>, way: Way, request: Request) {
-        let Way { origin, hops, first } = way;
+    pub(crate) fn on_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: RequestSource,
+        request: Request,
+    ) {
+        let RequestSource { origin, hops, first } = source;
         let (name, key) = (request.name.clone(), (origin, request.id));
-        if let Some(served) = self.served_mut(&name, key) {
+        if let Some(incoming) = self.incoming_mut(&name, key) {
             // This is a retry, and another nest may have executed one. Ask the requesting nest
             // again for permission, because the `Claims` message or its reply may have been lost.
-            served.request.again |= request.again;
+            incoming.request.again |= request.again;
             self.claim_later(&name, key);
             return cx.dirty.insert(name);
         }
         // This may be a copy of a request that was already answered. Such a copy must not be
         // carried out again.
         if origin == cx.io.id() {
-            if self.asks.get(request.id).is_none_or(|ask| ask.is_held) {
+            if self.outgoing.get(request.id).is_none_or(|outgoing| outgoing.is_held) {
                 return;
             }
-        } else if let Some(asker) = self.askers.get(&origin) {
-            if let Some(Answered { response, .. }) = asker.answered.get(&request.id) {
+        } else if let Some(requester) = self.requesters.get(&origin) {
+            if let Some(Answered { response, .. }) = requester.answered.get(&request.id) {
                 self.responses.entry(origin).or_default().push(response.clone());
                 // Also ask for permission to execute the request. The requester accepts answers
                 // only from the last nest that got permission. If that is a former owner of the
                 // name, the requester would ignore the resent answer.
                 return self.claim(cx, key);
             }
-            if request.id < asker.oldest {
+            if request.id < requester.oldest {
                 return;
             }
         }
         if owner_of(cx.io.view(), cx.registry, &name) != Some(cx.io.id()) {
             return self.forward_request(cx, origin, hops, request);
         }
-        if let Some(served) = self.enqueue_request(cx.io.now(), cx.dirty, origin, request) {
-            (served.hops, served.needs_claim) = (hops, !first || served.request.again);
+        if let Some(incoming) = self.enqueue_request(cx.io.now(), cx.dirty, origin, request) {
+            (incoming.hops, incoming.needs_claim) = (hops, !first || incoming.request.again);
         }
     }
 
@@ -195,15 +200,15 @@ impl Requests {
         dirty: &mut NameList,
         origin: NestId,
         request: Request,
-    ) -> Option<&mut Served> {
-        if self.serving >= MAX_SERVED {
+    ) -> Option<&mut IncomingRequest> {
+        if self.incoming_count >= MAX_INCOMING {
             return None;
         }
-        self.serving += 1;
+        self.incoming_count += 1;
         dirty.insert(request.name.clone());
-        let (key, deadline) = ((origin, request.id), now + request.remaining.min(MAX_PATIENCE));
-        let all = self.served.get_or_insert_with(&request.name, || LiteMap::with_capacity(1));
-        let served = Served {
+        let (key, deadline) = ((origin, request.id), now + request.remaining.min(MAX_TIMEOUT));
+        let all = self.incoming.get_or_insert_with(&request.name, || LiteMap::with_capacity(1));
+        let incoming = IncomingRequest {
             request,
             hops: 0,
             deadline,
@@ -211,10 +216,10 @@ impl Requests {
             needs_claim: true,
             stage: Stage::New,
             delegated: false,
-            kin: Kin::Starter,
+            start_role: StartRole::Created,
             first_claim: self.claims_sent + 1,
         };
-        Some(all.entry(key).or_insert(Box::new(served)))
+        Some(all.entry(key).or_insert(Box::new(incoming)))
     }
 
     fn forward_request(&self, cx: &mut Context<'_>, origin: NestId, hops: u8, request: Request) {
@@ -222,7 +227,7 @@ impl Requests {
         let hops = hops.saturating_add(1);
         if hops <= MAX_HOPS && (origin != owner || !cx.io.view().is_uniform()) {
             cx.replication.flush_owner_changes(cx.io, cx.registry);
-            let oldest = self.askers.get(&origin).map_or(0, |asker| asker.oldest);
+            let oldest = self.requesters.get(&origin).map_or(0, |requester| requester.oldest);
             // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
             // acknowledge them on behalf of `origin`.
             let requests =
@@ -235,10 +240,10 @@ impl Requests {
     /// not be told that the name is taken, even if another bird gets the name first.
     pub(crate) fn note_start_stopped(&mut self, name: &BirdName, birth: Dot) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            if let Some(served) = self.served_mut(name, key)
-                && served.kin == Kin::Starter
+            if let Some(incoming) = self.incoming_mut(name, key)
+                && incoming.start_role == StartRole::Created
             {
-                served.kin = Kin::Bereaved;
+                incoming.start_role = StartRole::CreatedThenStopped;
             }
         }
     }
@@ -251,8 +256,8 @@ impl Requests {
         key: Key,
         op: Dot,
     ) {
-        let Some(served) = self.served(name, key) else { return };
-        let fresh = served.kin != Kin::Finder;
+        let Some(incoming) = self.incoming(name, key) else { return };
+        let fresh = incoming.start_role != StartRole::Found;
         self.answer(cx, (name, key), Outcome::Started { fresh }, Some(op));
     }
 
@@ -290,7 +295,7 @@ impl Requests {
         species: SpeciesId,
     ) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            let outcome = match self.served(name, key).map(|served| &served.request.action) {
+            let outcome = match self.incoming(name, key).map(|incoming| &incoming.request.action) {
                 Some(Action::Start { species: wanted, or_get: true, .. }) if *wanted == species => {
                     Outcome::Started { fresh: false }
                 }
@@ -301,8 +306,8 @@ impl Requests {
     }
 
     pub(crate) fn stages(&self, name: &BirdName) -> impl Iterator<Item = (Key, Stage)> + use<'_> {
-        let all = self.served.get(name).into_iter().flatten();
-        all.map(|(key, served)| (*key, served.stage))
+        let all = self.incoming.get(name).into_iter().flatten();
+        all.map(|(key, incoming)| (*key, incoming.stage))
     }
 
     /// The start requests that wait for this bird to hatch, each with its registry operation. Two
@@ -349,21 +354,22 @@ impl Requests {
     /// Drops requests whose deadlines have passed. Also drops stored answers once no more copies of
     /// their requests can arrive.
     pub(crate) fn expire(&mut self, now: Time, view: &View, dirty: &mut NameList) {
-        for (_, asker) in &mut self.askers {
-            asker.answered.retain(|_, answered| answered.until > now);
+        for (_, requester) in &mut self.requesters {
+            requester.answered.retain(|_, answered| answered.until > now);
         }
         self.executed.expire(now);
         let is_member = |id: &NestId| view.member(*id).is_some();
-        self.askers.retain(|id, asker| !asker.answered.is_empty() || is_member(id));
-        let is_late =
-            |all: &LiteMap<Key, Box<Served>>| all.values().any(|served| served.deadline <= now);
-        let late = self.served.iter().filter(|(_, all)| is_late(all));
+        self.requesters.retain(|id, requester| !requester.answered.is_empty() || is_member(id));
+        let is_late = |all: &LiteMap<Key, Box<IncomingRequest>>| {
+            all.values().any(|incoming| incoming.deadline <= now)
+        };
+        let late = self.incoming.iter().filter(|(_, all)| is_late(all));
         dirty.extend(late.map(|(name, _)| name.clone()));
     }
 
     pub(crate) fn wait(&mut self, dirty: &mut NameList, name: &BirdName, key: Key, stage: Stage) {
-        if let Some(served) = self.served_mut(name, key) {
-            served.stage = stage;
+        if let Some(incoming) = self.incoming_mut(name, key) {
+            incoming.stage = stage;
             dirty.insert(name.clone());
         }
     }
@@ -378,27 +384,27 @@ impl Requests {
     /// allocation.
     #[inline]
     pub(crate) fn keys_for(&self, name: &BirdName) -> (Option<Key>, Vec<Key>) {
-        let Some(all) = self.served.get(name) else { return (None, Vec::new()) };
+        let Some(all) = self.incoming.get(name) else { return (None, Vec::new()) };
         let mut keys = all.keys().copied();
         (keys.next(), if all.len() > 1 { keys.collect() } else { Vec::new() })
     }
 
     pub(crate) fn pass_to_owner(&mut self, cx: &mut Context<'_>, name: &BirdName, key: Key) {
-        if let Some(served) = self.remove(name, key) {
-            self.forward_request(cx, key.0, served.hops, served.request);
+        if let Some(incoming) = self.remove(name, key) {
+            self.forward_request(cx, key.0, incoming.hops, incoming.request);
         }
     }
 
     /// Makes sure that no copy of the start request `start` is executed any more. `key` is the
     /// request that undoes it. Returns `false` if that request is gone.
     pub(crate) fn cancel_start(&mut self, name: &BirdName, key: Key, start: u64) -> bool {
-        let Some(served) = self.served(name, key) else { return false };
-        let until = served.deadline + LATE_FOR;
+        let Some(incoming) = self.incoming(name, key) else { return false };
+        let until = incoming.deadline + LATE_FOR;
         self.remove(name, (key.0, start));
         let response =
             Response { id: start, outcome: Outcome::NoSuchBird, op: None, delegated: false };
         let undone = Answered { until, response, executed: None };
-        self.askers.entry(key.0).or_default().answered.insert(start, undone);
+        self.requesters.entry(key.0).or_default().answered.insert(start, undone);
         true
     }
 }

@@ -22,29 +22,29 @@ impl Requests {
         outcome: Outcome,
         op: Option<Dot>,
     ) {
-        let Some(served) = self.remove(name, key) else { return };
-        let (asker, id) = key;
-        let response = Response { id, outcome, op, delegated: served.delegated };
-        if asker != cx.io.id() {
-            let until = served.deadline + LATE_FOR;
+        let Some(incoming) = self.remove(name, key) else { return };
+        let (requester, id) = key;
+        let response = Response { id, outcome, op, delegated: incoming.delegated };
+        if requester != cx.io.id() {
+            let until = incoming.deadline + LATE_FOR;
             let executed = match response.outcome {
                 Outcome::Started { .. } => {
-                    served.executed(key).map(|executed| Executed { hatched: true, ..executed })
+                    incoming.executed(key).map(|executed| Executed { hatched: true, ..executed })
                 }
-                Outcome::HatchFailed { .. } | Outcome::Stopped => served.executed(key),
+                Outcome::HatchFailed { .. } | Outcome::Stopped => incoming.executed(key),
                 _ => None,
             };
-            let answered = &mut self.askers.entry(asker).or_default().answered;
+            let answered = &mut self.requesters.entry(requester).or_default().answered;
             answered.insert(id, Answered { until, response: response.clone(), executed });
-            return self.responses.entry(asker).or_default().push(response);
+            return self.responses.entry(requester).or_default().push(response);
         }
         let own = op.filter(|op| op.origin == cx.io.id() && !planted(Bug::OneHolder));
         let Some(op) = own.filter(|_| Replication::has_holders(cx.io.peers())) else {
-            self.on_response(cx, asker, response);
+            self.on_response(cx, requester, response);
             return;
         };
-        if let Some(ask) = self.asks.get_mut(id) {
-            ask.is_held = true;
+        if let Some(outgoing) = self.outgoing.get_mut(id) {
+            outgoing.is_held = true;
             self.held.insert((op.seq, ReqId(id)), response);
         }
         if op.seq <= cx.replication.pushed() && cx.io.timers.get(Timer::Ack) == Time::NEVER {
@@ -65,8 +65,8 @@ impl Requests {
             && first.key().0 <= upto
         {
             let ((_, ReqId(id)), response) = first.remove_entry();
-            if let Some(ask) = self.asks.get_mut(id) {
-                ask.is_held = false;
+            if let Some(outgoing) = self.outgoing.get_mut(id) {
+                outgoing.is_held = false;
             }
             self.on_response(cx, cx.io.id(), response);
         }

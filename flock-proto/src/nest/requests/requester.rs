@@ -7,9 +7,9 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::owners::{owner_in, owner_of};
 use crate::nest::replication::Replication;
-use crate::nest::requests::owner::Way;
+use crate::nest::requests::owner::RequestSource;
 use crate::nest::requests::{Context, Requests};
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
@@ -23,7 +23,7 @@ pub(crate) struct UserRequest {
 
 /// A user's request that hasn't been answered yet.
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct OutgoingRequest {
     pub(super) name: BirdName,
     action: Action,
     pub(crate) made: Hlc,
@@ -55,7 +55,7 @@ pub(crate) struct Ask {
     pub(super) is_traced: bool,
 }
 
-impl Ask {
+impl OutgoingRequest {
     /// The length of the name and the arguments in bytes.
     pub(crate) fn size(&self) -> usize {
         self.name.as_str().len() + self.action.size()
@@ -70,7 +70,7 @@ impl Requests {
             return cx.io.answer(req, Answer::Leaving);
         }
         if let Action::Start { species, args, .. } = &action
-            && !cx.io.view().supports(Newer::Eligibility)
+            && !cx.io.view().supports(Capability::Eligibility)
             && args.needs(*species).has_labels()
         {
             return cx.io.answer(req, Answer::OldNests);
@@ -78,7 +78,7 @@ impl Requests {
         let now = cx.io.stamp();
         let is_stop = matches!(action, Action::Stop);
         let made = if is_stop { time_of_stop(cx, &name, now, deadline) } else { now };
-        let ask = Ask {
+        let outgoing = OutgoingRequest {
             name,
             action,
             made,
@@ -93,9 +93,9 @@ impl Requests {
             is_held: false,
             is_traced: true,
         };
-        self.asks.push(req.0, ask);
+        self.outgoing.push(req.0, outgoing);
         cx.replication.want_ack(true);
-        self.send_ask_until_answered(cx, req);
+        self.send_until_answered(cx, req);
     }
 
     /// The idempotency token of a request, unique in the flock. It is derived from the request ID,
@@ -104,100 +104,108 @@ impl Requests {
         Rng::new(self.token_key.wrapping_add(req.0)).next_u64()
     }
 
-    fn send_ask_until_answered(&mut self, cx: &mut Context<'_>, req: ReqId) {
-        let Some(ask) = self.asks.get_mut(req.0) else { return };
+    fn send_until_answered(&mut self, cx: &mut Context<'_>, req: ReqId) {
+        let Some(outgoing) = self.outgoing.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again
         // while the first copy is in transit.
-        let patience = cx.io.config.retry_every + Duration::from_micros(ask.action.size() as u64);
-        ask.due = ask.deadline.min(cx.io.now() + patience);
-        self.ask_times.insert(ask.due, req);
-        self.send_ask(cx, req);
+        let patience =
+            cx.io.config.retry_every + Duration::from_micros(outgoing.action.size() as u64);
+        outgoing.due = outgoing.deadline.min(cx.io.now() + patience);
+        self.outgoing_deadlines.insert(outgoing.due, req);
+        self.send_outgoing(cx, req);
     }
 
-    fn send_ask(&mut self, cx: &mut Context<'_>, req: ReqId) {
-        let Some(ask) = self.asks.get_mut(req.0) else { return };
-        let Some(owner) = owner_in(cx.io.view(), cx.registry, &ask.name, ask.name.hash64()) else {
+    fn send_outgoing(&mut self, cx: &mut Context<'_>, req: ReqId) {
+        let Some(outgoing) = self.outgoing.get_mut(req.0) else { return };
+        let Some(owner) =
+            owner_in(cx.io.view(), cx.registry, &outgoing.name, outgoing.name.hash64())
+        else {
             return;
         };
-        if ask.to != Some(owner) {
-            ask.free_room(&mut self.lanes);
+        if outgoing.to != Some(owner) {
+            outgoing.free_room(&mut self.lanes);
         }
         if owner != cx.io.id() {
-            return ask.enqueue(req, owner, &mut self.lanes);
+            return outgoing.enqueue(req, owner, &mut self.lanes);
         }
-        ask.to = Some(owner);
+        outgoing.to = Some(owner);
         if let Some(request) = self.request(cx.io, req) {
-            self.on_request(cx, Way { origin: owner, hops: 0, first: true }, request);
+            self.on_request(cx, RequestSource { origin: owner, hops: 0, first: true }, request);
         }
     }
 
     /// The message that asks the owner of the name to carry out this request.
     pub(super) fn request(&mut self, io: &Io, req: ReqId) -> Option<Request> {
         let token = self.token(req);
-        let ask = self.asks.get_mut(req.0)?;
-        let again = std::mem::replace(&mut ask.again, true);
+        let outgoing = self.outgoing.get_mut(req.0)?;
+        let again = std::mem::replace(&mut outgoing.again, true);
         if !again && !io.view().is_uniform() {
-            ask.waits_for_timer = true;
+            outgoing.waits_for_timer = true;
             // Restart the retry timer: the request may have been queued for a while before this
             // send.
-            let due = ask.deadline.min(io.now() + io.config.retry_every);
-            if due > ask.due {
-                self.ask_times.remove(std::mem::replace(&mut ask.due, due));
-                self.ask_times.insert(due, req);
+            let due = outgoing.deadline.min(io.now() + io.config.retry_every);
+            if due > outgoing.due {
+                self.outgoing_deadlines.remove(std::mem::replace(&mut outgoing.due, due));
+                self.outgoing_deadlines.insert(due, req);
             }
         }
-        let remaining = ask.deadline.since(io.now());
-        let (name, action) = (ask.name.clone(), ask.action.clone());
+        let remaining = outgoing.deadline.since(io.now());
+        let (name, action) = (outgoing.name.clone(), outgoing.action.clone());
         Some(Request { id: req.0, name, action, token, again, remaining })
     }
 
     /// Sends open requests again if the owner of the name has changed. After a link to nest
     /// `linked` has opened, also repeats the requests that were sent to that nest.
-    pub(crate) fn resend_asks(&mut self, cx: &mut Context<'_>, linked: Option<NestId>) {
-        let is_lost = |ask: &Ask| {
-            if ask.waits_for_timer
-                && ask.to.is_some_and(|to| to != cx.io.id() && cx.io.view().member(to).is_some())
+    pub(crate) fn resend_outgoing(&mut self, cx: &mut Context<'_>, linked: Option<NestId>) {
+        let is_lost = |outgoing: &OutgoingRequest| {
+            if outgoing.waits_for_timer
+                && outgoing
+                    .to
+                    .is_some_and(|to| to != cx.io.id() && cx.io.view().member(to).is_some())
             {
                 return false;
             }
-            (linked.is_some() && ask.to == linked)
-                || owner_of(cx.io.view(), cx.registry, &ask.name) != ask.to
+            (linked.is_some() && outgoing.to == linked)
+                || owner_of(cx.io.view(), cx.registry, &outgoing.name) != outgoing.to
         };
-        let lost = self.asks.iter().filter(|(_, ask)| is_lost(ask));
+        let lost = self.outgoing.iter().filter(|(_, outgoing)| is_lost(outgoing));
         for req in lost.map(|(req, _)| ReqId(req)).collect::<Vec<_>>() {
-            self.send_ask(cx, req);
+            self.send_outgoing(cx, req);
         }
     }
 
     /// Resets the request state after this nest got a new ID. Requests of local users will be
     /// resent. Requests of other nests are dropped, because those nests retry with the new owners.
     pub(crate) fn forget_requests(&mut self, io: &mut Io) {
-        for ask in self.asks.values_mut() {
-            (ask.to, ask.decider, ask.has_room, ask.is_held) = (None, None, false, false);
-            ask.is_traced = false;
+        for outgoing in self.outgoing.values_mut() {
+            (outgoing.to, outgoing.decider, outgoing.has_room, outgoing.is_held) =
+                (None, None, false, false);
+            outgoing.is_traced = false;
         }
-        let (asks, ask_times) =
-            (std::mem::take(&mut self.asks), std::mem::take(&mut self.ask_times));
-        *self = Self { asks, ask_times, ..Self::new(self.token_key) };
+        let (outgoing, outgoing_deadlines) =
+            (std::mem::take(&mut self.outgoing), std::mem::take(&mut self.outgoing_deadlines));
+        *self = Self { outgoing, outgoing_deadlines, ..Self::new(self.token_key) };
         io.timers.stop(Timer::Ack);
     }
 
     /// Retries requests that weren't answered in time, and fails those whose deadlines have passed.
-    pub(crate) fn on_ask_times(&mut self, cx: &mut Context<'_>) {
-        while let Some((at, reqs)) = self.ask_times.pop(cx.io.now()) {
+    pub(crate) fn retry_or_time_out(&mut self, cx: &mut Context<'_>) {
+        while let Some((at, reqs)) = self.outgoing_deadlines.pop(cx.io.now()) {
             for req in reqs {
                 // The queue may still contain requests that were answered or got a later due time.
                 // Skip them.
-                let Some(ask) = self.asks.get_mut(req.0).filter(|ask| ask.due == at) else {
+                let Some(outgoing) =
+                    self.outgoing.get_mut(req.0).filter(|outgoing| outgoing.due == at)
+                else {
                     continue;
                 };
-                if ask.deadline > cx.io.now() {
-                    ask.waits_for_timer = false;
-                    self.send_ask_until_answered(cx, req);
+                if outgoing.deadline > cx.io.now() {
+                    outgoing.waits_for_timer = false;
+                    self.send_until_answered(cx, req);
                     continue;
                 }
-                let answer = if ask.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
-                self.forget_ask(cx.replication, req);
+                let answer = if outgoing.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
+                self.forget_outgoing(cx.replication, req);
                 cx.io.answer(req, answer);
             }
         }
@@ -212,24 +220,24 @@ impl Requests {
         from: NestId,
         response: Response,
     ) -> bool {
-        let Some(ask) = self.asks.get(response.id) else { return true };
+        let Some(outgoing) = self.outgoing.get(response.id) else { return true };
         // Accept an answer only from `decider`, the nest with permission to execute the request.
         // Exception: `decider` may have delegated a start request to another nest. A delegated
         // answer doesn't name the delegating nest, so accept it only if permission was granted just
         // once. In that case, only `decider` can have delegated.
-        if ask.decider.is_some_and(|decider| decider != from)
-            && !(response.delegated && ask.grants == 1)
+        if outgoing.decider.is_some_and(|decider| decider != from)
+            && !(response.delegated && outgoing.grants == 1)
         {
             return true;
         }
         if let Some(op) = response.op.filter(|&op| !cx.registry.covers(op)) {
-            if op.origin != from && self.early.len() < self.asks.len() {
+            if op.origin != from && self.early.len() < self.outgoing.len() {
                 self.early.push((from, response));
             }
             return false;
         }
         let Response { id, outcome, .. } = response;
-        self.forget_ask(cx.replication, ReqId(id));
+        self.forget_outgoing(cx.replication, ReqId(id));
         // Users see the name of the nest that executed their request. If that nest is gone and
         // forgotten, they see the name of this nest.
         let nest = cx.io.peers().nest_name(from).unwrap_or_else(|| cx.io.me.name.clone());
@@ -250,17 +258,23 @@ impl Requests {
         true
     }
 
-    fn forget_ask(&mut self, replication: &mut Replication, req: ReqId) {
-        if let Some(mut ask) = self.asks.remove(req.0) {
-            ask.free_room(&mut self.lanes);
-            self.ask_times.remove(ask.due);
-            replication.want_ack(!self.asks.is_empty());
+    fn forget_outgoing(&mut self, replication: &mut Replication, req: ReqId) {
+        if let Some(mut outgoing) = self.outgoing.remove(req.0) {
+            outgoing.free_room(&mut self.lanes);
+            self.outgoing_deadlines.remove(outgoing.due);
+            replication.want_ack(!self.outgoing.is_empty());
         }
     }
 }
 
-/// A retried stop spares a bird that seems to be younger than the request. The bird that this nest knows isn't,
-/// even if a nest with a fast clock has started it. A start that stays too far ahead to be believed needs no help.
+/// Returns the timestamp for a stop request: `now`, or the start time of the known bird if that is
+/// later.
+///
+/// A retried stop skips a bird that was started after the request's timestamp. A bird that this
+/// nest already knows must not be skipped, even if a nest with a fast clock has started it.
+///
+/// A start time is ignored if it will still be more than `max_clock_skew` ahead at the deadline.
+/// The owner doesn't trust such a time either, so it stops the bird anyway.
 fn time_of_stop(cx: &Context<'_>, name: &BirdName, now: Hlc, deadline: Time) -> Hlc {
     let believed_within = deadline.since(cx.io.now()).saturating_add(cx.io.config.max_clock_skew);
     let latest = Hlc::at(cx.io.wall_time() + believed_within);
@@ -298,7 +312,7 @@ mod tests {
                 matches!(cx.io.sent().as_slice(), [(_, Frame::Requests(batch))] if batch.requests[0].again == again)
             );
             cx.io.advance_to(requests.deadline());
-            requests.on_ask_times(cx);
+            requests.retry_or_time_out(cx);
         }
         assert!(matches!(
             cx.io.effects().as_slice(),

@@ -49,7 +49,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Standby {
     /// The birds here that must have a copy on another nest, and which nests hold the copies.
-    kept: NameMap<Kept>,
+    kept: NameMap<StandbyEntry>,
     lanes: NestMap<Lane>,
     asked: NameMap<Time>,
     to_ask: NameSet,
@@ -60,7 +60,7 @@ pub(crate) struct Standby {
 
 /// A bird here that must have a copy on another nest.
 #[derive(Debug)]
-struct Kept {
+struct StandbyEntry {
     instance: InstanceKey,
     /// The last checkpoint. Kept until another nest has acknowledged it.
     latest: Option<Checkpoint>,
@@ -81,9 +81,9 @@ struct Kept {
 
 impl Standby {
     /// Returns the entry of a local instance in `kept`, and creates it if necessary.
-    fn keep(&mut self, instance: InstanceKey) -> &mut Kept {
+    fn keep(&mut self, instance: InstanceKey) -> &mut StandbyEntry {
         let name = instance.name.clone();
-        let new = || Kept {
+        let new = || StandbyEntry {
             instance,
             latest: None,
             holder: None,
@@ -180,21 +180,21 @@ impl Standby {
 
     /// Records the nests that handed this bird over, and requests a new checkpoint. These nests
     /// keep their states of the bird as backups until that checkpoint is replicated.
-    pub(crate) fn note_givers(
+    pub(crate) fn note_backup_holders(
         &mut self,
         io: &mut Io,
         instances: &Instances,
         name: &BirdName,
-        givers: BTreeSet<NestId>,
+        backup_holders: BTreeSet<NestId>,
     ) {
-        if givers.is_empty() {
+        if backup_holders.is_empty() {
             return;
         }
         let Some(bird) = instances.bird(name) else {
             return;
         };
         let instance = InstanceKey { name: name.clone(), birth: bird.birth, fence: bird.fence };
-        self.keep(instance).holders.extend(givers);
+        self.keep(instance).holders.extend(backup_holders);
         self.renew_checkpoint(io, instances, name);
     }
 
@@ -364,7 +364,7 @@ impl Standby {
     /// Stops replicating an ended instance, and tells the nests that store its checkpoints to drop
     /// them.
     pub(crate) fn stop_keeping(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
-        let Some(Kept { instance, holders, .. }) = self.kept.remove(name) else { return };
+        let Some(StandbyEntry { instance, holders, .. }) = self.kept.remove(name) else { return };
         self.withdraw(name);
         self.asked.remove(name);
         io.send_to_all(holders, &Frame::Forget(Forget { instance, number: u64::MAX }));
@@ -490,9 +490,9 @@ mod tests {
                     fence: FENCE,
                     lineage: Lineage::new(InstanceId(io.id(), FENCE)),
                     phase: InstancePhase::Running,
-                    born: true,
+                    has_hatched: true,
                     first: true,
-                    ends_here: false,
+                    has_ended_for_good: false,
                 };
                 instances.birds.insert(bird(name), Box::new(instance));
             }
@@ -555,9 +555,14 @@ mod tests {
         let mut runner = Runner::new(Config::default());
         runner.io.change_card(2, |card| card.weight = 0);
         runner.io.see(2);
-        let givers = BTreeSet::from([NestId(2)]);
+        let backup_holders = BTreeSet::from([NestId(2)]);
         assert_eq!(
-            runner.act(|sender, io, all| sender.note_givers(io, all, &bird("a"), givers)),
+            runner.act(|sender, io, all| sender.note_backup_holders(
+                io,
+                all,
+                &bird("a"),
+                backup_holders
+            )),
             [Did::Ask]
         );
         assert_eq!(runner.on_taken("a", 1), [Did::Send { to: 1, number: 1 }]);
@@ -572,7 +577,7 @@ mod tests {
     fn a_bird_that_cannot_take_a_missing_checkpoint_is_asked_again_less_and_less_often() {
         let mut runner = Runner::new(Config::default());
         runner.act(|sender, io, all| {
-            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(1)]))
+            sender.note_backup_holders(io, all, &bird("a"), BTreeSet::from([NestId(1)]))
         });
         for (number, seconds) in [(1, 1), (2, 2), (3, 4)] {
             runner.act(|sender, io, all| {
@@ -593,7 +598,7 @@ mod tests {
         runner.io.change_card(2, |card| card.weight = 0);
         runner.io.see(2);
         runner.act(|sender, io, all| {
-            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
+            sender.note_backup_holders(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
         });
         runner.on_taken("a", 1);
         runner.on_answer("a", 1, false);
@@ -610,7 +615,7 @@ mod tests {
     fn a_holder_that_is_away_is_told_to_drop_its_copy_when_it_is_back() {
         let mut runner = Runner::new(Config::default());
         runner.act(|sender, io, all| {
-            sender.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
+            sender.note_backup_holders(io, all, &bird("a"), BTreeSet::from([NestId(2)]))
         });
         runner.on_taken("a", 1);
         assert_eq!(runner.on_answer("a", 1, false), [stored()]);

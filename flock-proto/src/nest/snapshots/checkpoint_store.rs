@@ -72,7 +72,7 @@ pub(crate) struct Copies {
     bytes: usize,
     /// When each hand-over backup expires. After handing a bird over, this nest keeps the bird's
     /// last state as a backup.
-    given: NameMap<Time>,
+    backup_expiry: NameMap<Time>,
 }
 
 impl Copies {
@@ -108,7 +108,7 @@ impl Copies {
         *copies = rest;
         if copies.is_empty() {
             self.held.remove(name);
-            self.given.remove(name);
+            self.backup_expiry.remove(name);
         }
         self.bytes -= out.iter().map(|held: &HeldCopy| held.snapshot.state.len()).sum::<usize>();
         out
@@ -173,16 +173,16 @@ impl Copies {
         let (birth, fence, number) = (handover.birth, handover.fence, snapshot.moment().reach());
         if self.store_copy(config, name, HeldCopy { birth, fence, number, runner, snapshot }) {
             let until = now + config.aftermath;
-            self.given.insert(name.clone(), until);
+            self.backup_expiry.insert(name.clone(), until);
         }
     }
 
     /// Drops the expired backups of birds that this nest handed over. By now, the new instances
     /// have usually replicated a checkpoint.
-    pub(crate) fn forget_given(&mut self, now: Time, view: &View) {
-        let old = self.given.iter().filter(|(_, until)| **until <= now);
+    pub(crate) fn expire_backups(&mut self, now: Time, view: &View) {
+        let old = self.backup_expiry.iter().filter(|(_, until)| **until <= now);
         for name in old.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.given.remove(&name);
+            self.backup_expiry.remove(&name);
             self.take(&name, |held| held.number == u64::MAX && view.member(held.runner).is_some());
         }
     }

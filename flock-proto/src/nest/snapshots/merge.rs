@@ -46,8 +46,8 @@ impl Merges {
         bird: &mut Instance,
         state: Option<BirdState>,
     ) -> Carried {
-        let mut carried = if !bird.born {
-            std::mem::take(bird.lineage.unborn())
+        let mut carried = if !bird.has_hatched {
+            std::mem::take(bird.lineage.hatch_states())
         } else if planted(Bug::ForgottenStates) {
             Carried::default()
         } else {
@@ -98,7 +98,7 @@ impl Merges {
         let snapshot = carried.snapshot.as_ref().map(Snapshot::to_state);
         let merges = carried.others.iter().map(Snapshot::to_state).collect();
         if !carried.is_nothing() {
-            *lineage.unborn() = carried;
+            *lineage.hatch_states() = carried;
         }
         (lineage, snapshot, merges)
     }
@@ -126,8 +126,8 @@ impl Merges {
         }
         bird.lineage.take_in(&snapshot);
         let (fence, state) = (bird.fence, snapshot.to_state());
-        if !bird.born {
-            bird.lineage.unborn().others.push(snapshot.clone());
+        if !bird.has_hatched {
+            bird.lineage.hatch_states().others.push(snapshot.clone());
         }
         bird.lineage.queue(snapshot);
         io.emit(Effect::Merge { name: name.clone(), fence, state });

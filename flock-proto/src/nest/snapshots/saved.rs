@@ -7,7 +7,7 @@
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
-use crate::older::Newer;
+use crate::older::Capability;
 use crate::wire::{Frame, Moment, Saved, Snapshot};
 use crate::{BirdName, NestId, Time};
 
@@ -18,7 +18,8 @@ const MAX_STATES: usize = 8 * Snapshot::PAST;
 struct SavedByBird {
     past: Vec<Moment>,
     until: Time,
-    /// Whether this nest has received a state that another nest repeats.
+    /// Whether this nest has received the state of a losing instance, which that instance's nest
+    /// keeps resending.
     has_rival: bool,
 }
 
@@ -33,8 +34,8 @@ impl SavedStates {
             .is_some_and(|saved| saved.past.iter().any(|moment| moment.covers(&state.moment())))
     }
 
-    /// Notes that a losing instance of this bird has left a state, which its nest will repeat.
-    /// If the bird has gone idle before this news, the members get its list now.
+    /// Notes that a losing instance of this bird has left a state, which its nest will keep
+    /// resending. If the bird has gone idle before this news, the members get its list now.
     pub(crate) fn note_rival(&mut self, io: &mut Io, name: &BirdName) {
         let saved = self.add(name, &[], io.now() + io.config.aftermath);
         let was_known = std::mem::replace(&mut saved.has_rival, true);
@@ -86,7 +87,7 @@ impl SavedStates {
 
     fn send(&self, io: &mut Io, name: &BirdName, to: impl IntoIterator<Item = NestId>) {
         if let Some(known) = self.0.get(name).filter(|known| known.has_rival)
-            && io.view().supports(Newer::SavedStates)
+            && io.view().supports(Capability::SavedStates)
         {
             let remaining = known.until.since(io.now());
             let saved = Saved { name: name.clone(), past: known.past.clone(), remaining };

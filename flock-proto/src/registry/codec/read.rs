@@ -2,8 +2,8 @@
 //! a message aren't trusted: memory is reserved only for items that were really read.
 
 use crate::registry::codec::{
-    ADD, DecodeError, Entry, FOLLOWS, HAS_BIRTH, HAS_COVERS, HAS_FENCE, HAVE, IN_PARTS, IS_ANEW,
-    IS_GROUNDED, KIND, MAX_SEQ, MORE, Op, RANGE, REMOVE, Removal, SEEN, SLOT, SUM, Span, VERSION,
+    ADD, DecodeError, Entry, FOLLOWS, HAS_BIRTH, HAS_COVERS, HAS_FENCE, HAVE, IN_PARTS, IS_COPY,
+    IS_GROUNDED, KIND, MAX_SEQ, MORE, Op, RANGE, RECORD, REMOVE, Removal, SEEN, SUM, Span, VERSION,
     VOID,
 };
 use crate::registry::digest::Sum;
@@ -28,7 +28,7 @@ pub(in crate::registry) enum Item<'a> {
     /// `covers`.
     Op { dot: Dot, hash: u64, covers: Vec<Dot>, op: Op<'a> },
     /// A record that is sent without the operation that wrote it.
-    Slot(Entry<'a>),
+    Record(Entry<'a>),
     /// A tombstone: the sender received this record's removal or replacement, but not yet the
     /// record.
     Seen(Dot),
@@ -97,8 +97,8 @@ impl<'a> Items<'a> {
         let allowed = match kind {
             VOID => FOLLOWS | HAS_COVERS,
             REMOVE => FOLLOWS | HAS_COVERS | HAS_FENCE,
-            ADD => FOLLOWS | HAS_COVERS | HAS_BIRTH | IS_GROUNDED | IS_ANEW,
-            SLOT => FOLLOWS | HAS_BIRTH | IS_GROUNDED | IS_ANEW,
+            ADD => FOLLOWS | HAS_COVERS | HAS_BIRTH | IS_GROUNDED | IS_COPY,
+            RECORD => FOLLOWS | HAS_BIRTH | IS_GROUNDED | IS_COPY,
             SEEN | HAVE => FOLLOWS,
             RANGE => IN_PARTS,
             _ => 0,
@@ -125,7 +125,7 @@ impl<'a> Items<'a> {
         };
         self.last = Some(dot);
         Ok(match kind {
-            SLOT => Item::Slot(self.entry(head, dot)?),
+            RECORD => Item::Record(self.entry(head, dot)?),
             SEEN => Item::Seen(dot),
             HAVE => Item::Have(dot),
             ADD => {
@@ -165,8 +165,8 @@ impl<'a> Items<'a> {
         let birth = if head & HAS_BIRTH == 0 { dot } else { self.rest.dot(self.origins)? };
         let (grounded, name, args) = self.rest.details(head)?;
         let (hlc, species) = (Hlc(self.last_hlc), SpeciesId(species));
-        let anew = head & IS_ANEW != 0;
-        Ok(Entry { dot, birth, hlc, species, token, grounded, anew, name, args })
+        let is_copy = head & IS_COPY != 0;
+        Ok(Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args })
     }
 }
 

@@ -186,15 +186,19 @@ fn a_message_outside_the_current_comparison_changes_nothing() {
         panic!()
     };
     let told = a.ranges(&wanted).unwrap();
-    assert_eq!(b.compare(a.me, &told[0]), Compared::Stray, "no comparison is under way");
+    assert_eq!(b.compare(a.me, &told[0]), Compared::Ignored, "no comparison is under way");
     half_way(&a, &mut b);
     let before = state(&b);
-    assert_eq!(b.compare(third.me, &third.opening(false, false)), Compared::Stray);
-    assert_eq!(b.compare(third.me, &told[0]), Compared::Stray, "the message is from another peer");
+    assert_eq!(b.compare(third.me, &third.opening(false, false)), Compared::Ignored);
+    assert_eq!(
+        b.compare(third.me, &told[0]),
+        Compared::Ignored,
+        "the message is from another peer"
+    );
     b.forget_comparison(third.me);
     assert_eq!(b.comparing_with(), Some(a.me));
     b.forget_comparison(a.me);
-    assert_eq!(b.compare(a.me, &told[0]), Compared::Stray);
+    assert_eq!(b.compare(a.me, &told[0]), Compared::Ignored);
     assert_eq!(state(&b), before);
 }
 
@@ -210,7 +214,7 @@ fn a_late_message_of_an_earlier_comparison_is_ignored() {
     let old = a.ranges(&wanted).unwrap().remove(0);
     start(&mut a, "late", 1);
     let wanted = half_way(&a, &mut b);
-    assert_eq!(b.compare(a.me, &old), Compared::Stray);
+    assert_eq!(b.compare(a.me, &old), Compared::Ignored);
     finish(&a, &mut b, &wanted);
     assert_eq!(state(&a), state(&b));
 }
@@ -251,14 +255,14 @@ fn equal_vectors_with_different_digests_are_detected_and_repaired() {
         let mut a = Registry { config, ..full(1, 50) };
         let mut b = Registry { config, ..registry(2) };
         sync(&a, &mut b);
-        let look = |a: &Registry, b: &mut Registry| b.standing(&status(a, true));
-        assert_eq!(look(&a, &mut b), Some(Standing::Equal));
+        let look = |a: &Registry, b: &mut Registry| b.sync_state(&status(a, true));
+        assert_eq!(look(&a, &mut b), Some(SyncState::Equal));
         lose(&mut a, "bird-1");
         lose(&mut b, "bird-2");
-        assert_eq!(look(&a, &mut b), Some(Standing::Diverged));
+        assert_eq!(look(&a, &mut b), Some(SyncState::Diverged));
         go_on(&a, &mut b, vec![a.opening(true, false)]);
         go_on(&b, &mut a, vec![b.opening(true, false)]);
-        assert_eq!(look(&a, &mut b), Some(Standing::Equal));
+        assert_eq!(look(&a, &mut b), Some(SyncState::Equal));
         // Each replica had lost one record. A lost record looks like a removed one, so the repair
         // removes both records from both replicas. (If a nest still runs such a bird, it restores
         // the bird's record.)
@@ -275,7 +279,7 @@ fn a_repair_removes_a_record_whose_author_was_retired_before_the_vector_listed_i
     copy(&full(1, 1), &mut a);
     a.vector = listed;
     assert!(a.retire(NestId(1), &[]) && b.retire(NestId(1), &[]));
-    assert_eq!(b.standing(&status(&a, true)), Some(Standing::Diverged));
+    assert_eq!(b.sync_state(&status(&a, true)), Some(SyncState::Diverged));
     go_on(&b, &mut a, vec![b.opening(true, false)]);
     assert_eq!(state(&a), state(&b));
 }
@@ -293,7 +297,7 @@ fn a_repair_waits_until_both_know_the_same_operations() {
     // operation (below), because only the operation carries the cause.
     a.remove(&name("bird-2"), Cause::Stopped).unwrap();
     let told = a.ranges(&wanted).unwrap();
-    assert_eq!(b.compare(a.me, &told[0]), Compared::Stray);
+    assert_eq!(b.compare(a.me, &told[0]), Compared::Ignored);
     let change = sync(&a, &mut b).pop().unwrap();
     assert_eq!(change.cause, Some(Cause::Stopped));
     let (_, wanted) = b.ranges_wanted().unwrap();

@@ -243,28 +243,30 @@ impl World {
 
     fn on_status(&mut self, from: usize, to: usize, status: &Status) {
         let nest = &mut self.nests[to];
-        let standing = nest.standing(status);
+        let sync_state = nest.sync_state(status);
         let Some(vector) = &status.vector else {
-            match standing {
+            match sync_state {
                 None => self.tell(to, from, false, true),
-                Some(Standing::Diverged) => self.repair(to, from),
+                Some(SyncState::Diverged) => self.repair(to, from),
                 Some(_) => {}
             }
             return;
         };
-        if let Some(Standing::PeerLacks | Standing::BothLack) = standing {
+        if let Some(SyncState::PeerLacks | SyncState::BothLack) = sync_state {
             let delta = nest.encode(|origin| Some(vector.seq(origin)), self.cut);
             self.send_missing(to, from, delta);
         }
         let lacking = self.nests[to].lacking(vector);
-        match standing {
-            Some(Standing::WeLack | Standing::BothLack) if status.answer && self.rng.one_in(2) => {
+        match sync_state {
+            Some(SyncState::WeLack | SyncState::BothLack)
+                if status.answer && self.rng.one_in(2) =>
+            {
                 self.tell(to, from, false, false);
             }
-            Some(Standing::WeLack | Standing::BothLack) if status.answer => {
+            Some(SyncState::WeLack | SyncState::BothLack) if status.answer => {
                 self.send(to, from, Message::OpsWanted(lacking));
             }
-            Some(Standing::Diverged) => self.repair(to, from),
+            Some(SyncState::Diverged) => self.repair(to, from),
             _ => {}
         }
     }
@@ -302,7 +304,7 @@ impl World {
                 }
             }
             Compared::Done(changes) => self.check(to, changes),
-            Compared::Stray => {}
+            Compared::Ignored => {}
             Compared::Bad(error) => panic!("{error}"),
         }
     }
@@ -319,15 +321,15 @@ impl World {
     /// has seen it but no longer holds it. During a comparison, "seen" also includes everything
     /// that the peer had seen in the hash ranges compared so far.
     fn joined(&self) -> BTreeSet<(BirdName, Dot)> {
-        let lives: Vec<_> = self.nests.iter().map(live).collect();
+        let live_sets: Vec<_> = self.nests.iter().map(live).collect();
         let lost = |record: &(BirdName, Dot)| {
-            self.nests.iter().zip(&lives).any(|(nest, live)| {
+            self.nests.iter().zip(&live_sets).any(|(nest, live)| {
                 let (hash, dot) = (record.0.hash64(), record.1);
                 let compared = nest.comparison.as_ref().is_some_and(|c| c.compared(hash, dot));
                 (nest.knows(dot) || compared) && !live.contains(record)
             })
         };
-        lives.iter().flatten().filter(|record| !lost(record)).cloned().collect()
+        live_sets.iter().flatten().filter(|record| !lost(record)).cloned().collect()
     }
 
     fn settle(&mut self) -> bool {

@@ -19,7 +19,7 @@ fn write_anew(registry: &mut Registry) -> Record {
     }
     assert_eq!(registry.live_of(NestId(2)), 0);
     let record = registry.winner(&name("robin")).unwrap();
-    assert!(record.anew && record.birth == Dot { origin: NestId(2), seq: 1 });
+    assert!(record.is_copy && record.birth == Dot { origin: NestId(2), seq: 1 });
     record
 }
 
@@ -31,7 +31,7 @@ fn meet(registries: &mut [Registry]) -> Vec<bool> {
             for from in 0..registries.len() {
                 let delta = registries[from].delta_since(registries[at].vector()).unwrap();
                 let _changes = applied(registries[at].join(&delta));
-                let _changes = registries[at].remove_outdone();
+                let _changes = registries[at].remove_racing_rewrites();
             }
         }
     }
@@ -57,13 +57,13 @@ fn a_removal_that_arrived_before_the_copy_is_found_in_the_log() {
     write_anew(&mut one);
     assert!(three.remove(&name("robin"), Cause::Stopped).is_some());
     assert_eq!(sync(&one, &mut three).len(), 1, "the copy arrives as a change");
-    let removed = three.remove_outdone();
+    let removed = three.remove_racing_rewrites();
     assert_eq!(removed.len(), 1);
     assert_eq!((removed[0].after, &removed[0].cause), (None, &Some(Cause::Stopped)));
     sync(&three, &mut one);
     assert!(one.is_empty() && three.is_empty());
     assert_eq!(
-        (one.remove_outdone(), three.remove_outdone()),
+        (one.remove_racing_rewrites(), three.remove_racing_rewrites()),
         (vec![], vec![]),
         "nothing remains to be removed"
     );
@@ -76,7 +76,7 @@ fn a_removal_is_found_in_the_log_after_the_birds_first_nest_is_retired() {
     assert!(three.remove(&name("robin"), Cause::Stopped).is_some());
     assert!(three.retire(NestId(2), &[NestId(2)]));
     assert_eq!(sync(&four, &mut three).len(), 1, "the copy arrives as a change");
-    assert_eq!(three.remove_outdone().len(), 1);
+    assert_eq!(three.remove_racing_rewrites().len(), 1);
     assert!(three.is_empty());
 }
 
@@ -87,7 +87,7 @@ fn a_restored_record_survives_an_idle_end_after_the_birds_first_nest_is_retired(
     assert!(three.remove(&name("robin"), Cause::Idle).is_some());
     assert!(three.retire(NestId(2), &[NestId(2)]));
     sync(&four, &mut three);
-    assert_eq!(three.remove_outdone(), vec![]);
+    assert_eq!(three.remove_racing_rewrites(), vec![]);
     assert!(three.winner(&name("robin")).is_some());
 }
 
@@ -106,7 +106,7 @@ fn removing_a_copy_reports_the_fence_of_the_end() {
     write_anew(&mut one);
     assert!(three.end(&name("robin"), Fence(9)).is_some());
     sync(&three, &mut one);
-    let removed = one.remove_outdone();
+    let removed = one.remove_racing_rewrites();
     assert_eq!((&removed[0].cause, removed[0].fence), (&Some(Cause::Ended), Fence(9)));
 }
 
@@ -117,7 +117,7 @@ fn a_record_restored_for_a_running_instance_survives() {
     // Replica 1 restores the record. A nest does so if it still runs an instance of the bird.
     let record = one.winner(&name("robin")).unwrap();
     let _change = one.re_add(&record, Hlc(7));
-    assert!(!one.winner(&name("robin")).unwrap().anew);
+    assert!(!one.winner(&name("robin")).unwrap().is_copy);
     sync(&one, &mut four);
     assert_eq!(meet(&mut [one, three, four]), [true; 3]);
 }
@@ -130,7 +130,7 @@ fn a_copy_whose_original_was_never_removed_survives() {
     // The late replica first learns that the original record was replaced, and then receives the
     // copy that replaced it.
     sync(&four, &mut late);
-    assert_eq!(late.remove_outdone(), vec![]);
+    assert_eq!(late.remove_racing_rewrites(), vec![]);
     assert!(late.winner(&name("robin")).is_some());
 }
 

@@ -10,23 +10,23 @@ const SLACK: Duration = Duration::from_millis(100);
 
 /// A call that hasn't ended yet.
 #[derive(Clone, Debug)]
-pub(in crate::sim) struct Made {
+pub(in crate::sim) struct OpenCall {
     pub(in crate::sim) host: usize,
     pub(in crate::sim) name: BirdName,
     pub(in crate::sim) deadline: Time,
-    /// The result of `Facts::certain_life` at the time of the call. `None` unless the bird was
-    /// certainly running.
-    pub(in crate::sim) life: Option<u64>,
+    /// The result of `Facts::changes_if_running` at the time of the call. `None` unless the bird
+    /// was certainly running.
+    pub(in crate::sim) changes: Option<u64>,
 }
 
 impl Checks {
-    pub(in crate::sim) fn on_call(&mut self, number: u64, made: Made) {
+    pub(in crate::sim) fn on_call(&mut self, number: u64, made: OpenCall) {
         self.due.insert((made.deadline, number));
         self.made.insert(number, made);
     }
 
     /// Checks invariant I7 when a call ends: the call ends only once, and not after its deadline.
-    pub(in crate::sim) fn on_call_end(&mut self, number: u64) -> Option<Made> {
+    pub(in crate::sim) fn on_call_end(&mut self, number: u64) -> Option<OpenCall> {
         let Some(made) = self.made.remove(&number) else {
             self.fail("I7", format!("call {number} ended twice"));
             return None;
@@ -65,14 +65,14 @@ impl Checks {
     /// Returns the new deadlines.
     pub(in crate::sim) fn on_sleep(&mut self, host: usize, span: Duration) -> Vec<Time> {
         let calls = self.made.values_mut().filter(|made| made.host == host);
-        let extend = |made: &mut Made| {
+        let extend = |made: &mut OpenCall| {
             made.deadline += span;
             made.deadline
         };
         calls.map(extend).collect()
     }
 
-    fn latest_end(&self, made: &Made) -> Time {
+    fn latest_end(&self, made: &OpenCall) -> Time {
         let thawed = self.thawed.get(&made.host).copied().unwrap_or_default();
         made.deadline.max(thawed) + SLACK
     }
@@ -102,8 +102,8 @@ impl Checks {
         let Some(origin) = origin.filter(|_| !redirected) else { return };
         // Two instances that coexist handle calls independently, so track the order for each of
         // them.
-        let life = self.rough.then_some(host);
-        let last = self.in_order.entry((origin, name.clone(), life)).or_default();
+        let instance = self.has_had_fault.then_some(host);
+        let last = self.in_order.entry((origin, name.clone(), instance)).or_default();
         let before = *last;
         *last = number.max(before);
         if number < before {

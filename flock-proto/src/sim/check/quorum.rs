@@ -132,8 +132,8 @@ impl World {
             if !alone || self.was_asleep(at) || self.now < host.frozen_until {
                 continue;
             }
-            let lives = host.body.table.iter().find(|(_, entry)| entry.state.lives());
-            if let Some((name, _)) = lives {
+            let instances = host.process.table.iter().find(|(_, entry)| entry.state.has_instance());
+            if let Some((name, _)) = instances {
                 let what = format!("{name} runs on host {at}, which has no majority");
                 return self.checks.fail("I19", what);
             }

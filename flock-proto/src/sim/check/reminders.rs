@@ -43,13 +43,13 @@ impl Expected {
         self.open.push(Set { req, bird, birth, key });
     }
 
-    /// Excuses the reminders of a bird that was stopped or has ended itself.
+    /// Stops expecting the reminders of a bird that was stopped or has ended itself.
     pub(in crate::sim) fn on_end(&mut self, name: &BirdName, births: Vec<Dot>) {
         self.open.retain(|set| set.bird != *name);
         self.ended.extend(births);
     }
 
-    /// Excuses all reminders, because the only nests that held one may be gone.
+    /// Stops expecting any reminder, because the only nests that held one may be gone.
     pub(in crate::sim) fn on_loss(&mut self) {
         self.open.clear();
     }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::sim::calls::DEADLINE;
-use crate::sim::facts::{Asked, Verdict};
+use crate::sim::facts::{AnsweredRequest, Asked};
 use crate::sim::host::CallEnd;
 use crate::sim::world::World;
 use crate::{Answer, BirdName, Nest, NestState, Time};
 
-use crate::sim::check::{Checks, Made};
+use crate::sim::check::{Checks, OpenCall};
 
 /// A nest that takes longer than this to leave the flock may have hit its deadline.
 const CUT_SHORT: Duration = Duration::from_secs(29);
@@ -28,7 +28,7 @@ impl Checks {
 impl World {
     /// Checks invariant I6 for the answer to a request: the answer is correct. If the answer says
     /// that a bird was started or stopped, at least two nests must have stored that change.
-    pub(in crate::sim) fn check_answer(&mut self, verdict: &Verdict, answer: &Answer) {
+    pub(in crate::sim) fn check_answer(&mut self, verdict: &AnsweredRequest, answer: &Answer) {
         let name = &verdict.asked.name;
         let wrong = match (answer, verdict.before) {
             (Answer::AlreadyExists { .. }, Some(false)) => {
@@ -49,7 +49,7 @@ impl World {
         }
         // Invariant L4: no request times out or is late, even if its frames need a relay.
         let is_late = *answer == Answer::TimedOut || self.is_late(&verdict.asked);
-        if is_late && !self.checks.is_rough() {
+        if is_late && !self.checks.has_had_fault() {
             let (host, took) = (verdict.asked.host, self.now.since(verdict.asked.at));
             let what = format!("a request of host {host} about {name} took {took:?}: {answer:?}");
             return self.checks.fail("L4", what);
@@ -61,7 +61,7 @@ impl World {
             Answer::Started { .. } => self.check_held(verdict, true),
             Answer::Stopped => {
                 self.check_held(verdict, false);
-                if self.checks.lives_of(name) > 0 && !self.checks.is_rough() {
+                if self.checks.instance_count(name) > 0 && !self.checks.has_had_fault() {
                     self.checks.fail("I6", format!("{name} was stopped, but still runs"));
                 }
                 self.checks.on_stopped(name);
@@ -78,7 +78,7 @@ impl World {
         let meanwhile = |at: &Time| *at > asked.at;
         let slow = checks.hatches_slowly.get(&asked.name).is_some_and(meanwhile);
         let is_held_up =
-            meanwhile(&checks.muted) && (slow || checks.thawed.values().any(meanwhile));
+            meanwhile(&checks.pair_cut_at) && (slow || checks.thawed.values().any(meanwhile));
         self.now > asked.at + DEADLINE + 10 * checks.slowest && !self.variety.random && !is_held_up
     }
 
@@ -86,7 +86,7 @@ impl World {
     /// death of one nest. A flock with a single nest is exempt.
     ///
     /// A nest counts even if it has ended since, because its acknowledgement may still be on the way.
-    fn check_held(&mut self, verdict: &Verdict, alive: bool) {
+    fn check_held(&mut self, verdict: &AnsweredRequest, alive: bool) {
         let Asked { host, name, former_holders, .. } = &verdict.asked;
         let Some(asker) = &self.hosts[*host].nest else { return };
         let staying =
@@ -105,11 +105,11 @@ impl World {
     }
 
     /// Checks invariant I6: a call to a bird that certainly runs doesn't end with `NoSuchBird`.
-    pub(in crate::sim) fn check_call_end(&mut self, made: &Made, end: CallEnd) {
+    pub(in crate::sim) fn check_call_end(&mut self, made: &OpenCall, end: CallEnd) {
         if end == CallEnd::NoSuchBird
-            && made.life.is_some()
-            && !self.checks.is_rough()
-            && self.facts.certain_life(&made.name) == made.life
+            && made.changes.is_some()
+            && !self.checks.has_had_fault()
+            && self.facts.changes_if_running(&made.name) == made.changes
         {
             let what = format!("host {} was told that {} does not exist", made.host, made.name);
             self.checks.fail("I6", what);
@@ -119,7 +119,7 @@ impl World {
     /// Checks invariant I6: a nest doesn't start a bird while a peer reports that the name is in
     /// use.
     pub(in crate::sim) fn check_denied(&mut self, host: usize, name: &BirdName) {
-        if self.hosts[host].nest.as_ref().is_some_and(|nest| nest.has_denied(name)) {
+        if self.hosts[host].nest.as_ref().is_some_and(|nest| nest.has_started_taken_name(name)) {
             let what = format!("host {host} started {name}, but knew another bird of this name");
             self.checks.fail("I6", what);
         }
@@ -137,8 +137,9 @@ impl World {
         if self.checks.now > asked + CUT_SHORT || !someone {
             return;
         }
-        let mut table = self.hosts[host].body.table.iter();
-        let here = table.find(|(_, entry)| entry.state.lives()).map(|(name, _)| name.clone());
+        let mut table = self.hosts[host].process.table.iter();
+        let here =
+            table.find(|(_, entry)| entry.state.has_instance()).map(|(name, _)| name.clone());
         let unaware = self.hosts_seen_by(host).into_iter().find(|other| {
             let other = self.hosts[*other].nest.as_ref();
             other.is_some_and(|other| !other.registry().covers(nest.registry().last_dot()))

@@ -44,12 +44,12 @@ fn me(view: &View) -> (bool, bool) {
 impl Checks {
     /// Records that a user asked for a rebalance. `up` lists the hosts whose nests must now take
     /// over their shares of the birds. For joining nests this is optional.
-    pub(in crate::sim) fn on_call_for_shares(&mut self, up: &[usize]) {
-        self.called_at = Some(self.now);
-        self.is_call_open = true;
+    pub(in crate::sim) fn on_rebalance_request(&mut self, up: &[usize]) {
+        self.rebalance_requested_at = Some(self.now);
+        self.is_rebalance_open = true;
         // After a fault, don't require the rebalance to happen: the requesting nest may die before
         // it has told any other nest.
-        for host in up.iter().filter(|_| !self.rough) {
+        for host in up.iter().filter(|_| !self.has_had_fault) {
             self.shares.entry(*host).or_default().must = true;
         }
     }
@@ -84,8 +84,8 @@ impl World {
         let cooled = changed.is_some_and(|at| now >= at + self.config.cool_down);
         let by_time = !self.is_passive(host) && (self.config.cool_down.is_zero() || cooled);
         // A partition can hold a request up for any time.
-        let asked = self.checks.called_at.is_some_and(|at| now < at + ON_ITS_WAY)
-            || (self.checks.is_call_open && self.checks.rough);
+        let asked = self.checks.rebalance_requested_at.is_some_and(|at| now < at + ON_ITS_WAY)
+            || (self.checks.is_rebalance_open && self.checks.has_had_fault);
         let idle = self.hosts[host].nest.as_ref().is_some_and(|nest| nest.records() == 0);
         let alone = others(after).next().is_none();
         if !(had || by_time || must || asked || idle || alone) {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::sim::check::Checks;
 use crate::sim::host::Host;
-use crate::sim::memory::{LifeKey, Memory, Taken};
+use crate::sim::memory::{HostedInstanceId, Memory, Taken};
 use crate::sim::net::LinkKind;
 use crate::sim::world::World;
 use crate::wire::{Forget, Frame};
@@ -21,10 +21,10 @@ pub(in crate::sim) struct Remembered {
     /// For each bird, the last checkpoint that another nest has acknowledged.
     held: BTreeMap<Dot, Confirmed>,
     /// For each instance, the operation that started its bird.
-    births: BTreeMap<(BirdName, LifeKey), Dot>,
+    births: BTreeMap<(BirdName, HostedInstanceId), Dot>,
     /// Instances that may have forked. An instance forks if it keeps running on one side of a
     /// partition while the other side restores its checkpoint.
-    forked: BTreeSet<(BirdName, LifeKey)>,
+    forked: BTreeSet<(BirdName, HostedInstanceId)>,
 }
 
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl Remembered {
 
     /// Records that an instance ended while its nest kept running. Its checkpoint may now be
     /// deleted.
-    pub(in crate::sim) fn on_life_over(&mut self, birth: Dot, host: usize) {
+    pub(in crate::sim) fn on_instance_end(&mut self, birth: Dot, host: usize) {
         self.held.retain(|of, held| *of != birth || held.runner != host);
     }
 
@@ -84,8 +84,8 @@ impl Remembered {
     /// This can happen long after the partition has healed: nests keep the checkpoints of both
     /// branches until the bird saves a merged state.
     fn share_a_fork(&self, name: &BirdName, one: &Memory, other: &Memory) -> bool {
-        let mut both = one.known_lives().filter(|life| other.knows(*life));
-        both.any(|life| self.forked.contains(&(name.clone(), life)))
+        let mut both = one.known_instances().filter(|instance| other.knows(*instance));
+        both.any(|instance| self.forked.contains(&(name.clone(), instance)))
     }
 
     fn lacks(&self, birth: Dot, memory: &Memory) -> Option<u64> {
@@ -97,7 +97,7 @@ impl Remembered {
 impl Checks {
     /// Forgets which calls the birds' states must contain, except for birds with a checkpoint. Runs
     /// after the flock has converged and all states were checked.
-    pub(super) fn calm_states(&mut self) {
+    pub(super) fn reset_expected_states(&mut self) {
         let Remembered { numbers, given_up, held, .. } = &mut self.remembered;
         numbers.retain(|birth, _| held.contains_key(birth));
         given_up.clear();
@@ -110,26 +110,26 @@ impl World {
     pub(in crate::sim) fn on_inheritance(
         &mut self,
         name: &BirdName,
-        (life, birth): (LifeKey, Dot),
+        (instance, birth): (HostedInstanceId, Dot),
         snapshot: Option<Bytes>,
         merges: Vec<Bytes>,
     ) -> Memory {
-        self.checks.remembered.births.insert((name.clone(), life), birth);
-        let mut memory = Memory::of(life);
+        self.checks.remembered.births.insert((name.clone(), instance), birth);
+        let mut memory = Memory::of(instance);
         if let Some(before) = snapshot.and_then(|bytes| Memory::decode(&bytes)) {
             if before.is_checkpoint() {
                 *self.events.entry("restored").or_default() += 1;
-                if self.checks.torn {
-                    self.checks.remembered.forked.insert((name.clone(), before.life()));
+                if self.checks.partitioned {
+                    self.checks.remembered.forked.insert((name.clone(), before.instance()));
                 }
             }
             // Invariant I17: a new bird doesn't inherit the state of an earlier bird with the same
             // name.
-            let of = self.checks.remembered.births.get(&(name.clone(), before.life()));
+            let of = self.checks.remembered.births.get(&(name.clone(), before.instance()));
             if of.is_some_and(|of| *of != birth) {
                 self.checks.fail("I17", format!("{name} inherits the state of another bird"));
             }
-            memory = before.passed_on(life);
+            memory = before.passed_on(instance);
         }
         self.check_restored(name, birth, &memory);
         for bytes in merges {
@@ -144,7 +144,7 @@ impl World {
     ///
     /// Doesn't apply while the bird may have had two instances, whose states can only be merged.
     fn check_restored(&mut self, name: &BirdName, birth: Dot, memory: &Memory) {
-        if !self.checks.torn
+        if !self.checks.partitioned
             && let Some(number) = self.checks.remembered.lacks(birth, memory)
         {
             self.checks.fail("I17", format!("{name} hatches without call {number}"));
@@ -156,7 +156,7 @@ impl World {
     pub(in crate::sim) fn take_in(&mut self, name: &BirdName, memory: &mut Memory, bytes: &[u8]) {
         let other = Memory::decode(bytes);
         let share = |other: &Memory| self.checks.remembered.share_a_fork(name, memory, other);
-        let forked = self.checks.torn || other.as_ref().is_some_and(share);
+        let forked = self.checks.partitioned || other.as_ref().is_some_and(share);
         let taken = other.map(|other| memory.merge(other));
         // During a partition, two instances may have continued from one checkpoint. Their states
         // then overlap.
@@ -171,8 +171,8 @@ impl World {
     /// Checks invariant I17 for a new instance: unless there was a fault, its state contains all
     /// calls that the bird's earlier instances handled.
     pub(in crate::sim) fn check_memory(&mut self, host: usize, name: &BirdName, why: Why) {
-        let Some(entry) = self.hosts[host].body.table.get(name) else { return };
-        if self.checks.is_rough() || why == Why::NestLost {
+        let Some(entry) = self.hosts[host].process.table.get(name) else { return };
+        if self.checks.has_had_fault() || why == Why::NestLost {
             return;
         }
         let Some(birth) = entry.birth else { return };
@@ -184,9 +184,9 @@ impl World {
     /// Checks invariant I17 after the flock has converged: each bird's state contains all calls
     /// that the bird handled, except those lost in a crash.
     pub(super) fn check_memories(&mut self) {
-        let lives = self.hosts.iter().flat_map(|host| &host.body.table);
-        let lives = lives.filter(|(_, entry)| entry.state.lives());
-        let lost = lives.filter_map(|(name, entry)| {
+        let instances = self.hosts.iter().flat_map(|host| &host.process.table);
+        let instances = instances.filter(|(_, entry)| entry.state.has_instance());
+        let lost = instances.filter_map(|(name, entry)| {
             let number = self.checks.remembered.lacks(entry.birth?, &entry.memory)?;
             Some(format!("{name} has forgotten call {number} without a crash"))
         });
@@ -227,8 +227,8 @@ impl World {
         let alive: BTreeSet<NestId> = others.collect();
         let mut held = BTreeMap::<Dot, BTreeSet<u64>>::new();
         for (at, other) in self.hosts.iter().enumerate().filter(|(other, _)| *other != host) {
-            let lives = other.body.table.values().filter(|entry| entry.state.lives());
-            for entry in lives {
+            let instances = other.process.table.values().filter(|entry| entry.state.has_instance());
+            for entry in instances {
                 if let Some(birth) = entry.birth {
                     held.entry(birth).or_default().extend(entry.memory.numbers());
                 }
@@ -243,11 +243,11 @@ impl World {
                 }
             }
         }
-        let torn = self.checks.torn;
+        let partitioned = self.checks.partitioned;
         let Remembered { numbers, held: copies, .. } = &mut self.checks.remembered;
         // An acknowledged checkpoint must survive, unless it was stored on the lost host. If a live
-        // nest may have been declared dead (`torn`), no checkpoint is guaranteed to survive.
-        copies.retain(|_, copy| copy.holder != host && !torn);
+        // nest may have been declared dead (`partitioned`), no checkpoint is guaranteed to survive.
+        copies.retain(|_, copy| copy.holder != host && !partitioned);
         for (birth, numbers) in numbers {
             let copy = copies.get(birth).filter(|copy| copy.runner == host);
             let known = held.get(birth).into_iter().chain(copy.map(|copy| &copy.numbers));

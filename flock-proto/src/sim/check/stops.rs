@@ -30,7 +30,7 @@ impl MayBeFreed {
 }
 
 impl Checks {
-    /// Checks that an instance is told of a stop only if its name may have been freed.
+    /// Checks that an instance ends with `EndWhy::Stopped` only if its name may have been freed.
     pub(in crate::sim) fn on_told_stopped(&mut self, name: &BirdName, host: usize) {
         if !self.may_be_freed.0.contains(name) {
             self.fail("I6", format!("host {host} stops {name}, but nobody has asked for that"));

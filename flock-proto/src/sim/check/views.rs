@@ -81,7 +81,7 @@ impl Checks {
     /// incarnation. Checks invariant L1: this happens only after a fault.
     pub(in crate::sim) fn on_renewed(&mut self) {
         self.renewed = true;
-        if !self.rough {
+        if !self.has_had_fault {
             self.fail("L1", "a nest was retired without a long absence".to_owned());
         }
     }
@@ -160,13 +160,13 @@ impl World {
         };
         let seeds_down = self.hosts[host].seeds.iter().all(|&seed| self.nest(seed).is_none());
         let apart = self.up().into_iter().any(|other| other != host && !knows(other));
-        if apart && (self.checks.rough || seeds_down) {
+        if apart && (self.checks.has_had_fault || seeds_down) {
             // Without a running seed, this nest forms a separate flock. Treat the two flocks like
             // the sides of a partition.
             self.checks.on_fault();
-            self.facts.on_torn(now);
+            self.facts.on_partition(now);
         }
-        if self.checks.rough || !self.net.is_whole() {
+        if self.checks.has_had_fault || !self.net.is_whole() {
             return;
         }
         let long = |other: &usize| self.checks.up.get(other).is_some_and(|at| *at + NEWS < now);
@@ -194,7 +194,7 @@ impl World {
         for id in gone {
             let Some(&other) = self.by_id.get(&id) else { continue };
             let suspected = suspects.iter().any(|(suspect, _)| *suspect == id);
-            if suspected && self.checks.rough {
+            if suspected && self.checks.has_had_fault {
                 continue;
             }
             if suspected {
@@ -205,7 +205,7 @@ impl World {
             }
             let frozen = self.hosts[other].frozen_until > self.now;
             let name = &self.hosts[other].name;
-            if !frozen && !self.net.is_torn(host, other) {
+            if !frozen && !self.net.is_partitioned(host, other) {
                 let what = format!("host {host} declared {name} dead without suspecting it first");
                 self.checks.fail("I14", what);
             }

@@ -51,7 +51,7 @@ fn take_in(registry: &mut Registry, what: u8, how: u8, bytes: &[u8]) {
             let told = told(how, registry.vector_digest(), bytes);
             matches!(
                 within(room, || registry.compare(PEER, &told)),
-                Compared::Bad(_) | Compared::Stray
+                Compared::Bad(_) | Compared::Ignored
             )
         }
         2 => {
@@ -68,7 +68,7 @@ fn take_in(registry: &mut Registry, what: u8, how: u8, bytes: &[u8]) {
             if let Ok(status) = read {
                 let written = rmp_serde::to_vec_named(&status).expect("a status can be encoded");
                 assert_eq!(rmp_serde::from_slice::<Status>(&written).ok(), Some(status.clone()));
-                let _ = registry.standing(&status);
+                let _ = registry.sync_state(&status);
                 let _ = status.vector.map(|vector| registry.lacking(&vector));
             }
             true

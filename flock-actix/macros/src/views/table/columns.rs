@@ -7,9 +7,9 @@ use syn::{Field, FieldsNamed, Ident, LitStr, Result};
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::{named, without_self};
-use crate::views::choice::Choice;
+use crate::views::choice::ColumnChoice;
 use crate::views::row::MAX_FIELDS;
-use crate::views::table::options::{AddedColumn, Options, Place, value};
+use crate::views::table::options::{AddedColumn, Options, RowSource, value};
 use crate::views::table::serde_options::SerdeOptions;
 
 const OPTIONS: &str =
@@ -23,7 +23,7 @@ pub(super) struct Column {
     pub(super) name: Ident,
     pub(super) origin: Origin,
     pub(super) ty: TokenStream,
-    pub(super) choice: Option<Choice>,
+    pub(super) choice: Option<ColumnChoice>,
     pub(super) serde: SerdeOptions,
 }
 
@@ -50,14 +50,14 @@ impl Columns {
             // A map's key can be a secret, such as a token.
             let always_stays = |column: &Column| {
                 matches!(
-                    (&column.origin, &options.place),
-                    (Origin::Id, _) | (Origin::Key, Place::Log(_))
+                    (&column.origin, &options.row_source),
+                    (Origin::Id, _) | (Origin::Key, RowSource::Log(_))
                 )
             };
             all.0.retain(|column| always_stays(column) || only.contains(&column.name));
         }
         for (at, column) in all.0.iter().enumerate() {
-            column.check(&all.0[..at], &options.place)?;
+            column.check(&all.0[..at], &options.row_source)?;
         }
         Ok(all)
     }
@@ -87,7 +87,7 @@ impl Column {
             attribute.meta.require_list().or_else(|_| refuse(&attribute, OPTIONS))?;
             attribute.parse_nested_meta(|option| {
                 let word = option.path.require_ident()?;
-                if let Some(chosen) = Choice::of_option(&option)? {
+                if let Some(chosen) = ColumnChoice::of_option(&option)? {
                     return set_once(&mut choice, Some(chosen), word);
                 }
                 match word.to_string().as_str() {
@@ -115,7 +115,7 @@ impl Column {
         if let Origin::Field(field) = &self.origin { Some(field) } else { None }
     }
 
-    fn check(&self, earlier: &[Self], place: &Place) -> Result<()> {
+    fn check(&self, earlier: &[Self], row_source: &RowSource) -> Result<()> {
         let name = &self.name;
         if let Some(flatten) = self.serde.find("flatten").filter(|_| self.choice.is_none()) {
             return refuse(flatten, FLATTENED);
@@ -125,7 +125,7 @@ impl Column {
             return refuse(name, format!("a table has at most {MAX_FIELDS} columns; {remedy}"));
         }
         if name == "bird" {
-            let remedy = self.how_to_rename(place);
+            let remedy = self.how_to_rename(row_source);
             return refuse(
                 name,
                 format!("in SQL, the column `bird` has the bird's name; {remedy}"),
@@ -134,7 +134,7 @@ impl Column {
         let clashes =
             |other: &&Self| other.name == *name || other.serde_name() == self.serde_name();
         let Some(other) = earlier.iter().find(clashes) else { return Ok(()) };
-        let remedy = other.how_to_rename(place);
+        let remedy = other.how_to_rename(row_source);
         refuse(name, format!("this has the same name as the column `{}`; {remedy}", other.name))
     }
 
@@ -142,10 +142,10 @@ impl Column {
         self.serde.text("rename").map_or_else(|| self.name.unraw().to_string(), LitStr::value)
     }
 
-    const fn how_to_rename(&self, place: &Place) -> &'static str {
-        match (&self.origin, place) {
+    const fn how_to_rename(&self, row_source: &RowSource) -> &'static str {
+        match (&self.origin, row_source) {
             (Origin::Id, _) => "add `id = another_name` to `#[table]`, for the bird's id",
-            (Origin::Key, Place::Log(_)) => {
+            (Origin::Key, RowSource::Log(_)) => {
                 "add `position = another_name` to `#[table]`, for the item's position"
             }
             (Origin::Key, _) => "add `key = another_name` to `#[table]`, for the entry's key",

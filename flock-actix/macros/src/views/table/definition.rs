@@ -5,10 +5,10 @@ use quote::{quote, quote_spanned};
 use syn::ext::IdentExt;
 
 use crate::syntax::{at, without_self};
-use crate::views::spelled;
+use crate::views::canonical_text;
 use crate::views::table::Table;
 use crate::views::table::columns::{Column, Origin};
-use crate::views::table::options::{Options, Place, View};
+use crate::views::table::options::{Options, RowSource, View};
 
 /// What all views of a table use. Each check is here, so that a mistake is reported once.
 pub(super) fn shared(table: &Table<'_>) -> TokenStream {
@@ -65,18 +65,18 @@ pub(super) fn shared(table: &Table<'_>) -> TokenStream {
 
 /// Makes `__Field` the type of the bird's field that has the rows.
 fn field_bound(table: &Table<'_>) -> TokenStream {
-    let Options { species, place, stored, .. } = &table.options;
+    let Options { species, row_source, stored, .. } = &table.options;
     let span = at(species);
     let private = quote_spanned!(span=> ::flock_actix::__private);
     if let Some(stored) = stored {
         let stored = without_self(stored, &table.item.ident);
         return quote_spanned!(span=> #stored: #private::Is<true, Type = __Field>);
     }
-    let place = match place {
-        Place::State => quote!(State),
-        Place::Map(None) => quote!(UnnamedMap),
-        Place::Map(Some(name)) => quote!(Map(#name)),
-        Place::Log(name) => quote!(Log(#name)),
+    let place = match row_source {
+        RowSource::State => quote!(State),
+        RowSource::Map(None) => quote!(UnnamedMap),
+        RowSource::Map(Some(name)) => quote!(Map(#name)),
+        RowSource::Log(name) => quote!(Log(#name)),
     };
     quote_spanned! {span=>
         #species: #private::FieldAt<
@@ -87,23 +87,23 @@ fn field_bound(table: &Table<'_>) -> TokenStream {
 }
 
 pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
-    let Options { species, place, version, .. } = &table.options;
+    let Options { species, row_source, version, .. } = &table.options;
     let View { name, row, continues, extends, indexes, .. } = view;
     let span = at(species);
     let private = quote_spanned!(span=> ::flock_actix::__private);
-    let (constructor, source) = match place {
-        Place::State => (quote!(of_state::<#species, _, _>), None),
-        Place::Map(map) => {
+    let (constructor, source) = match row_source {
+        RowSource::State => (quote!(of_state::<#species, _, _>), None),
+        RowSource::Map(map) => {
             let map = map.as_ref().map_or(quote!(None), |name| quote!(Some(#name)));
             (quote!(of_entries::<#species, _, _, _>), Some(quote!(::core::option::Option::#map,)))
         }
-        Place::Log(log) => (quote!(of_items::<#species, _, _>), Some(quote!(#log,))),
+        RowSource::Log(log) => (quote!(of_items::<#species, _, _>), Some(quote!(#log,))),
     };
     // Without the fields, so that a new column leaves this hash as it is.
-    let code = spelled(&match place {
-        Place::State => quote!(table),
-        Place::Map(map) => quote!(table map #map),
-        Place::Log(log) => quote!(table log #log),
+    let code = canonical_text(&match row_source {
+        RowSource::State => quote!(table),
+        RowSource::Map(map) => quote!(table map #map),
+        RowSource::Log(log) => quote!(table log #log),
     });
     let names = table.columns.0.iter().map(|column| &column.name);
     let indexes = indexes.expand(&syn::parse_quote!(#row));

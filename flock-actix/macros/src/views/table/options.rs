@@ -9,7 +9,7 @@ use syn::{DeriveInput, Error, Ident, LitInt, LitStr, Result, Token, Type};
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::named;
-use crate::views::choice::Choice;
+use crate::views::choice::ColumnChoice;
 use crate::views::function::{MAX_NAME_BYTES, check_name, continuation};
 use crate::views::index::Indexes;
 
@@ -20,7 +20,7 @@ const UNKNOWN: &str = "unknown option; use `of`, `map`, `log`, `list`, `index`, 
 
 pub(super) struct Options {
     pub(super) species: Type,
-    pub(super) place: Place,
+    pub(super) row_source: RowSource,
     /// The type of the bird's field, if the user has given it.
     pub(super) stored: Option<Type>,
     pub(super) id: AddedColumn,
@@ -36,12 +36,12 @@ pub(super) struct Options {
 #[derive(Clone)]
 pub(super) struct AddedColumn {
     pub(super) name: Ident,
-    pub(super) choice: Option<Choice>,
+    pub(super) choice: Option<ColumnChoice>,
 }
 
 /// Where the bird keeps the struct.
 #[derive(Default)]
-pub(super) enum Place {
+pub(super) enum RowSource {
     #[default]
     State,
     Map(Option<LitStr>),
@@ -61,14 +61,14 @@ pub(super) struct View {
 
 /// The options that have been read so far.
 #[derive(Default)]
-struct Given {
+struct PartialOptions {
     species: Option<Type>,
-    place: Option<Place>,
+    row_source: Option<RowSource>,
     stored: Option<Type>,
     id: Option<Ident>,
-    id_choice: Option<Choice>,
+    id_choice: Option<ColumnChoice>,
     key: Option<Ident>,
-    key_choice: Option<Choice>,
+    key_choice: Option<ColumnChoice>,
     position: Option<Ident>,
     only: Option<Vec<Ident>>,
     version: Option<u64>,
@@ -89,7 +89,7 @@ impl Options {
                 if let Some(name) = input.parse::<Option<LitStr>>()? {
                     check_name(&name)?;
                     input.parse::<Option<Token![,]>>()?;
-                    tables.push((name, Given::default()));
+                    tables.push((name, PartialOptions::default()));
                 }
                 let Some((name, given)) = tables.last_mut() else {
                     return refuse(&attribute, USAGE);
@@ -119,7 +119,7 @@ fn refuse_repeated_rows(tables: &[Options]) -> Result<()> {
     refuse(row, format!("two row types would have the name `{row}`; {remedy}"))
 }
 
-impl Given {
+impl PartialOptions {
     fn add(&mut self, table: &LitStr, option: &ParseNestedMeta<'_>) -> Result<()> {
         let word = option.path.require_ident()?;
         let name = || value(option, "\"name\"");
@@ -130,9 +130,9 @@ impl Given {
             "of" => set_once(&mut self.species, value(option, "Species")?, word),
             "map" => {
                 let name = option.input.peek(Token![=]).then(name).transpose()?;
-                set_once(&mut self.place, Place::Map(name), word)
+                set_once(&mut self.row_source, RowSource::Map(name), word)
             }
-            "log" => set_once(&mut self.place, Place::Log(name()?), word),
+            "log" => set_once(&mut self.row_source, RowSource::Log(name()?), word),
             "stored" => set_once(&mut self.stored, value(option, "Stored<Self>")?, word),
             "id" if has_list => set_once(&mut self.id_choice, choice(option.input)?, word),
             "key" if has_list => set_once(&mut self.key_choice, choice(option.input)?, word),
@@ -163,33 +163,33 @@ impl Given {
         let or = |given: Option<Ident>, usual: &str| {
             given.unwrap_or_else(|| Ident::new(usual, item.span().located_at(name.span())))
         };
-        let place = self.place.unwrap_or_default();
-        if self.key_choice.is_some() && !matches!(place, Place::Map(_)) {
+        let row_source = self.row_source.unwrap_or_default();
+        if self.key_choice.is_some() && !matches!(row_source, RowSource::Map(_)) {
             return refuse(name, "`key(…)` chooses the column for a map's keys; add `map`");
         }
-        let key = match (&place, self.key, self.position) {
-            (Place::State | Place::Log(_), Some(key), _) => {
+        let key = match (&row_source, self.key, self.position) {
+            (RowSource::State | RowSource::Log(_), Some(key), _) => {
                 return refuse(
                     key,
                     "`key` names the column for a map's keys; add `map`, or sort with `order_by(…)`",
                 );
             }
-            (Place::State | Place::Map(_), _, Some(position)) => {
+            (RowSource::State | RowSource::Map(_), _, Some(position)) => {
                 return refuse(
                     position,
                     "only a log's items have a position; add `log = \"name\"`",
                 );
             }
-            (Place::State, ..) => None,
-            (Place::Map(_), key, _) => Some(or(key, "key")),
-            (Place::Log(_), _, position) => Some(or(position, "position")),
+            (RowSource::State, ..) => None,
+            (RowSource::Map(_), key, _) => Some(or(key, "key")),
+            (RowSource::Log(_), _, position) => Some(or(position, "position")),
         };
         let row = or(self.row, &format_ident!("{item}Row").to_string());
         let own = View { name: name.value(), row, order, continues, extends, indexes };
         let id = AddedColumn { name: or(self.id, "id"), choice: self.id_choice };
         let key = key.map(|name| AddedColumn { name, choice: self.key_choice });
         let version = self.version.unwrap_or(1);
-        Ok(Options { species, place, stored, id, key, only, version, own, lists })
+        Ok(Options { species, row_source, stored, id, key, only, version, own, lists })
     }
 }
 
@@ -248,7 +248,7 @@ pub(super) fn value<T: Parse>(option: &ParseNestedMeta<'_>, example: &str) -> Re
 }
 
 /// Reads `(decimal)`, or another choice.
-fn choice(input: ParseStream<'_>) -> Result<Choice> {
+fn choice(input: ParseStream<'_>) -> Result<ColumnChoice> {
     let inner;
     syn::parenthesized!(inner in input);
     inner.parse()

@@ -6,7 +6,7 @@ use syn::ext::IdentExt;
 use syn::{Field, Ident, Result};
 
 use crate::syntax::at;
-use crate::views::row::{self, Access};
+use crate::views::row::{self, FieldAccess};
 use crate::views::table::Table;
 use crate::views::table::columns::{Column, Origin};
 use crate::views::table::options::View;
@@ -90,8 +90,8 @@ impl<'a> RowType<'a> {
         quote!(#(#[serde(#rename_all)])* struct #row { #(#fields),* })
     }
 
-    fn access(&self, field: &Field) -> Access {
-        let mut access = Access::of(field);
+    fn access(&self, field: &Field) -> FieldAccess {
+        let mut access = FieldAccess::of(field);
         let is_field = |name: &Ident| field.ident.as_ref() == Some(name);
         let Some(column) = self.table.columns.0.iter().find(|column| is_field(&column.name)) else {
             return access;

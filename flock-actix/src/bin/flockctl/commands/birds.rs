@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::arguments::Search;
 use crate::client::Client;
-use crate::commands::events::folded;
+use crate::commands::events::deduplicated;
 use crate::commands::{NO_SUCH_BIRD, stored};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
@@ -126,7 +126,7 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
         .map(|reminder| vec![Field::text(time(reminder.due_ms)), Field::text(&reminder.name)]);
     output.section("Reminders", &["DUE", "NAME"], reminders.collect())?;
     details.stored.iter().try_for_each(|kept| stored::show(client, output, kept))?;
-    let events = folded(&details.events, |event| (&event.nest, &event.line.text));
+    let events = deduplicated(&details.events, |event| (&event.nest, &event.line.text));
     let events = events.into_iter().map(|(event, count)| {
         let times = if count > 1 { format!(" ({count} times)") } else { String::new() };
         let text = event.line.text.clone() + &times;

@@ -14,7 +14,7 @@ use crate::failure::{Code, Result};
 use crate::output::{Output, count, time};
 
 /// How long `--follow` tries to reach a nest again, which is enough for its restart.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RECONNECT_FOR: Duration = Duration::from_secs(120);
 
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -46,7 +46,9 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
         stream = loop {
             sleep(PAUSE);
             match client.events(&position) {
-                Err(failure) if failure.code == Code::Unreachable && lost.elapsed() < PATIENCE => {
+                Err(failure)
+                    if failure.code == Code::Unreachable && lost.elapsed() < RECONNECT_FOR =>
+                {
                     if !std::mem::replace(&mut has_told, true) {
                         output.note(format!("{}; trying for two minutes", failure.text));
                     }
@@ -64,17 +66,17 @@ pub(super) fn recent(client: &Client) -> Result<Vec<Event>> {
 }
 
 /// Keeps the last of the events that have the same key, with their number.
-pub(super) fn folded<'a, K: PartialEq>(
+pub(super) fn deduplicated<'a, K: PartialEq>(
     events: impl IntoIterator<Item = &'a Event>,
     key: impl Fn(&'a Event) -> K,
 ) -> Vec<(&'a Event, u64)> {
-    let mut folded: Vec<(&Event, u64)> = Vec::new();
+    let mut deduplicated: Vec<(&Event, u64)> = Vec::new();
     for event in events {
-        let earlier = folded.iter().position(|(other, _)| key(other) == key(event));
-        let count = earlier.map_or(0, |at| folded.remove(at).1);
-        folded.push((event, count + 1));
+        let earlier = deduplicated.iter().position(|(other, _)| key(other) == key(event));
+        let count = earlier.map_or(0, |at| deduplicated.remove(at).1);
+        deduplicated.push((event, count + 1));
     }
-    folded
+    deduplicated
 }
 
 /// Returns `None` if the stream ends first. The next stream then repeats the messages.

@@ -55,7 +55,7 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
 }
 
 pub(super) fn retry(client: &Client, output: &Output, work: &Work) -> Result {
-    treat(client, output, ("retry", "retried"), work)
+    post_action(client, output, ("retry", "retried"), work)
 }
 
 pub(super) fn drop(client: &Client, output: &Output, wanted: &Work, yes: bool) -> Result {
@@ -65,10 +65,15 @@ pub(super) fn drop(client: &Client, output: &Output, wanted: &Work, yes: bool) -
         parts.iter().filter_map(|(name, value)| Some(format!(", {name} {}", value.as_ref()?)));
     let which: String = parts.collect();
     output.confirm(yes, format!("Drop all failing work{which}? It is never tried again."))?;
-    treat(client, output, ("drop", "dropped"), wanted)
+    post_action(client, output, ("drop", "dropped"), wanted)
 }
 
-fn treat(client: &Client, output: &Output, (action, past): (&str, &str), work: &Work) -> Result {
+fn post_action(
+    client: &Client,
+    output: &Output,
+    (action, past): (&str, &str),
+    work: &Work,
+) -> Result {
     let Work { bird, species, kind, work, all } = work;
     let body = json!({ "bird": bird, "species": species, "kind": kind, "work": work, "all": all });
     let done = client

@@ -27,7 +27,8 @@ pub(super) fn call(client: &Client, output: &Output, wanted: Call) -> Result {
     let Call { bird, method, args, key, if_exists, yes } = wanted;
     let key = key.unwrap_or_else(random_key);
     let mut body = json!({ "bird": bird, "method": method, "args": args, "key": key });
-    // A look of its own, because that also works with older nests. If it fails, scripts still get their call.
+    // A separate request checks whether the bird exists, because that also works with older nests. If it fails, the
+    // call is still made, so that scripts keep working.
     let existed = if if_exists { Ok(true) } else { birds::exists(client, &bird) };
     if if_exists {
         body["if_exists"] = true.into();

@@ -10,7 +10,7 @@ pub(super) fn fresh_figures(nest: &Nest) -> Option<&Figures> {
     nest.figures.as_ref().filter(|_| !nest.stale)
 }
 
-/// What the columns don't say.
+/// The facts about a nest for which the table has no column.
 fn remarks(nest: &Nest) -> Vec<String> {
     let labels = nest.labels.as_ref().filter(|labels| !labels.is_empty());
     let waits = nest.weight == 0 && nest.pending_weight > 0;

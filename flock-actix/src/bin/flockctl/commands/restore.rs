@@ -36,7 +36,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
     if !report.changes {
         return output.result(&plan, format!("{name} has these values already"));
     }
-    if let Err(refusal) = agree(output, wanted, &report) {
+    if let Err(refusal) = show_and_confirm(output, wanted, &report) {
         return if output.is_json { output.json(&plan).and(Err(refusal)) } else { Err(refusal) };
     }
     body["apply"] = true.into();
@@ -58,7 +58,11 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
 }
 
 /// Shows what will change, and fails unless the restore may go on.
-fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &Report) -> Result {
+fn show_and_confirm(
+    output: &Output,
+    Restore { name, force, yes, .. }: &Restore,
+    report: &Report,
+) -> Result {
     if !output.is_json {
         show(output, report)?;
         if report.loses_changes == Some(true) {

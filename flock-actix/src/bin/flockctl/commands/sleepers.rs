@@ -10,7 +10,7 @@ use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
 /// How long `status` waits for the count of a large store.
-const PATIENCE: Duration = Duration::from_secs(3);
+const COUNT_WITHIN: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns `null` if the nest is too old or the store fails, because the rest of the status needs neither.
@@ -18,7 +18,7 @@ pub(super) fn fetch(client: &Client, output: &Output) -> Value {
     let begun = Instant::now();
     loop {
         match client.get("stored", &[]) {
-            Ok(counts) if counts["counting"] == true && begun.elapsed() < PATIENCE => {
+            Ok(counts) if counts["counting"] == true && begun.elapsed() < COUNT_WITHIN => {
                 std::thread::sleep(PAUSE)
             }
             Ok(counts) => return counts,

@@ -66,12 +66,12 @@ fn milliseconds(seconds: f64) -> String {
 }
 
 pub(super) fn suggest_staying_awake(output: &Output, all: &[Species]) -> Result {
-    let sleepy = all.iter().filter(|species| {
+    let often_woken = all.iter().filter(|species| {
         species.could_stay_awake
             && species.wakes >= MANY_WAKES
             && species.wakes > species.all.handled / 2
     });
-    let rows = sleepy.map(|species| {
+    let rows = often_woken.map(|species| {
         let name = species.renamed_to.as_ref().unwrap_or(&species.name);
         vec![Field::text(name), Field::number(species.all.handled), Field::number(species.wakes)]
     });

@@ -7,7 +7,7 @@ use flock_actix::__private::documents::nests::{Cause, Cluster, Nest, Species};
 use serde_json::json;
 
 use crate::client::Client;
-use crate::commands::events::{self, folded};
+use crate::commands::events::{self, deduplicated};
 use crate::commands::nests::fresh_figures;
 use crate::commands::{sleepers, species};
 use crate::failure::{Code, Result};
@@ -125,7 +125,7 @@ fn show_crashes(client: &Client, output: &Output) -> Result {
         Vec::new()
     });
     let crashes = events.iter().filter(|event| matches!(&*event.line.kind, "Crashed" | "Grounded"));
-    let birds = folded(crashes, |event| &event.line.bird).into_iter().rev().take(MAX_CRASHES);
+    let birds = deduplicated(crashes, |event| &event.line.bird).into_iter().rev().take(MAX_CRASHES);
     let rows = birds.map(|(last, _)| {
         let name = last.line.bird.as_ref().map_or("", |name| name.as_str());
         [name, last.nest.as_str(), &time(last.line.time_ms)].map(Field::text).into()

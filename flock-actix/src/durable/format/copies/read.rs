@@ -15,7 +15,7 @@ const PAGE: usize = 2048;
 /// The offset of the byte in a part's key that gives its kind: state, entry or damaged record.
 const KIND_AT: usize = PART.len() + size_of::<CopyId>();
 
-/// Follows the keys of all heads.
+/// Sorts after the keys of all heads.
 const AFTER_HEADS: &[u8] = b"ci";
 
 /// A copy without its values.

@@ -8,19 +8,19 @@ use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, IntoDeserializer as _};
 use serde::de::{EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
-use crate::durable::inbox::arguments::misfit::{Misfit, Remedy};
+use crate::durable::inbox::arguments::error::{ArgumentError, Remedy};
 use crate::durable::inbox::arguments::tree::Json;
 use crate::durable::inbox::arguments::{numbers, times};
 
-type Result<T> = std::result::Result<T, Misfit>;
+type Result<T> = std::result::Result<T, ArgumentError>;
 
-/// Each includes those before it.
+/// How much the reader converts. Each level includes the conversions of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Leniency {
     Strict,
     /// Converts a value to what its type asks for.
     ByType,
-    /// Shows `500.00` as an integer to a type that asks for nothing, as a tagged enum does.
+    /// Also presents `500.00` as an integer to a type that uses `deserialize_any`, as a tagged enum does.
     WholeNumbers,
 }
 
@@ -45,7 +45,7 @@ impl<'de> Reader<'de> {
     }
 
     fn refuse<V: Visitor<'de>>(self, visitor: &V, remedy: Remedy) -> Result<V::Value> {
-        Err(Misfit::of(self.json, visitor, remedy))
+        Err(ArgumentError::of(self.json, visitor, remedy))
     }
 
     fn integer<T: FromStr>(self) -> Option<T> {
@@ -65,7 +65,7 @@ impl<'de> Reader<'de> {
             (_, _, Some(float)) => visitor.visit_f64(float),
             _ => return self.refuse(&visitor, remedy),
         };
-        read.map_err(|error: Misfit| error.or_remedy(remedy))
+        read.map_err(|error: ArgumentError| error.or_remedy(remedy))
     }
 
     fn small_integer<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -81,7 +81,7 @@ impl<'de> Reader<'de> {
         let value = visitor.visit_seq(&mut rest)?;
         match rest.items.len() {
             0 => Ok(value),
-            more => Err(Misfit::new(format_args!(
+            more => Err(ArgumentError::new(format_args!(
                 "found {} items, expected {}",
                 items.len(),
                 items.len() - more
@@ -94,7 +94,7 @@ impl<'de> Reader<'de> {
         let value = visitor.visit_map(&mut rest)?;
         match rest.members {
             [] => Ok(value),
-            [(key, _), ..] => Err(Misfit::new("its type doesn't read this").in_member(key)),
+            [(key, _), ..] => Err(ArgumentError::new("its type doesn't read this").in_member(key)),
         }
     }
 
@@ -129,7 +129,7 @@ macro_rules! like {
 }
 
 impl<'de> Deserializer<'de> for Reader<'de> {
-    type Error = Misfit;
+    type Error = ArgumentError;
 
     like! {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 => small_integer;
@@ -153,7 +153,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Json::Number(digits) if values_keep_digits() => {
                 serde_json::Deserializer::from_str(digits)
                     .deserialize_any(visitor)
-                    .map_err(Misfit::new)
+                    .map_err(ArgumentError::new)
             }
             Json::Number(_) => self.number(visitor, Remedy::OwnType),
             Json::Text(string) => visitor.visit_borrowed_str(&string.text),
@@ -211,7 +211,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.json {
             Json::Text(string) => visitor.visit_borrowed_str(&string.text),
-            // Any other number has several spellings.
+            // Only an integer becomes a text, because any other number can be written in several ways.
             Json::Number(digits) if self.converts() && numbers::is_plain(digits) => {
                 visitor.visit_borrowed_str(digits)
             }
@@ -235,7 +235,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Json::Null => visitor.visit_unit(),
             // The inbox's default for `args`.
             Json::Object(members) if members.is_empty() && self.converts() => visitor.visit_unit(),
-            _ => Err(Misfit::new("it takes no value; pass null")),
+            _ => Err(ArgumentError::new("it takes no value; pass null")),
         }
     }
 
@@ -324,7 +324,7 @@ struct Items<'de> {
 }
 
 impl<'de> SeqAccess<'de> for Items<'de> {
-    type Error = Misfit;
+    type Error = ArgumentError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
         let Some((index, json)) = self.items.next() else { return Ok(None) };
@@ -340,7 +340,7 @@ struct Members<'de> {
 }
 
 impl<'de> MapAccess<'de> for Members<'de> {
-    type Error = Misfit;
+    type Error = ArgumentError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
         // JSON has a text for a key of any type.
@@ -350,7 +350,7 @@ impl<'de> MapAccess<'de> for Members<'de> {
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value> {
         let member = self.members.split_off_first();
-        let (key, json) = member.ok_or_else(|| Misfit::custom("a value is missing"))?;
+        let (key, json) = member.ok_or_else(|| ArgumentError::custom("a value is missing"))?;
         seed.deserialize(Reader { json, leniency: self.leniency })
             .map_err(|error| error.in_member(key))
     }
@@ -362,7 +362,7 @@ struct Variant<'de> {
 }
 
 impl<'de> EnumAccess<'de> for Variant<'de> {
-    type Error = Misfit;
+    type Error = ArgumentError;
     type Variant = Self;
 
     fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Self)> {
@@ -371,7 +371,7 @@ impl<'de> EnumAccess<'de> for Variant<'de> {
 }
 
 impl<'de> VariantAccess<'de> for Variant<'de> {
-    type Error = Misfit;
+    type Error = ArgumentError;
 
     fn unit_variant(self) -> Result<()> {
         self.newtype_variant()

@@ -33,7 +33,7 @@ impl Json {
 
     fn parse_at(text: &str, depth: usize) -> Result<Self> {
         serde_json::from_str::<IgnoredAny>(text)?;
-        Valid(text).value(depth)
+        ValidatedText(text).value(depth)
     }
 
     pub(super) fn text(&self) -> Option<&str> {
@@ -48,9 +48,9 @@ impl Json {
 }
 
 /// The rest of a text whose syntax serde_json has checked.
-struct Valid<'a>(&'a str);
+struct ValidatedText<'a>(&'a str);
 
-impl Valid<'_> {
+impl ValidatedText<'_> {
     fn value(&mut self, depth: usize) -> Result<Json> {
         if depth > MAX_DEPTH {
             return Err(Error::custom(format_args!("it has more than {MAX_DEPTH} levels")));

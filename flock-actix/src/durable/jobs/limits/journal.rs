@@ -1,8 +1,9 @@
-//! When the attempts of a type with a rate have begun, so that the rate outlasts its granter.
+//! When the attempts of a type with a rate have begun, so that the rate outlasts its allocator.
 //! `docs/internals/formats.md` specifies the stored format.
 //!
-//! The clocks of the writer and the reader may differ. So a part says when it expires by the writer's clock,
-//! and the store tells the reader how long that is from now. The reader shifts all times by the difference.
+//! The journal is stored in parts, each with the start times of some attempts. The clocks of the writer and the
+//! reader may differ. So a part says when it expires by the writer's clock, and the store tells the reader how long
+//! that is from now. The reader shifts all times by the difference.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -35,11 +36,12 @@ pub(super) struct Start {
     pub(super) key: KeyHash,
 }
 
-/// Stands for a job's key, which may be a user's data that must not outlast an erasure.
+/// The journal has only a hash of each job's key, because the key may be personal data that must not outlast an
+/// erasure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct KeyHash(u64);
 
-/// Some starts, as they are stored.
+/// One stored piece of the journal, with up to [`STARTS_PER_PART`] starts.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
     pub(super) key: Bytes,
@@ -48,7 +50,7 @@ pub(super) struct Part {
     pub(super) expires_at: i64,
 }
 
-/// The starts of one type on this nest that the store lacks.
+/// The starts of one type on this nest that haven't been written to the store yet.
 #[derive(Debug)]
 pub(crate) struct Journal {
     pub(super) job_type: &'static str,
@@ -57,7 +59,7 @@ pub(crate) struct Journal {
     starts: Mutex<VecDeque<Start>>,
     /// Held during each write. A part stays here until it is confirmed, so that a repeat has the same key.
     pub(super) unconfirmed: tokio::sync::Mutex<Option<Part>>,
-    pub(super) news: Notify,
+    pub(super) notify: Notify,
 }
 
 impl KeyHash {
@@ -74,7 +76,7 @@ impl Journal {
             period: limits.longest_period()?,
             starts: Mutex::default(),
             unconfirmed: None.into(),
-            news: Notify::new(),
+            notify: Notify::new(),
         }))
     }
 
@@ -82,7 +84,7 @@ impl Journal {
         let mut starts = lock(&self.starts);
         while starts.pop_front_if(|start| (now - start.at).abs() >= self.period).is_some() {}
         starts.push_back(Start { at: now, key: KeyHash::of(key) });
-        self.news.notify_one();
+        self.notify.notify_one();
     }
 
     pub(super) fn parts_left(&self) -> usize {
@@ -108,7 +110,7 @@ pub(super) fn key_bounds(job_type: &str) -> [Bytes; 2] {
     [0, 1].map(|last| [FIRST, job_type.as_bytes(), &[last]].concat().into())
 }
 
-/// Returns the starts of a part that was read just before `now`, by the same clock as that.
+/// Returns the starts of a part that was read just before `now`. Their times are converted to the clock of `now`.
 pub(super) fn decode(part: &Receipt, now: i64) -> Option<impl Iterator<Item = Start>> {
     let (format, rest) = part.value.split_first()?;
     let (numbers, []) = rest.as_chunks::<8>() else { return None };

@@ -37,7 +37,7 @@ impl Limits {
         self.flock.rate.into_iter().chain(self.key.rate).map(|rate| rate.period.into()).max()
     }
 
-    /// What holds while two builds have different limits.
+    /// The limits that apply while two builds with different limits run.
     pub(super) fn stricter(self, other: Self) -> Self {
         Self { flock: self.flock.stricter(other.flock), key: self.key.stricter(other.key) }
     }

@@ -1,6 +1,7 @@
-//! Writes and reads the journals of rates, as `notes` that expire with the rate's period.
+//! Writes and reads the journals of rates. They are stored through `storage::metadata`, and expire with the rate's
+//! period.
 //!
-//! A nest writes its own starts before it reports to a new granter, and when it leaves. So only a death,
+//! A nest writes its own starts before it reports to a new allocator, and when it leaves. So only a death,
 //! or a store that fails just then, loses any.
 
 use std::sync::Arc;
@@ -13,28 +14,28 @@ use crate::durable::format::time::span;
 use crate::durable::jobs::limits::journal::{Journal, Part, Start, decode, key_bounds};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
-use crate::durable::storage::notes::{self, Note};
+use crate::durable::storage::metadata::{self, MetadataEntry};
 use crate::store::{StoreError, StoreErrorKind};
 
-/// How many starts a granter reads.
+/// How many starts a allocator reads.
 const MAX_STARTS: usize = 1_000_000;
 
 /// A death loses the starts of about this time.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
-/// A period of up to this many microseconds is about over when a death is noticed, so it gets no regular
-/// writes.
+/// A rate with a period of up to this many microseconds gets no regular writes. By the time a nest's death is
+/// noticed, its starts would hardly count any more.
 const SHORT_PERIOD: i64 = 5_000_000;
 
 /// How long a report or a leave waits for the store.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long a granter tries to read a journal while the store works otherwise.
+/// How long an allocator tries to read a journal. The time of an outage of the store doesn't count.
 const READ_WITHIN: Duration = Duration::from_secs(10);
 
-/// Why a granter doesn't learn of the earlier starts.
+/// Why a allocator doesn't learn of the earlier starts.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unread {
+pub(super) enum JournalReadError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("they are damaged, or a newer version of Flock has stored them")]
@@ -49,16 +50,17 @@ pub(crate) async fn keep_writing(journal: Arc<Journal>, storage: Arc<Storage>) {
         return;
     }
     loop {
-        journal.news.notified().await;
+        journal.notify.notified().await;
         // Health reports a store that fails.
         if write(&journal, &storage).await.is_err() {
-            journal.news.notify_one();
+            journal.notify.notify_one();
         }
         sleep(WRITE_EVERY).await;
     }
 }
 
-/// Writes the starts for another granter, unless the store keeps this nest waiting. Returns whether it has.
+/// Writes the starts so that another allocator can read them. Waits at most [`WRITE_WITHIN`], and returns whether the
+/// store has them.
 pub(crate) async fn hand_over(
     journal: &Arc<Journal>,
     plane: &DataPlane,
@@ -67,7 +69,7 @@ pub(crate) async fn hand_over(
     let own = journal.clone();
     let storage = storage.clone();
     let (written, outcome) = tokio::sync::oneshot::channel();
-    // An operation of the store must run to its end.
+    // The write has a task of its own, because an operation of the store must not be cancelled by the time-out.
     plane.spawn(async move { _ = written.send(write(&own, &storage).await) });
     let is_written = matches!(timeout(WRITE_WITHIN, outcome).await, Ok(Ok(Ok(()))));
     if !is_written {
@@ -81,7 +83,7 @@ pub(crate) async fn hand_over(
 }
 
 async fn write(journal: &Journal, storage: &Storage) -> Result<(), StoreError> {
-    if !notes::are_kept(&*storage.store) {
+    if !metadata::are_kept(&*storage.store) {
         return Ok(());
     }
     let mut unconfirmed = journal.unconfirmed.lock().await;
@@ -91,7 +93,7 @@ async fn write(journal: &Journal, storage: &Storage) -> Result<(), StoreError> {
         let Part { key, value, expires_at } =
             unconfirmed.get_or_insert_with(|| journal.next_part(storage.random(), now)).clone();
         let life = span((expires_at - now).clamp(0, journal.period));
-        notes::commit(storage, vec![Note { key, value, life }]).await?;
+        metadata::commit(storage, vec![MetadataEntry { key, value, life }]).await?;
         *unconfirmed = None;
     }
     Ok(())
@@ -103,14 +105,14 @@ pub(super) async fn read(
     plane: &DataPlane,
     storage: &Storage,
     job_type: &str,
-) -> Result<Vec<Start>, Unread> {
+) -> Result<Vec<Start>, JournalReadError> {
     let mut until = plane.now() + READ_WITHIN;
     loop {
         if storage.client.problem().is_some() {
             until = plane.now() + READ_WITHIN;
         }
         match read_once(storage, job_type).await {
-            Err(Unread::Store(error))
+            Err(JournalReadError::Store(error))
                 if error.kind() != StoreErrorKind::Misconfigured
                     && plane.now() < until
                     && !plane.is_closed() =>
@@ -122,20 +124,20 @@ pub(super) async fn read(
     }
 }
 
-async fn read_once(storage: &Storage, job_type: &str) -> Result<Vec<Start>, Unread> {
+async fn read_once(storage: &Storage, job_type: &str) -> Result<Vec<Start>, JournalReadError> {
     let [mut after, end] = key_bounds(job_type);
     let mut starts = Vec::new();
     while starts.len() <= MAX_STARTS {
-        let page = notes::page(&*storage.store, &storage.flock, (&after, &end)).await?;
+        let page = metadata::page(&*storage.store, &storage.flock, (&after, &end)).await?;
         if page.is_empty() {
             starts.sort_unstable();
             return Ok(starts);
         }
         let now = storage.clocks.system_time();
         for (key, receipt) in page {
-            starts.extend(decode(&receipt, now).ok_or(Unread::Format)?);
+            starts.extend(decode(&receipt, now).ok_or(JournalReadError::Format)?);
             after = key;
         }
     }
-    Err(Unread::TooMany)
+    Err(JournalReadError::TooMany)
 }

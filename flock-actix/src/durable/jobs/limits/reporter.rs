@@ -1,4 +1,4 @@
-//! The task of one type of job on a nest. It reports to the granter, and tells the other nests of keys that
+//! The task of one type of job on a nest. It reports to the allocator, and tells the other nests of keys that
 //! are put off. For a type without limits, it sleeps unless a key is put off.
 
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::durable::jobs::limits::recorder;
 use crate::durable::jobs::limits::service::{self, LOOK_EVERY};
 use crate::durable::jobs::limits::wire::{Answer, Report, Request};
 use crate::durable::jobs::slots::Slots;
-use crate::durable::storage::{Storage, notes};
+use crate::durable::storage::{Storage, metadata};
 use crate::error::CallError;
 
-/// A nest with waiting jobs reports at least this often, in case a nudge was lost.
+/// A nest with waiting jobs reports at least this often, in case the allocator's request for a report was lost.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
@@ -29,14 +29,14 @@ struct Reporter {
     storage: Arc<Storage>,
     slots: Arc<Slots>,
     number: u64,
-    /// The granter that has answered last, and the hash of the members in that report.
+    /// The allocator that has answered last, and the hash of the members in that report.
     last: Option<(NestId, u64)>,
-    /// Whether that granter knows all shares, apart from those that the slots list as changed.
-    is_in_step: bool,
-    /// Whether the store had all starts when this nest began to report about these members.
+    /// Whether that allocator knows the `Share` of each key, apart from those that `slots` lists as changed.
+    is_in_sync: bool,
+    /// Whether this nest had written all its starts to the journal when it began to report about these members.
     has_journal: bool,
     reported_at: Instant,
-    /// The nests of an older version, which can't grant.
+    /// The nests of an older version, which can't be the allocator.
     unable: SortedSet<NestId>,
 }
 
@@ -47,14 +47,14 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
         slots: slots.clone(),
         number: 0,
         last: None,
-        is_in_step: false,
+        is_in_sync: false,
         has_journal: true,
         reported_at: Instant::now(),
         unable: SortedSet::new(),
     };
     let has_limits = slots.kind.limits.has_any();
     loop {
-        slots.is_talking.store(true, SeqCst);
+        slots.is_reporting.store(true, SeqCst);
         let keys: Vec<_> = slots
             .take_announcements()
             .into_iter()
@@ -72,13 +72,13 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
             sleep(PAUSE_AFTER_ERROR).await;
             continue;
         }
-        slots.is_talking.store(false, SeqCst);
+        slots.is_reporting.store(false, SeqCst);
         let pause =
             next_time.map(|time| span(time - now).clamp(Duration::from_millis(1), LOOK_EVERY));
         match pause.or((has_limits && slots.waiting() > 0).then_some(LOOK_EVERY)) {
             _ if slots.has_changes() => tokio::task::yield_now().await,
-            Some(pause) => _ = timeout(pause, slots.news.notified()).await,
-            None => slots.news.notified().await,
+            Some(pause) => _ = timeout(pause, slots.notify.notified()).await,
+            None => slots.notify.notified().await,
         }
     }
 }
@@ -89,22 +89,22 @@ impl Reporter {
         let slots = self.slots.clone();
         let view = self.plane.view();
         let members = service::members(&view).hash;
-        let granter = self.granter(&view);
-        let is_current = self.is_in_step && self.last == granter.map(|nest| (nest, members));
+        let allocator = self.allocator(&view);
+        let is_current = self.is_in_sync && self.last == allocator.map(|nest| (nest, members));
         let is_overdue = !is_current || self.reported_at.elapsed() >= REPORT_EVERY;
         let is_needed = slots.has_changes() || (is_overdue && slots.waiting() > 0);
         if !slots.must_report.swap(false, SeqCst) && !is_needed {
             return true;
         }
-        let Some(granter) = granter else { return false };
-        let has_switched = self.last.is_some_and(|(last, _)| last != granter);
-        let has_all = !std::mem::take(&mut self.is_in_step) || has_switched;
+        let Some(allocator) = allocator else { return false };
+        let has_switched = self.last.is_some_and(|(last, _)| last != allocator);
+        let has_all = !std::mem::take(&mut self.is_in_sync) || has_switched;
         self.number += 1;
         self.reported_at = Instant::now();
         let shares = slots.take_shares(has_all);
         // The shares were taken first, so they count each attempt that begins after this.
         if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
-            self.has_journal = notes::are_kept(&*self.storage.store)
+            self.has_journal = metadata::are_kept(&*self.storage.store)
                 && recorder::hand_over(journal, &self.plane, &self.storage).await;
         }
         let report = Report {
@@ -119,21 +119,22 @@ impl Reporter {
             has_journal: self.has_journal,
             shares: shares.into_iter().map(|(key, share)| (key.to_string(), share)).collect(),
         };
-        match service::ask(&self.plane, &self.storage, granter, Request::Report(report)).await {
+        match service::ask(&self.plane, &self.storage, allocator, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {
                 slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());
-                self.last = Some((granter, members));
-                self.is_in_step = true;
+                self.last = Some((allocator, members));
+                self.is_in_sync = true;
             }
-            Err(CallError::NotHeard) => _ = self.unable.insert(granter),
+            Err(CallError::NotHeard) => _ = self.unable.insert(allocator),
             _ => {}
         }
-        slots.must_report.fetch_or(!self.is_in_step, SeqCst);
-        self.is_in_step
+        slots.must_report.fetch_or(!self.is_in_sync, SeqCst);
+        self.is_in_sync
     }
 
-    /// All nests with the same view choose the same. A nest that leaves grants only if all do.
-    fn granter(&mut self, view: &View) -> Option<NestId> {
+    /// Chooses the allocator. All nests with the same member list choose the same one. A nest that isn't `Up` is
+    /// chosen only if no other is.
+    fn allocator(&mut self, view: &View) -> Option<NestId> {
         self.unable.retain(|nest| view.member(*nest).is_some());
         let seed = xxh3_64(self.slots.name.as_bytes());
         let able = service::hosts(view).filter(|member| !self.unable.contains(&member.id));

@@ -1,4 +1,4 @@
-//! Sends and answers the message `flock.jobs`, and runs the granter's task.
+//! Sends and answers the message `flock.jobs`, and runs the allocator's task.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -15,8 +15,8 @@ use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::JOBS;
 use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::format::time::span;
-use crate::durable::jobs::limits::granter::{Members, Standing};
-use crate::durable::jobs::limits::past::Epoch;
+use crate::durable::jobs::limits::allocator::{Members, ReportStatus};
+use crate::durable::jobs::limits::history::Epoch;
 use crate::durable::jobs::limits::recorder;
 use crate::durable::jobs::limits::wire::{Answer, Request};
 use crate::durable::jobs::pauses;
@@ -91,7 +91,7 @@ pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8
 fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> Answer {
     let named = |name: &str| storage.jobs.types().iter().find(|slots| slots.name == name);
     match request {
-        Request::Report(report) => storage.jobs.granter.on_report(
+        Request::Report(report) => storage.jobs.allocator.on_report(
             &report,
             &members(&plane.view()),
             storage.clocks.system_time(),
@@ -99,7 +99,7 @@ fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> A
         Request::Nudge { job_type } => match named(&job_type) {
             Some(slots) if slots.kind.limits.has_any() => {
                 slots.must_report.store(true, SeqCst);
-                slots.news.notify_one();
+                slots.notify.notify_one();
                 Answer::Reports
             }
             Some(_) => Answer::Ignores,
@@ -121,25 +121,25 @@ fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> A
     }
 }
 
-/// The granter's task. It sleeps while this nest grants nothing.
+/// The slot allocator's task. It sleeps while this nest is the allocator for no type.
 pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
-    let granter = &storage.jobs.granter;
+    let allocator = &storage.jobs.allocator;
     loop {
         let now = storage.clocks.system_time();
-        let duties = granter.take_duties(&members(&plane.view()), now);
-        for (job_type, nest) in duties.nudges {
-            plane.spawn(nudge(plane.clone(), storage.clone(), job_type, nest));
+        let actions = allocator.take_actions(&members(&plane.view()), now);
+        for (job_type, nest) in actions.report_requests {
+            plane.spawn(request_report(plane.clone(), storage.clone(), job_type, nest));
         }
-        for (job_type, epoch) in duties.readings {
+        for (job_type, epoch) in actions.readings {
             plane.spawn(read_journal(plane.clone(), storage.clone(), job_type, epoch));
         }
-        let pause = duties.next_time.map_or(LOOK_EVERY, |time| {
+        let pause = actions.next_time.map_or(LOOK_EVERY, |time| {
             span(time - now).clamp(Duration::from_millis(1), LOOK_EVERY)
         });
-        if duties.has_tables {
-            _ = timeout(pause, granter.news.notified()).await;
+        if actions.has_tables {
+            _ = timeout(pause, allocator.notify.notified()).await;
         } else {
-            granter.news.notified().await;
+            allocator.notify.notified().await;
         }
     }
 }
@@ -158,15 +158,20 @@ async fn read_journal(
         );
     });
     let now = storage.clocks.system_time();
-    storage.jobs.granter.end_reading(&job_type, epoch, starts.as_deref().ok(), now);
+    storage.jobs.allocator.end_reading(&job_type, epoch, starts.as_deref().ok(), now);
 }
 
-async fn nudge(plane: Arc<DataPlane>, storage: Arc<Storage>, job_type: String, nest: NestId) {
-    let standing =
+async fn request_report(
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    job_type: String,
+    nest: NestId,
+) {
+    let status =
         match ask(&plane, &storage, nest, Request::Nudge { job_type: job_type.clone() }).await {
-            Ok(Answer::Ignores) | Err(CallError::NotHeard) => Standing::Ignores,
-            Ok(Answer::Done) => Standing::Uninvolved,
+            Ok(Answer::Ignores) | Err(CallError::NotHeard) => ReportStatus::Ignores,
+            Ok(Answer::Done) => ReportStatus::Uninvolved,
             _ => return,
         };
-    storage.jobs.granter.excuse(&job_type, nest, standing);
+    storage.jobs.allocator.set_report_status(&job_type, nest, status);
 }

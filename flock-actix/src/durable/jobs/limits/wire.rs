@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::durable::jobs::limits::limit::Limits;
 
-/// How many shares a report has, besides those that hold slots. The rest follow in the next.
+/// How many [`Share`]s a report has at most, besides those that hold slots. The rest follow in the next report.
 pub(crate) const MAX_SHARES: usize = 4096;
 
 /// `job_type` is the name that operators see, as in `Charge`.
@@ -12,7 +12,7 @@ pub(crate) const MAX_SHARES: usize = 4096;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
     Report(Report),
-    /// The granter asks for a report, because it lacks one, or has slots for the nest.
+    /// The allocator asks for a report, because it lacks one, or has slots for the nest.
     Nudge {
         job_type: String,
     },
@@ -30,7 +30,7 @@ pub(crate) enum Request {
 pub(crate) enum Answer {
     /// The key of each slot that the nest may use.
     Granted(Vec<String>),
-    /// The granter has ignored the report, and needs one with all shares.
+    /// The allocator has ignored the report, and needs one with all shares.
     NeedsAll,
     /// A report follows.
     Reports,
@@ -53,7 +53,7 @@ pub(crate) struct Report {
     pub(crate) at_once: usize,
     /// Whether keys that aren't listed hold no slot. Otherwise they are unchanged.
     pub(crate) has_all: bool,
-    /// Whether the nest's last report went to another granter.
+    /// Whether the nest's last report went to another allocator.
     pub(crate) has_switched: bool,
     /// Whether the nest has written its starts to the store. Version 0.1.4 never has.
     #[serde(default)]

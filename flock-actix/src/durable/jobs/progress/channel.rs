@@ -18,9 +18,9 @@ const MAX_BYTES: usize = 1 << 20;
 pub(crate) struct Channel {
     state: Mutex<State>,
     room: Notify,
-    /// Tells the attempt's supervisor that the bird has lost what was reported.
+    /// Tells the `SupervisedAttempt` that the bird has restarted, and so has lost what was reported.
     pub(crate) lost: Notify,
-    /// Tells the supervisor that the attempt has sent something, or that its [`Pulse`] has changed.
+    /// Tells the watchdog that the attempt has sent something, or that its [`ChannelStatus`] has changed.
     pub(crate) activity: Notify,
 }
 
@@ -39,7 +39,7 @@ struct State {
 
 /// What an attempt does, as far as its channel shows.
 #[derive(Clone, Copy)]
-pub(crate) enum Pulse {
+pub(crate) enum ChannelStatus {
     HasSentNothing,
     HasSent,
     WaitsForBird,
@@ -78,7 +78,7 @@ impl Channel {
         }
     }
 
-    /// The time until the bird's answer doesn't count as the attempt's silence.
+    /// Awaits `answer`. The attempt's time-out doesn't run meanwhile, because the delay is the bird's.
     pub(crate) async fn wait_for_bird<T>(&self, answer: impl Future<Output = T>) -> T {
         lock(&self.state).waits += 1;
         let _wait = Wait(self);
@@ -118,11 +118,11 @@ impl Channel {
         lock(&self.state).has_reported
     }
 
-    pub(crate) fn pulse(&self) -> Pulse {
+    pub(crate) fn status(&self) -> ChannelStatus {
         match *lock(&self.state) {
-            State { waits: 1.., .. } => Pulse::WaitsForBird,
-            State { has_sent: true, .. } => Pulse::HasSent,
-            _ => Pulse::HasSentNothing,
+            State { waits: 1.., .. } => ChannelStatus::WaitsForBird,
+            State { has_sent: true, .. } => ChannelStatus::HasSent,
+            _ => ChannelStatus::HasSentNothing,
         }
     }
 

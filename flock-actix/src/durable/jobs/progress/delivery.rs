@@ -10,7 +10,7 @@ use crate::bird::any_actor::{AnyActor, Fired};
 use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
-use crate::durable::calls::methods::end_notice;
+use crate::durable::calls::methods::end_internal_call;
 use crate::durable::jobs::progress::Encoded;
 use crate::durable::jobs::progress::channel::{Channel, Item};
 use crate::durable::jobs::stored::{Stage, StoredJob};
@@ -30,7 +30,7 @@ pub(crate) struct Delivery<'a> {
     pub(crate) in_flight: &'a InFlight,
 }
 
-/// An attempt with items that wait.
+/// An attempt with reports or checkpoints that its bird has yet to take.
 pub(crate) struct Sender {
     pub(crate) key: String,
     pub(crate) ticket: u64,
@@ -119,7 +119,7 @@ impl Delivery<'_> {
             return;
         };
         // A panic here must not ground the bird, because Flock itself repeats the attempt.
-        let _excuse = in_flight.excuses.begin();
+        let _crash_exemption = in_flight.crash_exemptions.begin();
         handlers.count(plane, || handler.id);
         let progress =
             Encoded(job.name.as_str().to_owned(), job.key.clone(), job.number(), is_first, value);
@@ -130,7 +130,7 @@ impl Delivery<'_> {
             Ok(Fired::Handler(_)) => None,
             Err(error) => Some(error.to_string()),
         };
-        if let Some(why) = end_notice(turns, error, actor.is_stopping()) {
+        if let Some(why) = end_internal_call(turns, error, actor.is_stopping()) {
             let bird = turns.gate().name();
             tracing::warn!(%bird, job = %job.name, "a report of a job is lost: {}", Shown(&why));
         }

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::durable::jobs::attempt::AttemptError;
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
-use crate::durable::jobs::progress::channel::{Channel, Pulse};
+use crate::durable::jobs::progress::channel::{Channel, ChannelStatus};
 use crate::durable::storage::client::Client;
 use crate::durable::storage::gate::Gate;
 
@@ -21,21 +21,22 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The instance of a bird that runs now, if any. An attempt outlives the one that has begun it.
 #[derive(Clone, Default)]
-pub(crate) struct CurrentInstance(Rc<RefCell<Weak<Presence>>>);
+pub(crate) struct CurrentInstance(Rc<RefCell<Weak<InstanceGuard>>>);
 
 /// An instance counts as running until this is dropped.
-pub(crate) struct Presence(Arc<Gate>);
+pub(crate) struct InstanceGuard(Arc<Gate>);
 
 impl CurrentInstance {
-    pub(crate) fn enter(&self, gate: &Arc<Gate>) -> Rc<Presence> {
-        let presence = Rc::new(Presence(gate.clone()));
-        self.0.replace(Rc::downgrade(&presence));
-        presence
+    pub(crate) fn enter(&self, gate: &Arc<Gate>) -> Rc<InstanceGuard> {
+        let guard = Rc::new(InstanceGuard(gate.clone()));
+        self.0.replace(Rc::downgrade(&guard));
+        guard
     }
 
-    /// A bird that is only busy isn't stuck.
+    /// Whether the bird has no instance, or its commit is held up while those of other birds go on. A bird that is
+    /// only busy isn't stuck.
     fn is_stuck(&self) -> bool {
-        self.0.borrow().upgrade().is_none_or(|presence| presence.0.is_held_up())
+        self.0.borrow().upgrade().is_none_or(|guard| guard.0.is_held_up())
     }
 }
 
@@ -59,17 +60,17 @@ impl Watchdog<'_> {
     }
 
     async fn after_silence(&self, time_out: &impl AsyncFn()) -> Outcome {
-        let what = match self.channel.pulse() {
-            Pulse::WaitsForBird => return self.after_wait().await,
-            Pulse::HasSentNothing => "took longer than",
-            Pulse::HasSent => "reported nothing for",
+        let what = match self.channel.status() {
+            ChannelStatus::WaitsForBird => return self.after_wait().await,
+            ChannelStatus::HasSentNothing => "took longer than",
+            ChannelStatus::HasSent => "reported nothing for",
         };
         time_out().await;
         Outcome::Failed(AttemptError::passing(format!("it {what} {:?}", self.policy.timeout)))
     }
 
     async fn after_wait(&self) -> Outcome {
-        // The end of its only attempt would be the end of the job.
+        // A job with one attempt waits for as long as its time-out allows, because ending the attempt ends the job.
         let limit = match self.policy.attempts {
             1 => self.policy.timeout.max(WAITS_FOR_BIRD),
             _ => WAITS_FOR_BIRD,
@@ -78,11 +79,11 @@ impl Watchdog<'_> {
         while waited < limit {
             sleep(LOOK_EVERY).await;
             // While the store fails or is slow for all birds, no other job could use the slot.
-            let is_in_vain = self.bird.is_stuck() && self.store.problem().is_none();
-            waited = if is_in_vain { waited + LOOK_EVERY } else { Duration::ZERO };
+            let wastes_slot = self.bird.is_stuck() && self.store.problem().is_none();
+            waited = if wastes_slot { waited + LOOK_EVERY } else { Duration::ZERO };
         }
         self.channel.discard();
-        Outcome::HeldUp(AttemptError::passing(format!(
+        Outcome::Blocked(AttemptError::passing(format!(
             "its bird has taken no report or checkpoint for {limit:?}; look for a lock on the \
              bird's row, or a hatch that fails"
         )))

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use flock_proto::Event;
 
 use crate::bird::any_actor::{AnyActor, Fired};
-use crate::bird::handlers::{Accepted, Handlers};
+use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::codec::{self, Format};
-use crate::durable::calls::methods::end_notice;
-use crate::durable::deaths::marked::Marked;
+use crate::durable::calls::methods::end_internal_call;
+use crate::durable::deaths::marked::MarkedWork;
 use crate::durable::jobs::done::EncodedDone;
 use crate::durable::jobs::runner::{JobRunner, handler, no_method};
-use crate::durable::jobs::steps::{self, Moment};
+use crate::durable::jobs::steps::{self, StepContext};
 use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::retry::unreadable;
 use crate::durable::turns::machine::End;
@@ -21,7 +21,7 @@ use crate::spans;
 impl JobRunner {
     /// Passes a result to the bird's method, in a turn that also removes the job. If that turn is
     /// undone, stores the result instead.
-    pub(super) fn offer(
+    pub(super) fn deliver_result(
         &mut self,
         actor: &mut dyn AnyActor,
         in_flight: &InFlight,
@@ -35,9 +35,9 @@ impl JobRunner {
         let is_reported = matches!(job.stage, Stage::Ended { .. });
         let stage = marked.as_ref().map_or(&job.stage, |marked| &marked.original.stage).clone();
         let job = StoredJob { stage, ..job };
-        let error = if self.attempts.begin_offer(&job.key) {
+        let error = if self.attempts.begin_result_delivery(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
-            let _excuse = in_flight.excuses.begin();
+            let _crash_exemption = in_flight.crash_exemptions.begin();
             self.turns.change(|parts, _| parts.jobs.end(&job.key));
             let place = (&self.entry.home.name, &self.entry.name);
             let span =
@@ -50,7 +50,7 @@ impl JobRunner {
         } else {
             Some("the bird has crashed in it".into())
         };
-        self.attempts.end_offer();
+        self.attempts.end_result_delivery();
         if !is_reported {
             self.report_result(&job, &result);
         }
@@ -63,29 +63,29 @@ impl JobRunner {
         }
     }
 
-    /// Stores the result with a mark, if its method may have killed a nest. Returns whether it has.
+    /// Stores the result with a crash marker, if the method for it may have killed a nest. Returns whether it has.
     fn mark(&mut self, job: &StoredJob, result: &JobResult) -> bool {
         let storage = self.turns.gate().storage();
-        let moment = Moment { now: storage.clocks.system_time(), policy: None, storage };
-        let Some(mark) = moment.marked(job, result) else { return false };
-        if job.is_marked() {
+        let context = StepContext { now: storage.clocks.system_time(), policy: None, storage };
+        let Some(mark) = context.marked(job, result) else { return false };
+        if job.has_crash_marker() {
             self.report_error(job);
         } else if !matches!(job.stage, Stage::Ended { .. }) {
             self.report_result(job, result);
         }
         self.marked.push(self.turns.change(|parts, turn| {
             parts.jobs.replace(mark);
-            Marked::new(job.clone(), turn)
+            MarkedWork::new(job.clone(), turn)
         }));
         self.turns.end(End::Keep);
         self.attempts.on_recorded(&job.key, self.turns.version());
         true
     }
 
-    /// Takes the marks off the results that this instance hasn't offered yet, in the open turn.
-    pub(crate) fn withdraw_marks(&mut self) {
+    /// Removes the crash markers from the results that this instance hasn't delivered yet, in the open turn.
+    pub(crate) fn withdraw_crash_markers(&mut self) {
         let now = self.storage().clocks.earliest_time();
-        for Marked { original, .. } in std::mem::take(&mut self.marked) {
+        for MarkedWork { original, .. } in std::mem::take(&mut self.marked) {
             self.turns.change(|parts, _| {
                 let marked = parts.jobs.all().list.iter().find(|job| job.key == original.key);
                 if let Some(job) = marked.and_then(|job| steps::unmarked(job, original, now)) {
@@ -113,7 +113,7 @@ impl JobRunner {
             Ok(Fired::Handler(_)) => Some(no_method(job)),
             Err(why) => Some(why),
         };
-        end_notice(&self.turns, error, actor.is_stopping())
+        end_internal_call(&self.turns, error, actor.is_stopping())
     }
 
     fn report_result(&self, job: &StoredJob, result: &JobResult) {
@@ -136,7 +136,7 @@ pub(crate) fn message_of(
     handlers: &Handlers,
     job: &StoredJob,
     result: JobResult,
-) -> Result<(&'static Accepted, bytes::Bytes), String> {
+) -> Result<(&'static AcceptedMessage, bytes::Bytes), String> {
     let handler = handler(handlers, job).ok_or_else(|| no_method(job))?;
     let done = EncodedDone {
         name: job.name.as_str().into(),
@@ -152,7 +152,7 @@ pub(crate) fn message_of(
 pub(crate) fn stored_message_of(
     handlers: &Handlers,
     job: &StoredJob,
-) -> Result<(&'static Accepted, bytes::Bytes), String> {
+) -> Result<(&'static AcceptedMessage, bytes::Bytes), String> {
     let none = JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
     let result = match &job.stage {
         Stage::Ended { result, .. } => result.clone(),

@@ -59,7 +59,7 @@ impl Cron {
             .map(|timestamp| jiff::ZonedDateTime::new(timestamp, zone));
         let next = start.ok().and_then(|start| pattern.find_next_occurrence(&start, false).ok());
         let next = next.ok_or_else(|| self.wrong("no day matches"))?;
-        // Here and not in `new`, which a schedule from the store doesn't pass.
+        // The warning is logged here and not in `new`, because a schedule that is loaded from the store skips `new`.
         if let Some(warning) = surprises::find(&self.expression, &pattern.pattern) {
             surprises::log_once(&self.expression, &warning);
         }
@@ -70,7 +70,7 @@ impl Cron {
         if self.expression.len() > MAX_TEXT {
             return Err(self.wrong(format!("it has more than {MAX_TEXT} bytes")));
         }
-        // To croner, only `*` itself leaves the day or the weekday open.
+        // Croner takes only a plain `*` as "any day" or "any weekday", so `*/1` is replaced by that.
         let fields =
             self.expression.split(' ').map(|field| if field == "*/1" { "*" } else { field });
         let mut fields: Vec<_> = fields.collect();
@@ -89,7 +89,8 @@ impl Cron {
         if at_fixed_times.pattern.hours.values().len() < 24 {
             return Ok(at_fixed_times);
         }
-        // A schedule for every hour goes on when the clocks change, if croner sees a wildcard.
+        // A schedule for every hour must fire hourly while summer time begins or ends. Croner does that only if the
+        // hour is a wildcard.
         hour.into_iter().for_each(|at| fields[at] = "*");
         parse(&fields, FixedTimeRule::NoWildcard)
     }

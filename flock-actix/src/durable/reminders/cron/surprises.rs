@@ -80,7 +80,7 @@ fn quartz_weekday(day: &str, weekday: &str) -> Option<String> {
     Some(format!("Unlike in Quartz, the weekday {meanings}. Write the names of the days"))
 }
 
-/// Each of a million birds may set the same schedule.
+/// Logs once for each expression, because a million birds may set the same schedule.
 pub(super) fn log_once(expression: &str, warning: &str) {
     static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     // A program may make its schedules before it installs its subscriber.

@@ -22,7 +22,7 @@ pub(crate) struct StoredRows<'a> {
 }
 
 pub(super) struct StoredFields {
-    /// Builds with further columns may have written some of the rows.
+    /// The fields that every row has. Some rows may have more, if builds with further columns have written them.
     pub(super) in_all_rows: BTreeSet<String>,
     /// The fields that a row lacks, and whose default isn't `None`.
     pub(super) defaulted: BTreeSet<String>,
@@ -31,7 +31,7 @@ pub(super) struct StoredFields {
 }
 
 impl StoredRows<'_> {
-    /// Returns false if the version lacks birds.
+    /// Visits each row. Returns false if the version is incomplete.
     pub(super) async fn each(self, mut visit: impl FnMut(FoundRow)) -> Result<bool, StoreError> {
         let all = beginning_with(vec![FIRST_BYTE]);
         let positions = all.start.into()..all.end.into();
@@ -45,7 +45,7 @@ impl StoredRows<'_> {
         }
     }
 
-    /// `None` if the version lacks birds, or has no rows.
+    /// `None` if the version is incomplete, or has no rows.
     pub(super) async fn fields(self, view: &OwnView) -> Result<Option<StoredFields>, StoreError> {
         let mut found = None;
         let visit = |row: FoundRow| {
@@ -74,7 +74,7 @@ impl StoredRows<'_> {
     }
 }
 
-/// A stored row as a query of this view returns it.
+/// Decodes a stored row as a query of this view would, and encodes the result again.
 pub(in crate::durable::views) fn reread(view: &OwnView, stored: &[u8]) -> Result<Bytes, String> {
     caught(|| (view.decoders.row)(stored)).map_err(|panic| format!("reading a row {panic}"))?
 }

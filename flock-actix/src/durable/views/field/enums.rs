@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::durable::views::cell::Cell;
-use crate::durable::views::field::probe::{Probe, Request, offer};
+use crate::durable::views::field::probe::{Probe, Request, run_probe};
 use crate::durable::views::key::ViewKey;
 
 /// The two names of one variant.
@@ -24,6 +24,6 @@ pub(super) fn renamed_variant<T: ViewKey + Serialize + DeserializeOwned>() -> Op
         let in_column = in_column.into_owned();
         (in_column != for_serde).then_some(RenamedVariant { in_column, for_serde })
     };
-    let (Request::Enum(names), _) = offer("", compare) else { return None };
-    names.iter().find_map(|name| offer(name, compare).1)
+    let (Request::Enum(names), _) = run_probe("", compare) else { return None };
+    names.iter().find_map(|name| run_probe(name, compare).1)
 }

@@ -7,7 +7,7 @@ use serde::de::{Deserializer, Error as _, IntoDeserializer as _, Visitor};
 
 use crate::runtime::panics::caught;
 
-/// A wrapper may contain itself.
+/// Limits the depth of `Option`s and newtypes, because a recursive type would never end.
 const MAX_WRAPPERS: u8 = 8;
 
 /// What a type has asked for, inside its `Option`s and newtypes.
@@ -23,7 +23,7 @@ pub(super) enum Request {
     Other,
 }
 
-/// A deserializer that notes the request, and has only a text to answer with.
+/// A deserializer that records which kind of value a type asks for. It can supply only one fixed text.
 #[derive(Debug)]
 pub struct Probe<'a> {
     text: &'a str,
@@ -32,7 +32,7 @@ pub struct Probe<'a> {
 }
 
 /// Returns what `read` asks for, and what it makes of `text`.
-pub(super) fn offer<T>(
+pub(super) fn run_probe<T>(
     text: &str,
     read: impl FnOnce(Probe<'_>) -> Option<T>,
 ) -> (Request, Option<T>) {

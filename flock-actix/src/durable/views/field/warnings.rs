@@ -1,9 +1,10 @@
 //! Warns of a column that isn't the one its author expects.
 //!
-//! Such a field can't be refused or converted: programs have it, and their SQL reads it as it is.
+//! Flock can neither refuse nor convert such a field, because existing programs have it, and their SQL relies on the
+//! column as it is.
 
 use crate::durable::views::field::enums::RenamedVariant;
-use crate::durable::views::field::probe::{Probe, Request, offer};
+use crate::durable::views::field::probe::{Probe, Request, run_probe};
 use crate::durable::views::field::times;
 use crate::store::views::ColumnType;
 
@@ -71,8 +72,8 @@ impl FieldType {
     }
 
     fn scalar(&self) -> Option<Scalar> {
-        let accepts = |text: &str| offer(text, self.read).1.is_some();
-        match offer("", self.read).0 {
+        let accepts = |text: &str| run_probe(text, self.read).1.is_some();
+        match run_probe("", self.read).0 {
             Request::Type(name) => Some(Scalar::Like(name)),
             Request::Text | Request::Any if accepts("-1.5") && !accepts("word") => {
                 Some(Scalar::Decimal)

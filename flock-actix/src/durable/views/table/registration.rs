@@ -7,7 +7,7 @@ use crate::durable::views::definition::{Definition, View};
 /// A table or a list, with its species.
 #[derive(Debug)]
 pub struct Registration {
-    /// Not the wire name, which two builds of a species share in a test.
+    /// A `TypeId` rather than the wire name, because in a test two builds of a species share their wire name.
     species: TypeId,
     name: &'static str,
     definition: fn() -> Definition,

@@ -14,16 +14,16 @@ use bytes::{Bytes, BytesMut};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::runtime::sockets::turmoil::segment::{Key, MAX_PAYLOAD, Segment, Word};
+use crate::runtime::sockets::turmoil::segment::{Key, MAX_PAYLOAD, Segment, SegmentKind};
 
 /// The retransmission timeout for a connection request, the same as on Linux.
-const OPEN_AGAIN: Duration = Duration::from_secs(1);
+const CONNECT_RTO: Duration = Duration::from_secs(1);
 
 /// The initial retransmission timeout for data. It doubles with each attempt.
-const SEND_AGAIN: Duration = Duration::from_millis(200);
+const INITIAL_RTO: Duration = Duration::from_millis(200);
 
 /// Upper limit for the time between two attempts to send data.
-const MAX_AGAIN: Duration = Duration::from_secs(10);
+const MAX_RTO: Duration = Duration::from_secs(10);
 
 /// The connection fails after this many consecutive attempts. Together they take over a minute.
 const MAX_TRIES: u32 = 12;
@@ -55,7 +55,7 @@ pub(super) struct Conn {
     /// Whether the writing half still exists.
     has_writer: bool,
     /// How many segments were retransmitted since the host last added this counter to its total.
-    pub(super) again: u64,
+    pub(super) retransmissions: u64,
 }
 
 #[derive(Debug)]
@@ -67,18 +67,18 @@ struct Sent {
     open: VecDeque<(u64, Bytes, bool)>,
     /// The number of bytes in `open`.
     waiting: usize,
-    again_at: Option<Instant>,
-    again_after: Duration,
+    retransmit_at: Option<Instant>,
+    rto: Duration,
     tries: u32,
     /// When the connection started waiting for an acknowledgement. `None` if all data is
     /// acknowledged.
     unacked_since: Option<Instant>,
     /// The connection fails if nothing is acknowledged for this long.
-    patience: Duration,
+    ack_timeout: Duration,
     /// The value of `next` at the last retransmission timeout. Any segment before this position may
     /// have been lost. So until the acks reach this position, each new ack triggers a
     /// retransmission of the first unacknowledged segment.
-    doubtful: u64,
+    recovery_point: u64,
 }
 
 #[derive(Debug, Default)]
@@ -103,16 +103,16 @@ impl Conn {
         out: &mut Vec<Segment>,
     ) -> Self {
         let mut conn = Self::new(me, peer, ConnPhase::Dialling { port });
-        conn.sent.again_after = OPEN_AGAIN;
-        conn.sent.again_at = Some(now + OPEN_AGAIN);
-        out.push(conn.segment(Word::Open { port }));
+        conn.sent.rto = CONNECT_RTO;
+        conn.sent.retransmit_at = Some(now + CONNECT_RTO);
+        out.push(conn.segment(SegmentKind::Open { port }));
         conn
     }
 
     /// Creates the accepting end, and confirms the connection.
     pub(super) fn answer(me: Key, peer: SocketAddr, out: &mut Vec<Segment>) -> Self {
         let conn = Self::new(me, peer, ConnPhase::Open);
-        out.push(conn.segment(Word::Opened));
+        out.push(conn.segment(SegmentKind::Opened));
         conn
     }
 
@@ -121,12 +121,12 @@ impl Conn {
             next: 0,
             open: VecDeque::new(),
             waiting: 0,
-            again_at: None,
-            again_after: SEND_AGAIN,
+            retransmit_at: None,
+            rto: INITIAL_RTO,
             tries: 0,
             unacked_since: None,
-            patience: Duration::MAX,
-            doubtful: 0,
+            ack_timeout: Duration::MAX,
+            recovery_point: 0,
         };
         Self {
             me,
@@ -137,12 +137,12 @@ impl Conn {
             received: Received::default(),
             has_reader: true,
             has_writer: true,
-            again: 0,
+            retransmissions: 0,
         }
     }
 
-    const fn segment(&self, word: Word) -> Segment {
-        Segment { to: self.me.other_end(), acked: self.received.next, word }
+    const fn segment(&self, kind: SegmentKind) -> Segment {
+        Segment { to: self.me.other_end(), acked: self.received.next, kind }
     }
 
     /// Whether the connection can be removed. That is the case once both halves have been dropped,
@@ -196,9 +196,9 @@ impl Conn {
         let at = self.sent.next;
         self.sent.next += bytes.len() as u64 + u64::from(last);
         self.sent.waiting += bytes.len();
-        self.sent.again_at.get_or_insert(now + self.sent.again_after);
+        self.sent.retransmit_at.get_or_insert(now + self.sent.rto);
         self.sent.unacked_since.get_or_insert(now);
-        out.push(self.segment(Word::Data { at, bytes: bytes.clone(), last }));
+        out.push(self.segment(SegmentKind::Data { at, bytes: bytes.clone(), last }));
         self.sent.open.push_back((at, bytes, last));
     }
 
@@ -222,74 +222,74 @@ impl Conn {
     /// Closes both directions at once, and informs the other end.
     pub(super) fn reset(&mut self, out: &mut Vec<Segment>) {
         if self.phase != ConnPhase::Reset {
-            out.push(self.segment(Word::Reset));
+            out.push(self.segment(SegmentKind::Reset));
             self.ended();
         }
     }
 
     fn ended(&mut self) {
         self.phase = ConnPhase::Reset;
-        (self.sent.again_at, self.sent.unacked_since) = (None, None);
+        (self.sent.retransmit_at, self.sent.unacked_since) = (None, None);
         self.changed.notify_waiters();
     }
 
     /// Makes the connection fail if sent data stays unacknowledged for this long, like Linux's
     /// `TCP_USER_TIMEOUT`.
-    pub(super) const fn expect_acks_within(&mut self, patience: Duration) {
-        self.sent.patience = patience;
+    pub(super) const fn expect_acks_within(&mut self, ack_timeout: Duration) {
+        self.sent.ack_timeout = ack_timeout;
     }
 
     /// Retransmits data that hasn't been acknowledged in time. After too many attempts or too long
     /// a wait, the connection fails.
     pub(super) fn on_time(&mut self, now: Instant, out: &mut Vec<Segment>) {
         let unacked_since = self.sent.unacked_since;
-        if unacked_since.is_some_and(|since| now.duration_since(since) >= self.sent.patience) {
+        if unacked_since.is_some_and(|since| now.duration_since(since) >= self.sent.ack_timeout) {
             return self.ended();
         }
-        if self.sent.again_at.is_none_or(|at| now < at) {
+        if self.sent.retransmit_at.is_none_or(|at| now < at) {
             return;
         }
         self.sent.tries += 1;
         if self.sent.tries > MAX_TRIES {
             return self.ended();
         }
-        self.sent.again_after = (self.sent.again_after * 2).min(MAX_AGAIN);
-        self.sent.again_at = Some(now + self.sent.again_after);
+        self.sent.rto = (self.sent.rto * 2).min(MAX_RTO);
+        self.sent.retransmit_at = Some(now + self.sent.rto);
         if let ConnPhase::Dialling { port } = self.phase {
-            self.again += 1;
-            return out.push(self.segment(Word::Open { port }));
+            self.retransmissions += 1;
+            return out.push(self.segment(SegmentKind::Open { port }));
         }
-        self.sent.doubtful = self.sent.next;
-        self.send_first_again(out)
+        self.sent.recovery_point = self.sent.next;
+        self.retransmit_first(out)
     }
 
     /// Retransmits only the first unacknowledged segment, because the later ones may have arrived.
-    fn send_first_again(&mut self, out: &mut Vec<Segment>) {
+    fn retransmit_first(&mut self, out: &mut Vec<Segment>) {
         let Some((at, bytes, last)) = self.sent.open.front() else { return };
-        out.push(self.segment(Word::Data { at: *at, bytes: bytes.clone(), last: *last }));
-        self.again += 1;
+        out.push(self.segment(SegmentKind::Data { at: *at, bytes: bytes.clone(), last: *last }));
+        self.retransmissions += 1;
     }
 
     pub(super) fn on_segment(&mut self, segment: Segment, now: Instant, out: &mut Vec<Segment>) {
         if self.phase == ConnPhase::Reset {
             return;
         }
-        if segment.word == Word::Reset {
+        if segment.kind == SegmentKind::Reset {
             return self.ended();
         }
         if let ConnPhase::Dialling { .. } = self.phase {
             // Any segment from the other end shows that the connection request was received.
             self.phase = ConnPhase::Open;
-            self.sent.again_after = SEND_AGAIN;
-            self.sent.again_at = None;
+            self.sent.rto = INITIAL_RTO;
+            self.sent.retransmit_at = None;
             self.sent.tries = 0;
         }
         self.on_acked(segment.acked, now, out);
-        match segment.word {
+        match segment.kind {
             // The peer repeats its request, because the confirmation was lost.
-            Word::Open { .. } => out.push(self.segment(Word::Opened)),
-            Word::Data { at, bytes, last } => self.on_data(at, bytes, last, out),
-            Word::Opened | Word::Ack | Word::Reset => {}
+            SegmentKind::Open { .. } => out.push(self.segment(SegmentKind::Opened)),
+            SegmentKind::Data { at, bytes, last } => self.on_data(at, bytes, last, out),
+            SegmentKind::Opened | SegmentKind::Ack | SegmentKind::Reset => {}
         }
         self.changed.notify_waiters();
     }
@@ -303,13 +303,13 @@ impl Conn {
             self.sent.open.pop_front();
         }
         if self.sent.open.len() < before {
-            self.sent.again_after = SEND_AGAIN;
+            self.sent.rto = INITIAL_RTO;
             self.sent.tries = 0;
             let open = !self.sent.open.is_empty();
-            self.sent.again_at = open.then(|| now + SEND_AGAIN);
+            self.sent.retransmit_at = open.then(|| now + INITIAL_RTO);
             self.sent.unacked_since = open.then_some(now);
-            if acked < self.sent.doubtful {
-                self.send_first_again(out);
+            if acked < self.sent.recovery_point {
+                self.retransmit_first(out);
             }
         }
     }
@@ -330,6 +330,6 @@ impl Conn {
                 self.received.ready.push_back(bytes);
             }
         }
-        out.push(self.segment(Word::Ack));
+        out.push(self.segment(SegmentKind::Ack));
     }
 }

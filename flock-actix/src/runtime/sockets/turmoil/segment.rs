@@ -31,11 +31,11 @@ pub(super) struct Segment {
     pub(super) to: Key,
     /// A cumulative ack: all bytes before this stream position have been received.
     pub(super) acked: u64,
-    pub(super) word: Word,
+    pub(super) kind: SegmentKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum SegmentKind {
     /// Requests a connection to the listener on this port.
     Open { port: u16 },
     /// Confirms the connection.
@@ -51,13 +51,13 @@ pub(super) enum Word {
 
 impl Segment {
     pub(super) fn encode(&self) -> BytesMut {
-        let (kind, port, at, payload) = match &self.word {
-            Word::Open { port } => (0, *port, 0, &[][..]),
-            Word::Opened => (1, 0, 0, &[][..]),
-            Word::Data { at, bytes, last: false } => (2, 0, *at, &bytes[..]),
-            Word::Data { at, bytes, last: true } => (3, 0, *at, &bytes[..]),
-            Word::Ack => (4, 0, 0, &[][..]),
-            Word::Reset => (5, 0, 0, &[][..]),
+        let (kind, port, at, payload) = match &self.kind {
+            SegmentKind::Open { port } => (0, *port, 0, &[][..]),
+            SegmentKind::Opened => (1, 0, 0, &[][..]),
+            SegmentKind::Data { at, bytes, last: false } => (2, 0, *at, &bytes[..]),
+            SegmentKind::Data { at, bytes, last: true } => (3, 0, *at, &bytes[..]),
+            SegmentKind::Ack => (4, 0, 0, &[][..]),
+            SegmentKind::Reset => (5, 0, 0, &[][..]),
         };
         let mut out = BytesMut::with_capacity(HEAD + payload.len());
         out.put_u8(kind);
@@ -79,16 +79,16 @@ impl Segment {
         let (port, id) = (datagram.get_u16(), datagram.get_u64());
         let (acked, at) = (datagram.get_u64(), datagram.get_u64());
         let bytes = || Bytes::copy_from_slice(datagram);
-        let word = match kind {
-            0 => Word::Open { port },
-            1 => Word::Opened,
-            2 => Word::Data { at, bytes: bytes(), last: false },
-            3 => Word::Data { at, bytes: bytes(), last: true },
-            4 => Word::Ack,
-            5 => Word::Reset,
+        let kind = match kind {
+            0 => SegmentKind::Open { port },
+            1 => SegmentKind::Opened,
+            2 => SegmentKind::Data { at, bytes: bytes(), last: false },
+            3 => SegmentKind::Data { at, bytes: bytes(), last: true },
+            4 => SegmentKind::Ack,
+            5 => SegmentKind::Reset,
             _ => return None,
         };
-        Some(Self { to: Key { id, dialled }, acked, word })
+        Some(Self { to: Key { id, dialled }, acked, kind })
     }
 }
 
@@ -99,17 +99,17 @@ mod tests {
     #[test]
     fn a_segment_can_be_decoded_again() {
         let bytes = Bytes::from_static(b"chirp");
-        let words = [
-            Word::Open { port: 7400 },
-            Word::Opened,
-            Word::Data { at: 7, bytes: bytes.clone(), last: false },
-            Word::Data { at: 7, bytes, last: true },
-            Word::Ack,
-            Word::Reset,
+        let kinds = [
+            SegmentKind::Open { port: 7400 },
+            SegmentKind::Opened,
+            SegmentKind::Data { at: 7, bytes: bytes.clone(), last: false },
+            SegmentKind::Data { at: 7, bytes, last: true },
+            SegmentKind::Ack,
+            SegmentKind::Reset,
         ];
-        for (id, word) in (5..).zip(words) {
+        for (id, kind) in (5..).zip(kinds) {
             let to = Key { id, dialled: id % 2 == 0 };
-            let segment = Segment { to, acked: 3, word };
+            let segment = Segment { to, acked: 3, kind };
             assert_eq!(Segment::decode(&segment.encode()), Some(segment));
         }
     }

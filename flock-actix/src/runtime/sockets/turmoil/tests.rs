@@ -27,9 +27,9 @@ fn server<F: Future<Output = Result> + 'static>(
 ) {
     sim.host("server", move || async move {
         let host = Host::boot(1).await?;
-        let door = Listener::open(&host, &[SocketAddr::from(([0, 0, 0, 0], 80))])?;
+        let listener = Listener::open(&host, &[SocketAddr::from(([0, 0, 0, 0], 80))])?;
         loop {
-            let (Stream(reading, writing), _) = door.accept().await?;
+            let (Stream(reading, writing), _) = listener.accept().await?;
             tokio::task::spawn_local(each(reading, writing));
         }
     });
@@ -202,10 +202,10 @@ fn a_process_that_is_killed_closes_its_connections_and_its_port_refuses() {
     let mut sim = sim(1);
     sim.host("server", || async {
         let host = Host::boot(1).await?;
-        let door = Listener::open(&host, &[SocketAddr::from(([0, 0, 0, 0], 80))])?;
-        let accepted = door.accept().await?;
+        let listener = Listener::open(&host, &[SocketAddr::from(([0, 0, 0, 0], 80))])?;
+        let accepted = listener.accept().await?;
         sleep(300 * MS).await;
-        drop((accepted, door));
+        drop((accepted, listener));
         std::future::pending().await
     });
     sim.client("client", async {
@@ -263,17 +263,17 @@ fn a_forgotten_connection_fails_within_the_requested_time() {
     server(&mut sim, echo);
     sim.client("client", async {
         let host = Host::boot(2).await?;
-        for patience in [None, Some(5_000 * MS)] {
+        for ack_timeout in [None, Some(5_000 * MS)] {
             let (reading, writing) = dial(&host, 80).await?;
-            if let Some(patience) = patience {
-                writing.expect_acks_within(patience);
+            if let Some(ack_timeout) = ack_timeout {
+                writing.expect_acks_within(ack_timeout);
             }
             write_all(&writing, b"heard").await?;
             sleep(1_000 * MS).await;
             assert!(host.forget_connection());
             write_all(&writing, b"lost").await?;
             let end = timeout(30_000 * MS, read_all(&reading)).await;
-            assert_eq!(end.is_ok_and(|all| all.is_err()), patience.is_some());
+            assert_eq!(end.is_ok_and(|all| all.is_err()), ack_timeout.is_some());
         }
         Ok(())
     });

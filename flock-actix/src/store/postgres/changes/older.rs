@@ -11,7 +11,7 @@
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::store::postgres::changes::{Birds, Columns, Ranges, Schema};
+use crate::store::postgres::changes::{Birds, Columns, Ranges, SchemaFeatures};
 use crate::store::postgres::expression::{Argument, Expression};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
@@ -27,7 +27,7 @@ const DELETION: i64 = -1;
 /// Takes the place of [`send`](super::send).
 pub(in crate::store::postgres) async fn send(
     db: &Session,
-    schema: Schema,
+    schema: SchemaFeatures,
     writes: &[&Write],
     rows: &Values<'_>,
 ) -> Result<Vec<Row>, Failure> {
@@ -54,12 +54,12 @@ struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    fn of(writes: &[&'a Write], schema: Schema) -> Self {
+    fn of(writes: &[&'a Write], schema: SchemaFeatures) -> Self {
         let mut batch = Self { columns: Columns::of(writes, schema), ..Self::default() };
-        for (place, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
+        for (position, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
             let name = row.name.as_str();
-            let is_kept = row.status == Status::Deleted && !row.is_spent_marker();
-            batch.kept.extend(is_kept.then_some((place, name)));
+            let is_kept = row.status == Status::Deleted && !row.is_expirable_marker();
+            batch.kept.extend(is_kept.then_some((position, name)));
             batch.entry_names.extend(changes.entries.keys().map(|_| name));
             batch.receipt_names.extend(changes.receipts.keys().map(|_| name));
         }
@@ -75,8 +75,8 @@ impl<'a> Batch<'a> {
         columns.cleared_ranges = Ranges::default();
         columns.trashed_ranges = Ranges::default();
         columns.deleted = Birds::default();
-        for (place, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
-            let bird = (place, row.name.as_str());
+        for (position, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
+            let bird = (position, row.name.as_str());
             columns.cleared_ranges.add_all(bird, &changes.cleared_ranges);
             // Without logs, only a deletion trashes anything.
             let clears = changes.clears_entries || !changes.trashed_ranges.is_empty();
@@ -90,7 +90,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Adds the expression for the accepted positions.
-    fn add_commit<'v>(&'v self, schema: Schema, accepted: &mut Expression<'v>) {
+    fn add_commit<'v>(&'v self, schema: SchemaFeatures, accepted: &mut Expression<'v>) {
         let columns = &self.columns;
         let prefix = if schema.functions >= Functions::ForBatches { "flock_try" } else { "flock" };
         let flock = if schema.has_views { FLOCK_THAT_KEEPS_VIEWS } else { "$1" };
@@ -130,11 +130,11 @@ impl<'a> Batch<'a> {
             (&self.kept.1, Type::TEXT_ARRAY),
             (&self.cleared.0, Type::INT8_ARRAY),
             (&self.cleared.1, Type::TEXT_ARRAY),
-            (&columns.entry_places, Type::INT8_ARRAY),
+            (&columns.entry_positions, Type::INT8_ARRAY),
             (&self.entry_names, Type::TEXT_ARRAY),
             (&columns.entry_keys, Type::BYTEA_ARRAY),
             (&columns.entry_values, Type::BYTEA_ARRAY),
-            (&columns.receipt_places, Type::INT8_ARRAY),
+            (&columns.receipt_positions, Type::INT8_ARRAY),
             (&self.receipt_names, Type::TEXT_ARRAY),
             (&columns.receipt_keys, Type::BYTEA_ARRAY),
             (&columns.receipt_values, Type::BYTEA_ARRAY),

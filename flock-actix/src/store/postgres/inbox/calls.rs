@@ -6,12 +6,12 @@
 use crate::store::StoreError;
 use crate::store::inbox::sql::Names;
 use crate::store::postgres::quoting::literal;
-use crate::store::postgres::schema::Step;
+use crate::store::postgres::schema::DdlStep;
 
 /// These follow the first view, and need [`Migration::Calls`](crate::store::postgres::migrations::Migration::Calls).
-pub(super) fn steps(flock: &str) -> Result<[Step; 2], StoreError> {
+pub(super) fn steps(flock: &str) -> Result<[DdlStep; 2], StoreError> {
     let names = Names::of(flock)?;
-    let step = |title, sql, view: &str| Step {
+    let step = |title, sql, view: &str| DdlStep {
         title,
         sql: names.fill_in(sql, &literal(flock)),
         is_done: format!(

@@ -1,6 +1,6 @@
 //! Finds the roles that are locked out of the inbox's table, but can change it through a view.
 //!
-//! A nest with an inbox method looks every 5 s, and names up to ten.
+//! A nest with an inbox method checks every 5 s, and names up to ten roles.
 //!
 //! | a role counts as locked out if | if it is meant to call birds |
 //! |---|---|
@@ -52,7 +52,8 @@ const EXPOSED: &str = "
         bool_or(by_policy)
     FROM judged WHERE by_policy OR by_revoke HAVING count(*) > 0";
 
-/// Returns the warning, if there is such a role. Without `checks_users`, no lock stops an insert.
+/// Returns the warning, if there is such a role. `checks_users` says whether the store has the migration `12-calls`.
+/// Without that, `security_invoker` on a view stops no insert.
 pub(super) async fn find(
     db: &Client,
     Names { inbox, calls }: &Names,

@@ -11,7 +11,7 @@ use crate::runtime::lock;
 use crate::store::inbox::sql::Names;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::inbox::{calls, exposure};
-use crate::store::postgres::schema::Step;
+use crate::store::postgres::schema::DdlStep;
 
 /// An attempt can hold up inserts for 100 ms.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ impl Upkeep {
         self.flock.get().is_some()
     }
 
-    pub(super) async fn look(&self, db: &Client, has_migration: bool) -> Result<(), Failure> {
+    pub(super) async fn check(&self, db: &Client, has_migration: bool) -> Result<(), Failure> {
         let Some(flock) = self.flock.get() else { return Ok(()) };
         let last = lock(&self.upgrade).clone();
         if has_migration && !matches!(last, Upgrade::Done) {
@@ -107,7 +107,7 @@ async fn upgrade(db: &Client, flock: &str, last: Upgrade) -> Result<Upgrade, Fai
     Ok(Upgrade::Done)
 }
 
-fn postponed(step: Step, failure: &Failure) -> Upgrade {
+fn postponed(step: DdlStep, failure: &Failure) -> Upgrade {
     let until = Instant::now() + TRY_AGAIN_AFTER;
     Upgrade::Postponed { step: step.title, error: failure.text(), until }
 }

@@ -1,10 +1,10 @@
 //! Finds out how much of each migration a store has, and what completes it.
 //!
-//! A file that ran outside a transaction may have stopped at any statement, and a tool that copies a schema may
-//! leave out the triggers. So this looks for each object that the file creates, and for each of its marks.
+//! A file that ran outside a transaction may have stopped at any statement, and a tool that copies a schema may leave
+//! out the triggers. So this looks for each object that the file creates, and runs each of its change checks.
 //!
-//! It doesn't insist on indexes, and leaves a disabled trigger alone. Nests use a partial migration if
-//! it has all its tables, views and functions.
+//! A missing index doesn't count, and a disabled trigger is left alone. Nests use a partial migration if it has all
+//! its tables, views and functions. To complete one, Flock runs the rest of its file:
 //!
 //! | what is missing | what happens |
 //! |---|---|
@@ -21,69 +21,72 @@ use std::sync::LazyLock;
 use tokio_postgres::Client;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::statements::{self, Kind, Object};
-use crate::store::postgres::schema::step::Step;
+use crate::store::postgres::schema::step::DdlStep;
 
-/// Those of all migrations, in the order of the files.
-static TRACES: LazyLock<Vec<Trace>> =
-    LazyLock::new(|| Migration::ALL.iter().copied().flat_map(Trace::all_of).collect());
+/// The artifacts of all migrations, in the order of the files.
+static ARTIFACTS: LazyLock<Vec<Artifact>> =
+    LazyLock::new(|| Migration::ALL.iter().copied().flat_map(Artifact::all_of).collect());
 
-/// For each of the [`TRACES`], whether the store has it.
+/// For each of the [`ARTIFACTS`], whether the store has it.
 #[derive(Clone, Debug, Default)]
-pub(in crate::store::postgres) struct Applied(Vec<bool>);
+pub(in crate::store::postgres) struct AppliedMigrations(Vec<bool>);
 
 /// Something that a migration leaves in the catalog.
-struct Trace {
+struct Artifact {
     migration: Migration,
-    /// `None` for a mark.
+    /// `None` for a change to an existing object.
     object: Option<Object>,
     condition: String,
 }
 
-impl Applied {
+impl AppliedMigrations {
     pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Self, Failure> {
-        let conditions: Vec<_> = TRACES.iter().map(|trace| trace.condition.as_str()).collect();
+        let conditions: Vec<_> =
+            ARTIFACTS.iter().map(|artifact| artifact.condition.as_str()).collect();
         let sql = format!("SELECT ARRAY[({}) IS TRUE]", conditions.join(") IS TRUE, ("));
         Ok(Self(db.query_typed_one(&sql, &[]).await?.try_get(0)?))
     }
 
-    /// Whether a nest can use the migration: it has all its tables, views and functions, even if it isn't whole.
+    /// Whether a nest can use the migration: it has all its tables, views and functions, even if it is incomplete.
     pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
         let can_do_without = |object: Object| object.is_trigger() || object.kind == Kind::Index;
         self.is_begun(migration) && self.missing(migration).all(can_do_without)
     }
 
     pub(super) fn is_begun(&self, migration: Migration) -> bool {
-        self.traces(migration).any(|(_, is_found)| is_found)
+        self.artifacts(migration).any(|(_, is_found)| is_found)
     }
 
-    pub(super) fn is_whole(&self, migration: Migration) -> bool {
-        self.traces(migration).all(|(trace, is_found)| is_found || !trace.is_required())
+    pub(super) fn is_complete(&self, migration: Migration) -> bool {
+        self.artifacts(migration).all(|(artifact, is_found)| is_found || !artifact.is_required())
     }
 
-    /// The migrations of these parts that aren't whole, in their order. A part with half a migration always counts,
-    /// since nests without views rely on the triggers for views.
-    pub(in crate::store::postgres) fn pending(&self, parts: &[Part]) -> Vec<Migration> {
-        let all = || Migration::ALL.iter().copied().filter(|migration| !self.is_whole(*migration));
-        let halves: Vec<_> =
+    /// The incomplete migrations of these parts, in their order. A part with a partially applied migration counts
+    /// even if it isn't in `parts`, because nests without views rely on the triggers for views, too.
+    pub(in crate::store::postgres) fn pending(&self, parts: &[SchemaPart]) -> Vec<Migration> {
+        let all =
+            || Migration::ALL.iter().copied().filter(|migration| !self.is_complete(*migration));
+        let partial: Vec<_> =
             all().filter(|migration| self.is_begun(*migration)).map(Migration::part).collect();
         all()
             .filter(|migration| {
-                parts.contains(&migration.part()) || halves.contains(&migration.part())
+                parts.contains(&migration.part()) || partial.contains(&migration.part())
             })
             .collect()
     }
 
     /// The step that applies the migration, or the rest of it.
-    pub(in crate::store::postgres) fn step(&self, migration: Migration) -> Step {
-        let required = self.traces(migration).filter(|(trace, _)| trace.is_required());
-        let conditions: Vec<_> = required.map(|(trace, _)| trace.condition.as_str()).collect();
-        Step {
+    pub(in crate::store::postgres) fn step(&self, migration: Migration) -> DdlStep {
+        let required = self.artifacts(migration).filter(|(artifact, _)| artifact.is_required());
+        let conditions: Vec<_> =
+            required.map(|(artifact, _)| artifact.condition.as_str()).collect();
+        DdlStep {
             title: format!("the migration {}", migration.name()),
             sql: if self.is_begun(migration) {
-                self.refusal(migration).unwrap_or_else(|| self.rest(migration))
+                self.missing_table_error(migration).unwrap_or_else(|| self.remaining_sql(migration))
             } else {
                 migration.sql().into()
             },
@@ -91,7 +94,7 @@ impl Applied {
         }
     }
 
-    fn rest(&self, migration: Migration) -> String {
+    fn remaining_sql(&self, migration: Migration) -> String {
         let missing: Vec<_> = self.missing(migration).collect();
         let mut sql =
             String::from("-- The store has a part of this migration. This is the rest.\n");
@@ -101,14 +104,14 @@ impl Applied {
             }
         }
         if missing.iter().any(|object| object.is_trigger()) {
-            sql += migration.arrears();
+            sql += migration.repair_sql();
         }
         sql
     }
 
-    /// A statement that fails, if a table is missing although the file has got past it. An empty table in its place
-    /// would hide the loss of its rows.
-    fn refusal(&self, migration: Migration) -> Option<String> {
+    /// A statement that fails, if a table is missing although an object that the file creates later exists. An empty
+    /// table in its place would hide the loss of its rows.
+    fn missing_table_error(&self, migration: Migration) -> Option<String> {
         let mut objects = self.objects(migration);
         let (table, _) =
             objects.find(|(object, is_found)| object.kind == Kind::Table && !is_found)?;
@@ -128,16 +131,20 @@ impl Applied {
     }
 
     fn objects(&self, migration: Migration) -> impl Iterator<Item = (Object, bool)> {
-        self.traces(migration).filter_map(|(trace, is_found)| Some((trace.object?, is_found)))
+        self.artifacts(migration)
+            .filter_map(|(artifact, is_found)| Some((artifact.object?, is_found)))
     }
 
-    fn traces(&self, migration: Migration) -> impl Iterator<Item = (&'static Trace, bool)> {
-        let own = TRACES.iter().enumerate().filter(move |(_, trace)| trace.migration == migration);
-        own.map(|(at, trace)| (trace, self.0.get(at) == Some(&true)))
+    fn artifacts(&self, migration: Migration) -> impl Iterator<Item = (&'static Artifact, bool)> {
+        let own = ARTIFACTS
+            .iter()
+            .enumerate()
+            .filter(move |(_, artifact)| artifact.migration == migration);
+        own.map(|(at, artifact)| (artifact, self.0.get(at) == Some(&true)))
     }
 }
 
-impl Trace {
+impl Artifact {
     fn all_of(migration: Migration) -> impl Iterator<Item = Self> {
         let objects = statements::split(migration.sql()).filter_map(|statement| statement.creates);
         let objects = objects.map(move |object| Self {
@@ -145,14 +152,15 @@ impl Trace {
             object: Some(object),
             condition: object.exists(),
         });
-        objects.chain(migration.marks().map(move |condition| Self {
+        objects.chain(migration.change_checks().map(move |condition| Self {
             migration,
             object: None,
             condition,
         }))
     }
 
-    /// An administrator may replace an index with another, and building it again would stop all commits.
+    /// Indexes aren't required. An administrator may have replaced one with another, and building it again would stop
+    /// all commits.
     fn is_required(&self) -> bool {
         self.object.is_none_or(|object| object.kind != Kind::Index)
     }

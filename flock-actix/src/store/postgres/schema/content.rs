@@ -1,4 +1,4 @@
-//! Tells a store from emptied tables, and gives those their first rows again.
+//! Tells a store in use from tables that were emptied, and inserts the initial rows into those again.
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -15,14 +15,14 @@ const IS_PARTLY_EMPTIED: &str = "
 
 /// What the schema holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::store::postgres) enum Content {
+pub(in crate::store::postgres) enum SchemaContent {
     Nothing,
     /// Tables without rows, as after a test suite's clean-up or from a schema-only dump.
     Emptied,
     Store,
 }
 
-impl Content {
+impl SchemaContent {
     /// Fails if the tables have another format, or have lost only some of their rows.
     pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Self, Failure> {
         let format = match db.query_typed_one("SELECT max(version) FROM flock_format", &[]).await {

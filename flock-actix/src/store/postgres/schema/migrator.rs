@@ -9,9 +9,9 @@ use tokio_postgres::error::SqlState;
 
 use crate::runtime::lock;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::functions::{Functions, Reach};
-use crate::store::postgres::migrations::{Migration, Part};
-use crate::store::postgres::schema::applied::Applied;
+use crate::store::postgres::functions::{Functions, UsableFunctions};
+use crate::store::postgres::migrations::{Migration, SchemaPart};
+use crate::store::postgres::schema::applied::AppliedMigrations;
 
 /// An attempt can make others wait for as long as the migration waits for its lock.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(30);
@@ -26,44 +26,45 @@ pub(in crate::store::postgres) struct Migrator(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     /// The parts that this nest uses.
-    parts: Vec<Part>,
-    applied: Applied,
-    reach: Reach,
+    parts: Vec<SchemaPart>,
+    applied: AppliedMigrations,
+    usable: UsableFunctions,
     postponed: Vec<Postponed>,
 }
 
 /// A migration of this part has failed, although the user may have the rights for it.
 #[derive(Debug)]
 struct Postponed {
-    part: Part,
+    part: SchemaPart,
     until: Instant,
     why: String,
 }
 
 impl Migrator {
-    /// Whether the store had the migration when this nest last looked.
+    /// Whether the store had the migration at this nest's last check.
     pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
         lock(&self.0).applied.has(migration)
     }
 
-    pub(in crate::store::postgres) fn uses(&self, part: Part) -> bool {
+    pub(in crate::store::postgres) fn uses(&self, part: SchemaPart) -> bool {
         lock(&self.0).parts.contains(&part)
     }
 
     pub(in crate::store::postgres) fn functions(&self) -> Functions {
-        lock(&self.0).reach.functions
+        lock(&self.0).usable.functions
     }
 
     /// For a store that is only read.
     pub(in crate::store::postgres) fn set_functions(&self, functions: Functions) {
-        lock(&self.0).reach.functions = functions;
+        lock(&self.0).usable.functions = functions;
     }
 
-    /// Applies what it can of a part whose first migration the store has, and watches the rest.
+    /// Applies as many migrations of a part as it can. [`Self::check`] keeps checking for the others. The store must
+    /// have the part's first migration.
     pub(in crate::store::postgres) async fn use_part(
         &self,
         db: &Client,
-        part: Part,
+        part: SchemaPart,
     ) -> Result<(), Failure> {
         let postponed = match catch_up(db, part).await {
             Ok(()) => None,
@@ -84,7 +85,7 @@ impl Migrator {
     }
 
     /// Notices what an administrator has applied or granted, and tries again what was postponed.
-    pub(in crate::store::postgres) async fn look(&self, db: &Client) -> Result<(), Failure> {
+    pub(in crate::store::postgres) async fn check(&self, db: &Client) -> Result<(), Failure> {
         if self.warning().is_none() {
             return Ok(());
         }
@@ -98,17 +99,17 @@ impl Migrator {
     }
 
     async fn refresh(&self, db: &Client) -> Result<(), Failure> {
-        let applied = Applied::find(db).await?;
-        let mut reach = Reach::find(db, &applied).await?;
+        let applied = AppliedMigrations::find(db).await?;
+        let mut usable = UsableFunctions::find(db, &applied).await?;
         let mut state = lock(&self.0);
         // No capability may go away.
-        reach.functions = reach.functions.max(state.reach.functions);
-        state.reach = reach;
+        usable.functions = usable.functions.max(state.usable.functions);
+        state.usable = usable;
         state.applied = applied;
         Ok(())
     }
 
-    /// Names the migrations that this nest does without, and those that aren't whole.
+    /// Names the migrations that this nest does without, and those that are only partially applied.
     pub(in crate::store::postgres) fn warning(&self) -> Option<String> {
         let state = lock(&self.0);
         let pending = state.applied.pending(&state.parts);
@@ -133,8 +134,9 @@ impl Migrator {
             let lacks = describe(&state.applied, pending);
             sentences.push(format!("{lacks}. {cause} what `flockctl store schema` prints"));
         }
-        if !state.reach.lacks.is_empty() {
-            let (migrations, rights): (Vec<_>, Vec<_>) = state.reach.lacks.iter().cloned().unzip();
+        if !state.usable.missing_rights.is_empty() {
+            let (migrations, rights): (Vec<_>, Vec<_>) =
+                state.usable.missing_rights.iter().cloned().unzip();
             sentences.push(format!(
                 "this nest can't use the migrations {}. Grant its user: {}",
                 names(migrations),
@@ -146,16 +148,16 @@ impl Migrator {
 }
 
 /// Applies the pending migrations of a part, up to the first for which the user lacks a right.
-pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
-    let mut applied = Applied::find(db).await?;
+pub(super) async fn catch_up(db: &Client, part: SchemaPart) -> Result<(), Failure> {
+    let mut applied = AppliedMigrations::find(db).await?;
     // Asks first, because the server would log each refusal.
-    if part.migrations().all(|migration| applied.is_whole(migration))
+    if part.migrations().all(|migration| applied.is_complete(migration))
         || !db.query_typed_one(MAY_CREATE, &[]).await?.try_get::<_, bool>(0)?
     {
         return Ok(());
     }
     for migration in part.migrations() {
-        if applied.is_whole(migration) {
+        if applied.is_complete(migration) {
             continue;
         }
         match applied.step(migration).apply(db).await {
@@ -164,16 +166,16 @@ pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
         };
         if applied.is_begun(migration) {
             // It may have created a function again, which a later migration must replace.
-            applied = Applied::find(db).await?;
+            applied = AppliedMigrations::find(db).await?;
         }
     }
     Ok(())
 }
 
-fn describe(applied: &Applied, pending: Vec<Migration>) -> String {
-    let (halves, absent): (Vec<_>, Vec<_>) =
+fn describe(applied: &AppliedMigrations, pending: Vec<Migration>) -> String {
+    let (partial, absent): (Vec<_>, Vec<_>) =
         pending.into_iter().partition(|migration| applied.is_begun(*migration));
-    let groups = [("the store has only a part of", halves), ("this nest does without", absent)];
+    let groups = [("the store has only a part of", partial), ("this nest does without", absent)];
     let groups = groups.into_iter().filter(|(_, migrations)| !migrations.is_empty());
     let clauses =
         groups.map(|(words, migrations)| format!("{words} the migrations {}", names(migrations)));

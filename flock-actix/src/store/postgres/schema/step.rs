@@ -5,15 +5,15 @@ use tokio_postgres::Client;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::quoting::literal;
 
-/// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
-/// put them there, so the other schemas stay.
-const BESIDE_THE_FIRST: &str = "
+/// Puts the schema of Flock's first tables at the front of `search_path`. Without this, later tables would go to the
+/// first schema that the user searches. Version 0.1.2 has put some there, so the other schemas stay in the path.
+const PREFER_STORE_SCHEMA: &str = "
     SELECT set_config('search_path', relnamespace::regnamespace::text || ',' || current_setting('search_path'), true)
     FROM pg_class WHERE oid = to_regclass('flock_format');";
 
 /// A migration, or DDL for one flock.
 #[derive(Debug)]
-pub(in crate::store::postgres) struct Step {
+pub(in crate::store::postgres) struct DdlStep {
     /// What it creates, such as "the inbox flock_inbox_shop".
     pub(in crate::store::postgres) title: String,
     /// Statements, each with its `;`.
@@ -22,7 +22,7 @@ pub(in crate::store::postgres) struct Step {
     pub(in crate::store::postgres) is_done: String,
 }
 
-impl Step {
+impl DdlStep {
     pub(in crate::store::postgres) async fn is_done(&self, db: &Client) -> Result<bool, Failure> {
         let sql = format!("SELECT ({}) IS TRUE", self.is_done);
         Ok(db.query_typed_one(&sql, &[]).await?.try_get(0)?)
@@ -39,7 +39,7 @@ impl Step {
             return Ok(false);
         }
         // The statements of one message are one transaction, which needs nothing more from us.
-        let sql = format!("{first}{BESIDE_THE_FIRST}{}", self.guarded());
+        let sql = format!("{first}{PREFER_STORE_SCHEMA}{}", self.guarded());
         match db.batch_execute(&sql).await {
             Ok(()) => Ok(true),
             // Another nest has been faster.

@@ -9,7 +9,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::Values;
 use crate::store::postgres::views::catalog;
-use crate::store::postgres::views::witnesses::{self, Finding};
+use crate::store::postgres::views::witnesses::{self, WitnessStatus};
 use crate::store::sql::parse_name;
 
 const FORBIDDEN: &str = "views are left out, and nests will fill them anew. To export them, grant \
@@ -18,7 +18,8 @@ const FORBIDDEN: &str = "views are left out, and nests will fill them anew. To e
 const LOST: &str =
     "views are left out, because the store has lost their rows. Nests will fill them anew";
 
-/// Only a filter, so that each page goes on in the primary key where the last has ended.
+/// `IS TRUE` keeps the planner from making this a join, so that each page continues in the primary key where the last
+/// has ended.
 const OF_FLOCK: &str =
     "(view_id IN (SELECT id FROM flock_views WHERE flock = $1 AND is_active)) IS TRUE";
 
@@ -99,11 +100,12 @@ pub(super) async fn inspect(db: &Client) -> Result<Views, Failure> {
         Some(false) => return Ok(Views::LeftOut { why: FORBIDDEN }),
         Some(true) => catalog::check_format(db).await?,
     }
-    let are_lost = witnesses::find(db).await? == Finding::Lost;
+    let are_lost = witnesses::find(db).await? == WitnessStatus::Lost;
     Ok(if are_lost { Views::LeftOut { why: LOST } } else { Views::Included })
 }
 
-/// Saves the trigger's time for each bird if the flock has no view. The lock keeps it so.
+/// Turns the trigger for views off if the flock has no view, which saves time for each bird. The lock keeps nests
+/// from declaring a view meanwhile.
 pub(super) async fn skip_idle_trigger(db: &Client, flock: &str) -> Result<(), Failure> {
     db.batch_execute("SELECT flock_view_lock(false)").await?;
     let sql = "SELECT set_config('flock.keeps_views', $1, true)

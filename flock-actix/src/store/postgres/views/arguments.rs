@@ -14,28 +14,28 @@ type Owners<'a> = (Vec<i64>, Vec<i64>, Vec<&'a str>);
 
 /// The arguments of `flock_view_put`.
 #[derive(Default)]
-pub(in crate::store::postgres) struct Put<'a> {
+pub(in crate::store::postgres) struct PutArguments<'a> {
     parts: Owners<'a>,
     part_sources: Vec<Option<&'a [u8]>>,
     part_kept: Vec<i32>,
     rows: Owners<'a>,
     sources: Vec<&'a [u8]>,
     numbers: Vec<i32>,
-    places: Vec<&'a [u8]>,
+    positions: Vec<&'a [u8]>,
     values: Vec<&'a [u8]>,
     columns: Vec<&'a str>,
 }
 
 /// The arguments of `flock_view_commit`, and of the `flock_view_put` after it.
 #[derive(Default)]
-pub(in crate::store::postgres) struct Commit<'a> {
+pub(in crate::store::postgres) struct CommitArguments<'a> {
     pub(in crate::store::postgres) kinds: Vec<i64>,
     kind_species: Vec<&'a str>,
     kept: (Vec<i64>, Vec<i64>),
-    pub(in crate::store::postgres) put: Put<'a>,
+    pub(in crate::store::postgres) put: PutArguments<'a>,
 }
 
-impl<'a> Put<'a> {
+impl<'a> PutArguments<'a> {
     pub(super) fn whole(&mut self, owner: Owner<'a>, sources: &'a Sources) {
         self.part(owner, None, sources.get(&[][..]).map_or(0, Vec::len));
         sources.iter().for_each(|(source, rows)| self.rows(owner, source, rows));
@@ -57,7 +57,7 @@ impl<'a> Put<'a> {
             self.rows.extend([(write, view.0, name)]);
             self.sources.push(source);
             self.numbers.push(number);
-            self.places.push(&row.position);
+            self.positions.push(&row.position);
             self.values.push(&row.value);
             self.columns.push(&row.columns);
         }
@@ -97,18 +97,18 @@ impl<'a> Put<'a> {
             (&self.rows.2, Type::TEXT_ARRAY),
             (&self.sources, Type::BYTEA_ARRAY),
             (&self.numbers, Type::INT4_ARRAY),
-            (&self.places, Type::BYTEA_ARRAY),
+            (&self.positions, Type::BYTEA_ARRAY),
             (&self.values, Type::BYTEA_ARRAY),
             (&self.columns, Type::TEXT_ARRAY),
         ]
     }
 }
 
-impl<'a> Commit<'a> {
+impl<'a> CommitArguments<'a> {
     pub(in crate::store::postgres) fn of(writes: impl Iterator<Item = &'a Write>) -> Self {
         let mut all = Self::default();
         let mut kinds = Vec::new();
-        for (place, Write { row, changes, .. }) in (1..).zip(writes) {
+        for (position, Write { row, changes, .. }) in (1..).zip(writes) {
             if row.status == Status::Deleted {
                 // `flock_add_trash` removes the bird from the views.
                 all.kinds.push(0);
@@ -121,7 +121,7 @@ impl<'a> Commit<'a> {
             all.kinds
                 .push((1..).zip(&kinds).find(|(_, known)| **known == kind).map_or(0, |(at, _)| at));
             for (view, rows) in &changes.views.rows {
-                let owner = (place, *view, row.name.as_str());
+                let owner = (position, *view, row.name.as_str());
                 if rows.is_whole {
                     all.put.whole(owner, &rows.sources);
                 } else {

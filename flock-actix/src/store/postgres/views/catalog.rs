@@ -6,7 +6,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::migrations::Part;
+use crate::store::postgres::migrations::SchemaPart;
 use crate::store::postgres::queries::read_rows;
 use crate::store::postgres::schema::{self, OR_BY_HAND};
 use crate::store::sql::age;
@@ -61,7 +61,7 @@ pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), 
 }
 
 pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
-    match schema::add_part(db, Part::Views).await {
+    match schema::add_part(db, SchemaPart::Views).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Err(StoreError::views_forbidden(format!(
                 "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds. \

@@ -1,8 +1,8 @@
 //! The queries that count rows or gaps. Their work has no bound, so the server must end them in time.
 //!
-//! The server doesn't notice a closed connection while it works, and a cancel request can crash PgBouncer
-//! 1.18. A function can't set `statement_timeout` for its own call. So each query follows that setting in
-//! one message, which can have no parameters.
+//! The server doesn't notice a closed connection while it works, and a cancel request can crash PgBouncer 1.18. A
+//! function can't set `statement_timeout` for its own call. So that setting and the query are sent as one message,
+//! which can have no parameters.
 
 use data_encoding::HEXLOWER;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};

@@ -8,9 +8,9 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::quoting::literal;
-use crate::store::postgres::schema::Step;
+use crate::store::postgres::schema::DdlStep;
 use crate::store::postgres::session::Db;
 use crate::store::views::sql::{DatabaseView, Dialect};
 use crate::store::views::{ColumnType, Declaration};
@@ -59,7 +59,7 @@ pub(super) async fn show(db: Db, flock: &str, view: &Declaration) -> Result<(), 
     );
     let Err(error) = db.batch_execute(&sql).await else { return Ok(()) };
     let names = database_views.each_ref().map(|view| view.name.as_str());
-    Err(holders::explain(&db, error.into(), Obstacle::Readers(&names)).await)
+    Err(holders::explain(&db, error.into(), Blocker::Readers(&names)).await)
 }
 
 /// The DDL that a nest would run for this view. `None` stands for a change that must wait until a nest has
@@ -68,10 +68,10 @@ pub(in crate::store::postgres) async fn pending(
     db: &Client,
     flock: &str,
     view: &Declaration,
-) -> Result<Option<Vec<Step>>, Failure> {
+) -> Result<Option<Vec<DdlStep>>, Failure> {
     let database_views = DIALECT.views(flock, view)?;
     let [whole, partial] = database_views.each_ref().map(|view| view.name.as_str());
-    let mut step = Step {
+    let mut step = DdlStep {
         title: format!("the database views {whole} and {partial}"),
         sql: String::new(),
         is_done: format!(
@@ -134,8 +134,8 @@ fn versions(view: &Declaration) -> Vec<i64> {
     view.versions().map(|id| id.0).collect()
 }
 
-/// Ends the view's comment. Versions 0.1.4 and 0.1.5 then take it for an administrator's, and keep the
-/// columns that they don't know.
+/// The suffix of the database view's comment. With a `+`, versions 0.1.4 and 0.1.5 take the comment for an
+/// administrator's, and keep the columns that they don't know.
 const fn suffix(view: &Declaration) -> &'static str {
     if view.extends.is_empty() { "" } else { "+" }
 }

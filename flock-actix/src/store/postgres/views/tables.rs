@@ -13,10 +13,10 @@ use crate::store::views::Kept;
 use crate::store::{Status, StoreError, Write};
 
 #[derive(Debug, Default)]
-pub(in crate::store::postgres) struct ViewTables(Mutex<Finding>);
+pub(in crate::store::postgres) struct ViewTables(Mutex<TableStatus>);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Finding {
+enum TableStatus {
     #[default]
     Absent,
     Usable,
@@ -24,19 +24,19 @@ enum Finding {
 }
 
 impl ViewTables {
-    /// Whether they were usable when this nest last looked.
+    /// Whether they were usable at this nest's last check.
     pub(in crate::store::postgres) fn are_usable(&self) -> bool {
-        *lock(&self.0) == Finding::Usable
+        *lock(&self.0) == TableStatus::Usable
     }
 
     pub(in crate::store::postgres) fn on_found(&self) {
-        *lock(&self.0) = Finding::Usable;
+        *lock(&self.0) = TableStatus::Usable;
     }
 
     /// A failover can lose the tables, and a permission can be revoked. Commits go on without them.
     pub(in crate::store::postgres) fn on_failure(&self, failure: &Failure) {
         if self.are_usable() && failure.code().is_some_and(|state| state.code().starts_with("42")) {
-            *lock(&self.0) = Finding::Unusable;
+            *lock(&self.0) = TableStatus::Unusable;
         }
     }
 
@@ -48,25 +48,25 @@ impl ViewTables {
         let found = catalog::has_tables(db).await;
         match &found {
             Ok(true) => self.on_found(),
-            Err(Failure::Store(_)) => *lock(&self.0) = Finding::Unusable,
+            Err(Failure::Store(_)) => *lock(&self.0) = TableStatus::Unusable,
             Ok(false) | Err(_) => {}
         }
         found
     }
 
-    /// Returns whether a commit of these writes uses the tables. Refuses a transaction whose views this nest
-    /// can't keep up, because the birds' own nests can.
+    /// Returns whether a commit of these writes uses the tables. Refuses a transaction whose views this nest can't
+    /// update: it would leave gaps in views that the birds' own nests keep complete.
     pub(in crate::store::postgres) async fn for_commit(
         &self,
         db: &Client,
         writes: &[Write],
     ) -> Result<bool, Failure> {
-        let must_look = match *lock(&self.0) {
-            Finding::Usable => return Ok(true),
-            Finding::Absent => writes.iter().any(keeps_views),
-            Finding::Unusable => writes.iter().any(needs_views),
+        let must_check = match *lock(&self.0) {
+            TableStatus::Usable => return Ok(true),
+            TableStatus::Absent => writes.iter().any(keeps_views),
+            TableStatus::Unusable => writes.iter().any(needs_views),
         };
-        if !must_look {
+        if !must_check {
             return Ok(false);
         }
         match self.find(db).await {

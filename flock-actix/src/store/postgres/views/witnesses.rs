@@ -1,5 +1,7 @@
-//! Notices that the rows of views are lost, as after a dump that has left them out, and has the views
-//! filled anew. `migrations/07-witnesses.sql` says what a witness is.
+//! Notices that the rows of views are lost, as after a dump that has left them out, and has the views filled anew.
+//!
+//! `flock_view_rows` and `flock_view_gaps` each have one sentinel row, which belongs to no view. If it is missing,
+//! the table's rows were lost. `migrations/07-witnesses.sql` adds these rows, and calls them witnesses.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -12,7 +14,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::migrations::MISSING_READS_THE_ROWS;
 use crate::store::postgres::queries::texts;
 
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_secs(5);
 
 pub(in crate::store::postgres) const INSERT: &str = "
     INSERT INTO flock_view_rows VALUES (0, '', '', 0, '', '', '{}') ON CONFLICT DO NOTHING;
@@ -22,49 +24,50 @@ const ARE_PRESENT: &str = "
     EXISTS (SELECT FROM flock_view_rows WHERE view_id = 0 AND name = '' AND source = '' AND number = 0)
     AND EXISTS (SELECT FROM flock_view_gaps WHERE view_id = 0 AND name = '')";
 
-/// When this nest next looks for the witnesses.
+/// When this nest next checks the sentinel rows.
 #[derive(Debug, Default)]
-pub(in crate::store::postgres) struct Witnesses {
-    look_at: Mutex<Option<Instant>>,
+pub(in crate::store::postgres) struct WitnessMonitor {
+    check_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::store::postgres) enum Finding {
+pub(in crate::store::postgres) enum WitnessStatus {
     Present,
     Lost,
     /// The store lacks their migration.
     NeverAdded,
 }
 
-impl Witnesses {
-    /// If the witnesses are lost, begins all scans again.
-    pub(super) async fn look_if_due(&self, db: &Client) -> Result<(), Failure> {
-        if lock(&self.look_at).is_some_and(|at| Instant::now() < at) {
+impl WitnessMonitor {
+    /// If a sentinel row is missing, begins all scans again.
+    pub(super) async fn check_if_due(&self, db: &Client) -> Result<(), Failure> {
+        if lock(&self.check_at).is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
-        if find(db).await? == Finding::Lost {
+        if find(db).await? == WitnessStatus::Lost {
             begin_scans_again(db).await?;
             tracing::warn!("the store has lost the rows of its views, so they are filled anew");
         }
-        *lock(&self.look_at) = Some(Instant::now() + LOOK_EVERY);
+        *lock(&self.check_at) = Some(Instant::now() + CHECK_EVERY);
         Ok(())
     }
 }
 
-pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Finding, Failure> {
-    // One message, so that the setting counts.
+pub(in crate::store::postgres) async fn find(db: &Client) -> Result<WitnessStatus, Failure> {
+    // One message, so that `SET LOCAL` applies to the query.
     let sql = format!(
         "SET LOCAL lock_timeout = 3000;
          SELECT CASE WHEN {ARE_PRESENT} THEN 'present' WHEN {MISSING_READS_THE_ROWS} THEN 'lost' END"
     );
     Ok(match texts(db, &sql).await?.first().map(String::as_str) {
-        Some("present") => Finding::Present,
-        Some("lost") => Finding::Lost,
-        _ => Finding::NeverAdded,
+        Some("present") => WitnessStatus::Present,
+        Some("lost") => WitnessStatus::Lost,
+        _ => WitnessStatus::NeverAdded,
     })
 }
 
-/// Of all flocks, because they share the witnesses. A fill under a claim may have lost its first parts.
+/// Restarts the scans of all flocks, because they share the sentinel rows. Also clears the claims on gaps, because a
+/// fill that runs in several parts may have lost its first ones.
 async fn begin_scans_again(db: &Client) -> Result<(), Failure> {
     let sql = format!(
         "SET LOCAL lock_timeout = 500;

@@ -15,12 +15,12 @@ use crate::store::sqlite::location::Location;
 
 /// The file as it was before the first read.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unlocked {
+pub(super) struct UnlockedFile {
     modified: SystemTime,
     log_bytes: u64,
 }
 
-impl Unlocked {
+impl UnlockedFile {
     pub(super) fn if_needed(location: &Location) -> Option<Self> {
         let before = Self::now(location)?;
         let db =

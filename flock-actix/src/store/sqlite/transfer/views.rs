@@ -10,7 +10,8 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 
-/// Only a filter, so that each page goes on in the primary key where the last has ended.
+/// The `+` keeps the planner from using this as an index condition, so that each page continues in the primary key
+/// where the last has ended.
 const OF_FLOCK: &str = "+view_id IN (SELECT id FROM flock_views WHERE flock = ?1 AND is_active)";
 
 pub(super) fn read(

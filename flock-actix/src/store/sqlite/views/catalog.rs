@@ -10,7 +10,8 @@ use crate::store::sqlite::schema::has_table;
 use crate::store::views::sql::{DatabaseView, Dialect, FORMAT, REMOVED_AT_ONCE, unknown_format};
 use crate::store::views::{ColumnType, Declaration, LEASE, ListedView, Progress, ViewId};
 
-/// Does for a writer that knows nothing of views what `commit` does for the others.
+/// The trigger that leaves gaps for a writer that knows nothing of views. For other writers, the module `commit` does
+/// this work.
 const TRIGGER: &str = "
     ON flock_birds WHEN NOT (SELECT is_keeping FROM flock_view_format) BEGIN
         DELETE FROM flock_view_rows WHERE NEW.status = 'deleted' AND name = NEW.name
@@ -40,8 +41,9 @@ pub(super) const DIALECT: Dialect = Dialect {
             ColumnType::Numeric | ColumnType::Widened | ColumnType::Json => value,
         }
     },
-    // Only a trigger can raise an error. But the error for a bad path quotes the path. As a condition of
-    // its own, the check would run only for a row.
+    // In SQLite, only a trigger can raise an error. But the error for a bad JSON path quotes the path, so the message
+    // is passed as one. The check is a factor of the view's id, because as a condition of its own it would run only
+    // if a row matches.
     check: |complaint| format!("* json_extract('1', coalesce({complaint}, '$'))"),
 };
 
@@ -83,7 +85,7 @@ pub(super) fn declare(
     nest: i64,
 ) -> Result<(), Failure> {
     create_tables(db)?;
-    if activity(db, flock, view.id)?.is_none() {
+    if active_status(db, flock, view.id)?.is_none() {
         let sql = "
             INSERT INTO flock_views
             SELECT ?1, ?2, ?3, ?4, (SELECT coalesce(max(number), 0) + 1 FROM flock_views),
@@ -99,7 +101,7 @@ pub(super) fn declare(
 }
 
 /// Whether the view is active, if the store has it.
-pub(super) fn activity(
+pub(super) fn active_status(
     db: &Connection,
     flock: &str,
     view: ViewId,
@@ -209,7 +211,7 @@ fn widened(present: &[String], view: &Declaration) -> String {
     items.join(", ")
 }
 
-/// The application's triggers on the view would go with it.
+/// Replaces a database view. Dropping it also drops the application's triggers on it, so they are created again.
 fn replace(db: &Connection, name: &str, definition: &str) -> Result<(), Failure> {
     let sql = "SELECT sql FROM sqlite_schema WHERE type = 'trigger' AND lower(tbl_name) = ?1";
     let triggers = select(db, sql, [name], |row| Ok(row.get::<_, String>(0)?))?;
@@ -224,7 +226,7 @@ pub(super) fn remove(
     only_if_begun: bool,
 ) -> Result<bool, Failure> {
     if !has_tables(db)?
-        || activity(db, flock, view)?.is_none_or(|is_active| is_active && only_if_begun)
+        || active_status(db, flock, view)?.is_none_or(|is_active| is_active && only_if_begun)
     {
         return Ok(true);
     }

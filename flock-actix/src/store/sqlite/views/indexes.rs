@@ -13,7 +13,7 @@ use crate::store::views::sql::IndexSql;
 const MAX_ROWS: i64 = 100_000;
 const MAX_MIB: i64 = 32;
 
-/// `SQLITE_INNOCUOUS`
+/// Whether `json_extract` has the flag `SQLITE_INNOCUOUS`.
 const IS_TRUSTED: &str = "
     SELECT 1 FROM pragma_function_list WHERE name = 'json_extract' AND flags & 0x200000";
 
@@ -29,7 +29,7 @@ pub(super) fn exists(db: &Connection, index: &Index) -> Result<bool, Failure> {
 
 /// Fails if a nest must not build the index. It only reads, so no commit waits for it.
 pub(super) fn check(db: &Connection, index: &Index) -> Result<(), Failure> {
-    // With `trusted_schema = OFF`, such a version calls a file with the index malformed.
+    // With `trusted_schema = OFF`, a version without that flag reports a file with the index as malformed.
     if !db.prepare(IS_TRUSTED)?.exists([])? {
         return Err(StoreError::misconfigured(format!(
             "SQLite {} can't have JSON in an index. Use a later one, or the feature `sqlite`",

@@ -45,7 +45,7 @@ impl<'a> Writer<'a> {
     }
 
     fn if_active(db: &'a Connection, flock: &str, view: ViewId) -> Result<Option<Self>, Failure> {
-        let is_active = catalog::activity(db, flock, view)? == Some(true);
+        let is_active = catalog::active_status(db, flock, view)? == Some(true);
         is_active.then(|| Self::new(db, view)).transpose()
     }
 
@@ -58,7 +58,8 @@ impl<'a> Writer<'a> {
         sources.iter().try_for_each(|(source, rows)| self.put(name, source, rows))
     }
 
-    /// For a deleted bird whose logs are trash. Their rows go in pieces.
+    /// Removes the gap and the rows of a deleted bird, except for the rows of its logs' items. Those are trash, and
+    /// are removed in batches.
     pub(super) fn remove_all_but_items(&mut self, name: &BirdName) -> Result<(), Failure> {
         self.remove_gap.execute((self.view, name.as_str()))?;
         self.trim.execute((self.view, name.as_str(), [0_u8; 0], 0, LOG_KEYS))?;
@@ -150,7 +151,7 @@ pub(super) fn fill(
     birds: &[BirdFill],
     scan: Option<ScanStep>,
 ) -> Result<Filled, Failure> {
-    if catalog::activity(db, flock, view)? != Some(true) {
+    if catalog::active_status(db, flock, view)? != Some(true) {
         return Ok(Filled::refusing(birds));
     }
     let mut has_stepped = false;
@@ -193,7 +194,7 @@ pub(super) fn claim(
     claim: i64,
 ) -> Result<bool, Failure> {
     let claim = stamp_of(db, flock, name)?.map(|_| claim);
-    Ok(catalog::activity(db, flock, view)? == Some(true)
+    Ok(catalog::active_status(db, flock, view)? == Some(true)
         && set_claim(db, view, name, claim)?
         && claim.is_some())
 }
@@ -205,7 +206,7 @@ pub(super) fn fill_entries(
     part: &EntriesFill,
 ) -> Result<bool, Failure> {
     let EntriesFill { name, claim, next_claim, after, last, entries, rows_in } = part;
-    if catalog::activity(db, flock, view)? != Some(true)
+    if catalog::active_status(db, flock, view)? != Some(true)
         || gap_of(db, view, name)? != Some(Some(*claim))
     {
         return Ok(false);
@@ -228,7 +229,7 @@ pub(super) fn fill_entries(
     set_claim(db, view, name, *next_claim)
 }
 
-/// Without a claim, removes the gap. Returns whether there was one.
+/// Sets the claim of the bird's gap. `None` removes the gap instead. Returns whether the bird had a gap.
 fn set_claim(
     db: &Connection,
     view: ViewId,

@@ -2,7 +2,7 @@
 //! that the manual states:
 //!
 //! - A nest that was frozen may have been declared dead, so its attempts don't count.
-//! - A nest that dies takes its last starts with it, so a new granter may allow a rate once more.
+//! - A nest that dies takes its last starts with it, so a new slot allocator may allow a rate once more.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -26,7 +26,8 @@ const SCHEMA: &str = "
 pub(super) struct Progress {
     db: Connection,
     path: PathBuf,
-    /// Set until the run begins. A file without a run would only be in the way of the next attempt.
+    /// Set until the run begins. A draft is deleted on drop, because a file without a run would only make the next
+    /// attempt fail.
     is_draft: bool,
 }
 
@@ -42,7 +43,7 @@ pub(super) struct Bird {
     pub(super) json: Option<String>,
     pub(super) state: State,
     pub(super) error: Option<String>,
-    /// Set while a request may have taken effect: until when it is safe to repeat, in seconds since 1970.
+    /// Until when the request is safe to repeat, in seconds since 1970. Set only while it may have taken effect.
     pub(super) key_expires_at: Option<i64>,
 }
 
@@ -159,7 +160,7 @@ impl Progress {
         )
     }
 
-    /// Returns when these birds are on the disk.
+    /// Writes the states of these birds, and returns once they are on the disk.
     pub(super) fn save<'a>(&self, birds: impl IntoIterator<Item = &'a Bird>) -> Result {
         let sql = "UPDATE birds SET state = ?, error = ?, key_expires_at = ? WHERE name = ?";
         self.checked(self.db.unchecked_transaction().and_then(|transaction| {

@@ -16,11 +16,12 @@ use crate::commands::{TOO_OLD, actions, birds, inbox, patch};
 use crate::failure::{Code, Failure, Result};
 use crate::output::json_line;
 
-/// How long a bird is tried. That outlasts the time in which the other nests take over from a dead one.
-const PATIENCE: Duration = Duration::from_secs(45);
+/// How long the request for one bird is retried. That is longer than the other nests need to take over from a dead
+/// one.
+const RETRY_FOR: Duration = Duration::from_secs(45);
 
-/// After this time, a nest that doesn't answer at all ends the run.
-const PATIENCE_WITH_NEST: Duration = Duration::from_secs(5);
+/// Once a request has failed for this long, the run checks whether its nest answers at all, and ends if it doesn't.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -71,7 +72,7 @@ impl<'a> Requests<'a> {
     }
 
     /// Repeats the request until its outcome is known. `is_in_doubt` says whether an earlier one may have taken effect.
-    pub(super) fn settle(
+    pub(super) fn send_until_known(
         &self,
         mut bird: Bird,
         mut is_in_doubt: bool,
@@ -94,17 +95,18 @@ impl<'a> Requests<'a> {
                 Ok(_) => break (State::Done, None),
                 Err(failure) => failure,
             };
-            // A proxy's error can hide a success, and so can the refusal of a deletion by a nest that shuts down.
-            let may_pass = matches!(failure.code, Code::Unknown | Code::Unreachable);
+            // The request may have succeeded despite an error from a proxy. The same holds for a deletion that a
+            // nest refuses while it shuts down.
+            let is_transient = matches!(failure.code, Code::Unknown | Code::Unreachable);
             let is_deletion = self.action.json().is_none();
-            is_in_doubt |=
-                !self.is_dry_run && (may_pass || (is_deletion && failure.code == Code::Refused));
-            if may_pass && begun.elapsed() >= PATIENCE_WITH_NEST {
+            is_in_doubt |= !self.is_dry_run
+                && (is_transient || (is_deletion && failure.code == Code::Refused));
+            if is_transient && begun.elapsed() >= UNREACHABLE_AFTER {
                 ends_run = self.client.get("config", &[]).err();
             }
-            if may_pass
+            if is_transient
                 && ends_run.is_none()
-                && begun.elapsed() < PATIENCE
+                && begun.elapsed() < RETRY_FOR
                 && !is_ending.load(Ordering::Relaxed)
             {
                 std::thread::sleep(PAUSE);

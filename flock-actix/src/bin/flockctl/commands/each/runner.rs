@@ -21,7 +21,7 @@ pub(super) const AT_ONCE: usize = 16;
 /// A new run ends if this many birds fail before one succeeds, because its command or its list is probably wrong.
 const FIRST_FAILURES: u64 = 20;
 
-/// How far a run may catch up after a delay, and how soon it notices Ctrl-C.
+/// After a delay, the run makes up for at most this much lost time. It also checks for Ctrl-C this often.
 const SLACK: Duration = Duration::from_millis(100);
 
 pub(super) struct Runner<'a> {
@@ -35,7 +35,8 @@ pub(super) struct Runner<'a> {
     last: Option<String>,
     under_way: usize,
     failures: u64,
-    is_on_trial: bool,
+    /// Set in a new run that isn't a dry run, until a bird succeeds: see [`FIRST_FAILURES`].
+    awaits_first_success: bool,
     ended_by: Option<Failure>,
 }
 
@@ -60,7 +61,7 @@ impl<'a> Runner<'a> {
             last: Some(String::new()),
             under_way: 0,
             failures: 0,
-            is_on_trial: is_new && !requests.is_dry_run,
+            awaits_first_success: is_new && !requests.is_dry_run,
             ended_by: None,
         })
     }
@@ -82,7 +83,7 @@ impl<'a> Runner<'a> {
                 for (bird, is_in_doubt) in starting {
                     let sender = sender.clone();
                     scope.spawn(move || {
-                        sender.send(requests.settle(bird, is_in_doubt, is_ending)).is_ok()
+                        sender.send(requests.send_until_known(bird, is_in_doubt, is_ending)).is_ok()
                     });
                 }
                 let may_start = self.last.is_some() && !is_ending.load(Ordering::Relaxed);
@@ -105,7 +106,8 @@ impl<'a> Runner<'a> {
         self.ended_by.or_else(interrupted).map_or(Ok(()), Err)
     }
 
-    /// Returns the birds whose turn has come, and for each whether an earlier request may have taken effect.
+    /// Returns the birds that the rate allows to begin now, and for each whether an earlier request may have taken
+    /// effect.
     fn take_due(&mut self) -> Result<Vec<(Bird, bool)>> {
         let now = Instant::now();
         let mut due = Vec::new();
@@ -132,22 +134,23 @@ impl<'a> Runner<'a> {
             self.bar.suspend(|| self.output.result(document, format!("{}: {text}", bird.name)))
         });
         if bird.state == State::Done {
-            self.is_on_trial = false;
+            self.awaits_first_success = false;
         } else {
             self.failures += 1;
             self.bar.set_message(format!("{} failed", self.failures));
         }
-        let is_hopeless =
-            self.is_on_trial && self.failures >= FIRST_FAILURES && self.last.is_some();
-        let hopeless = is_hopeless.then(|| {
+        let all_have_failed =
+            self.awaits_first_success && self.failures >= FIRST_FAILURES && self.last.is_some();
+        let early_stop = all_have_failed.then(|| {
             let why = format!(
                 "the run has stopped, because its first {FIRST_FAILURES} birds have failed"
             );
             Code::Problems.because(why).hint("check the command and the list")
         });
-        // A closed pipe ends the program with success, which a real run may only have after its last bird.
+        // Only a dry run ends if its output can't be written. A closed pipe gives the exit code 0, which a real run
+        // must not have before its last bird.
         let unshown = shown.err().filter(|_| self.requests.is_dry_run);
-        self.ended_by = self.ended_by.take().or(ends_run).or(unshown).or(hopeless);
+        self.ended_by = self.ended_by.take().or(ends_run).or(unshown).or(early_stop);
         bird
     }
 }
@@ -157,7 +160,7 @@ fn flag_for_signals() -> Arc<AtomicBool> {
     let flag = Arc::<AtomicBool>::default();
     #[cfg(unix)]
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
-        // Without a handler, the signal is a kill, which a run survives.
+        // Errors are ignored. Without a handler the signal kills the process, and the run can still be resumed.
         let _ = signal_hook::flag::register_conditional_default(signal, flag.clone());
         let _ = signal_hook::flag::register(signal, flag.clone());
     }

@@ -14,14 +14,14 @@ pub(super) struct Checksums(u64);
 
 impl Checksums {
     /// Adds the checksum to a JSON object.
-    pub(super) fn seal(&mut self, mut object: String) -> String {
+    pub(super) fn append_to(&mut self, mut object: String) -> String {
         object.pop();
         let end = self.end_for(&object);
         object + &end
     }
 
     /// Removes the checksum from a line, if it is right.
-    pub(super) fn open(&mut self, mut line: String) -> Result<String, &'static str> {
+    pub(super) fn verify_and_strip(&mut self, mut line: String) -> Result<String, &'static str> {
         let (content, end) =
             split(&line).ok_or("it doesn't end with a checksum, so it was cut or reformatted")?;
         if end != self.end_for(content) {
@@ -37,7 +37,7 @@ impl Checksums {
     }
 }
 
-pub(super) fn is_sealed(line: &str) -> bool {
+pub(super) fn has_checksum(line: &str) -> bool {
     split(line).is_some()
 }
 

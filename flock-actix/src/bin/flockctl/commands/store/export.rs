@@ -64,7 +64,7 @@ async fn header(session: &Session, only: Option<String>) -> Result<Header> {
 async fn write(output: &Output, session: &Session, header: &Header, to: impl Write) -> Result {
     let mut to = BufWriter::new(to);
     let (mut checksums, mut damaged, mut first_damage) = (Checksums::default(), 0_u64, None);
-    let first = checksums.seal(json_line(header));
+    let first = checksums.append_to(json_line(header));
     if first.len() >= MAX_HEADER {
         return Err(Code::Refused
             .because("the store has too many flocks")
@@ -76,7 +76,7 @@ async fn write(output: &Output, session: &Session, header: &Header, to: impl Wri
             damaged += 1;
             first_damage.get_or_insert(why);
         }
-        let line = checksums.seal(json_line(&Line::new(flock, item)));
+        let line = checksums.append_to(json_line(&Line::new(flock, item)));
         writeln!(to, "{line}").map_err(cant_write)
     };
     each_item(output, session, header, &Table::ALL, write_item).await?;
@@ -104,7 +104,8 @@ pub(super) async fn each_item(
         for table in tables.iter().copied().filter(|table| counts.of(*table) > 0) {
             let mut page = session.read(flock, table, None).await?;
             while let Some(last) = page.last().cloned() {
-                // Before the page is written, so that no pipe gets all lines of a bad export.
+                // Checked before the page is written, so that the reader of a pipe never gets all lines of an
+                // inconsistent export.
                 session.check_snapshot()?;
                 bar.inc(page.len() as u64);
                 page.into_iter().try_for_each(|item| visit(flock, item))?;

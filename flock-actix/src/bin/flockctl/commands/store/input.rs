@@ -8,14 +8,15 @@ use std::path::Path;
 use flock_actix::store::transfer::Item;
 use serde::Deserialize;
 
-use crate::commands::store::checksums::{Checksums, is_sealed};
+use crate::commands::store::checksums::{Checksums, has_checksum};
 use crate::commands::store::lines::{FORMAT, Header, Line, MAX_HEADER};
 use crate::failure::{Code, Failure, Result};
 
 /// Has room for the largest state and arguments of a bird, and its outbox, in base64.
 const MAX_LINE: usize = 128 << 20;
 
-/// The most bytes of a line that can't be base64. Parsed, each may take a hundred.
+/// The limit for the bytes of a line that aren't characters of base64, such as brackets and commas. Each of them
+/// may need a hundred bytes of memory once it is parsed.
 const MAX_STRUCTURE: usize = 1 << 20;
 
 /// An error of serde may quote a whole value.
@@ -71,8 +72,8 @@ impl Input {
             let text = format!("the export has format {format}, but this build knows {FORMAT}");
             return Err(self.fault(text).hint("use the version of flockctl that wrote it"));
         }
-        // The character that was changed may be the format's number.
-        self.checksums = (format != 1 || is_sealed(&text)).then(Checksums::default);
+        // Format 1 has no checksums. But if the line has one, check it: the damage may be in the format's number.
+        self.checksums = (format != 1 || has_checksum(&text)).then(Checksums::default);
         let header: Header =
             serde_json::from_str(&self.checked(text)?).map_err(|why| self.fault(why))?;
         if format == 1 && header.has_views() {
@@ -95,7 +96,7 @@ impl Input {
         Ok(Some(Parsed { flock, item, number: self.number, bytes: text.len() }))
     }
 
-    /// A refusal of the last line that was read.
+    /// Makes the failure for the last line that was read.
     pub(super) fn fault(&self, why: impl Display) -> Failure {
         let why: String = why.to_string().chars().take(MAX_CAUSE).collect();
         // serde_json sees each line alone, and calls it the first.
@@ -105,7 +106,7 @@ impl Input {
 
     fn checked(&mut self, text: String) -> Result<String> {
         let Some(checksums) = &mut self.checksums else { return Ok(text) };
-        checksums.open(text).map_err(|why| self.fault(why))
+        checksums.verify_and_strip(text).map_err(|why| self.fault(why))
     }
 
     /// Returns the next line that isn't empty.

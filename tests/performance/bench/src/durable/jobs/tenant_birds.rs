@@ -40,7 +40,7 @@ impl Job for Keyed {
     }
 }
 
-/// The rate makes the granter keep each key for an hour.
+/// The rate makes the slot allocator keep each key for an hour.
 #[derive(Serialize, Deserialize)]
 struct Request(u64);
 

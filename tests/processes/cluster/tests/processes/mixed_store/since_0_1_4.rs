@@ -12,7 +12,7 @@ use crate::mixed_store::meters::Meters;
 use crate::mixed_store::pair::{SOON, both_ways_on_each_store, on_each_store_with};
 
 /// The nests' names decide which one grants the slots of a type. So between them, this test and the next
-/// have each build as the granter, and as its successor.
+/// have each build as the slot allocator, and as its successor.
 #[test]
 fn limits_hold_across_both_builds_and_a_deploy_with_the_release_in_the_east() {
     check_limits("east", ["east", "west"]);
