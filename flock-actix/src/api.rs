@@ -14,19 +14,24 @@
 //! - `leave`: leaves the flock.
 //! - `without_http`: makes the compiler name the feature `http` if it is missing.
 
-pub(crate) mod builder;
-pub(crate) mod bulk;
+// rustdoc lists the methods of `Flock` in the order of these modules, so the most needed come first. The empty lines
+// keep rustfmt from sorting them.
 pub(crate) mod flock;
-pub(crate) mod info;
 pub(crate) mod leave;
+mod stored;
+
+pub(crate) mod bulk;
+pub(crate) mod info;
 pub(crate) mod losses;
+pub(crate) mod topic;
+
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;
-mod recent_wakes;
 pub(crate) mod repairs;
+
+pub(crate) mod builder;
+mod recent_wakes;
 pub(crate) mod request;
-mod stored;
-pub(crate) mod topic;
 #[cfg(not(feature = "http"))]
 mod without_http;

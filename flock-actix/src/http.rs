@@ -57,6 +57,7 @@ struct Context {
     is_mounted: bool,
 }
 
+/// # The live page and health probes
 impl Flock {
     /// Returns an actix-web scope at `path`, for your own app. Needs the feature `http`.
     ///

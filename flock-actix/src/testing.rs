@@ -34,6 +34,7 @@ pub mod decoders;
 /// How long the nests of a test may take to start, or to agree on their members.
 const START_WITHIN: Duration = Duration::from_secs(20);
 
+/// # Network partitions in tests
 impl Flock {
     /// Cuts this nest off from the nests with these names, as if the network lost every packet
     /// between them. Links stay open but silent, and dials time out.
@@ -55,6 +56,7 @@ impl Flock {
     /// # Errors
     /// The text says why the handshake failed: nothing answers at the address, or the nest there
     /// refuses this one.
+    #[doc(hidden)]
     pub async fn handshake(&self, address: &str) -> Result<(), String> {
         match self.links() {
             Some(links) => links.handshake(address.into()).await,
@@ -71,8 +73,10 @@ impl Flock {
     }
 }
 
+/// # The clock in tests
 impl Builder {
     /// Sets the nest's clock ahead of the machine's by this much.
+    #[doc(hidden)]
     pub const fn clock_ahead(mut self, ahead: Duration) -> Self {
         self.clock_ahead = ahead;
         self
@@ -87,6 +91,7 @@ impl Builder {
 
     /// Makes the nest announce itself as flock 0.1.0, as during a rolling upgrade. While it is in
     /// the flock, all nests only use features that 0.1.0 supports.
+    #[doc(hidden)]
     pub const fn as_first_release(mut self) -> Self {
         self.config.features = Features::NONE;
         self
@@ -94,6 +99,7 @@ impl Builder {
 
     /// Makes a nest that listens on all addresses take these for the addresses of its machine.
     /// Needs the feature `testing`.
+    #[doc(hidden)]
     pub fn machine_addresses(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
         self.machine_addresses = Some(addresses.into_iter().collect());
         self
@@ -102,6 +108,7 @@ impl Builder {
     /// Resolves host names with this function instead of the machine's resolver. The function
     /// receives `host:port`. It runs on a thread of its own and may block.
     /// Needs the feature `testing`.
+    #[doc(hidden)]
     pub fn resolver(
         mut self,
         lookup: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,

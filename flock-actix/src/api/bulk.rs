@@ -220,6 +220,7 @@ async fn undo(
     }
 }
 
+/// # Starting and stopping many birds
 impl Flock {
     /// Starts many birds, and returns the outcome of each. Ten thousand birds take a fraction of a
     /// second, because their requests are sent together.

@@ -1,10 +1,8 @@
 //! The methods of [`Flock`] that start, stop and find birds.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use actix::Addr;
-use actix_rt::ArbiterHandle;
 use flock_proto::{Answer, BirdName, Input, NameError, ReqId, SpeciesId, Time};
 
 use crate::api::builder::Builder;
@@ -13,39 +11,54 @@ use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
 use crate::bird::by_id::{AsId, ById, name_of};
 use crate::calls::bird_ref::BirdRef;
-use crate::control::events::Events;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::flock::router::Router;
 use crate::versions::downgrade;
 
+/// # Creating a nest
 impl Flock {
     /// Configures a nest. `flock` is the name of the flock, and must be the same for all of its
     /// nests.
     pub fn builder(flock: &str) -> Builder {
         Builder::new(flock)
     }
+}
 
-    /// Returns the name of this nest.
-    pub fn name(&self) -> &str {
-        self.plane().name.as_str()
-    }
-
-    /// Returns the address that this nest listens on. `None` if the nest is
-    /// [local](Builder::local).
-    pub fn address(&self) -> Option<SocketAddr> {
-        self.parts().address
-    }
-
-    /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). They accept
-    /// no tasks once the nest is shut down.
+/// # Calling birds
+impl Flock {
+    /// Returns a reference to the bird with this id, which may be borrowed. This method sends
+    /// nothing. The first call starts the bird: see [`ById`].
     ///
-    /// Calls are faster from these threads, because each answer arrives directly on the calling
-    /// thread. Don't block these threads, or you block the birds too.
-    pub fn arbiters(&self) -> Vec<ArbiterHandle> {
-        self.parts().threads.arbiters()
+    /// # Errors
+    /// - [`UnstableId`](NameError::UnstableId): the id's text changes or is refused when it is
+    ///   parsed.
+    /// - The prefix and the id aren't a valid name, as in [`bird`](Self::bird).
+    pub fn by_id<B: ById>(&self, id: impl AsId<B::Args>) -> Result<BirdRef<B>, NameError> {
+        self.bird(&name_of::<B>(&id)?)
     }
 
+    /// Returns a reference to the bird of this name. This method sends nothing and doesn't check
+    /// whether the bird exists. A call to a missing bird starts it if the species implements
+    /// [`OnDemand`](crate::OnDemand), and otherwise fails with
+    /// [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
+    ///
+    /// # Errors
+    /// The text isn't a valid name: empty, longer than 255 bytes, or with control characters.
+    pub fn bird<B: Bird>(&self, name: &str) -> Result<BirdRef<B>, NameError> {
+        BirdRef::find(name, self.plane())
+    }
+
+    /// Returns the address of the actor that accepts [`Call`](crate::Call) and
+    /// [`Cast`](crate::Cast). Store it rather than calling this for each message: cloning an actix
+    /// `Addr` allocates twice. Once the nest is shut down, the address is closed.
+    pub fn router(&self) -> Addr<Router> {
+        self.parts().router.clone()
+    }
+}
+
+/// # Starting and stopping birds
+impl Flock {
     /// Starts a bird on the nest that the hash ring picks. Nests that can't run the bird are
     /// skipped.
     ///
@@ -113,28 +126,6 @@ impl Flock {
         })
     }
 
-    /// Returns a reference to the bird of this name. This method sends nothing and doesn't check
-    /// whether the bird exists. A call to a missing bird starts it if the species implements
-    /// [`OnDemand`](crate::OnDemand), and otherwise fails with
-    /// [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
-    ///
-    /// # Errors
-    /// The text isn't a valid name: empty, longer than 255 bytes, or with control characters.
-    pub fn bird<B: Bird>(&self, name: &str) -> Result<BirdRef<B>, NameError> {
-        BirdRef::find(name, self.plane())
-    }
-
-    /// Returns a reference to the bird with this id, which may be borrowed. This method sends
-    /// nothing. The first call starts the bird: see [`ById`].
-    ///
-    /// # Errors
-    /// - [`UnstableId`](NameError::UnstableId): the id's text changes or is refused when it is
-    ///   parsed.
-    /// - The prefix and the id aren't a valid name, as in [`bird`](Self::bird).
-    pub fn by_id<B: ById>(&self, id: impl AsId<B::Args>) -> Result<BirdRef<B>, NameError> {
-        self.bird(&name_of::<B>(&id)?)
-    }
-
     /// Stops a bird, whichever nest it runs on.
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
@@ -185,18 +176,6 @@ impl Flock {
             let name = name?;
             flock.request(within, move |req, deadline| Input::Revive { req, name, deadline }).await
         })
-    }
-
-    /// Returns a receiver for the events that this nest sees from now on.
-    pub fn events(&self) -> Events {
-        self.core().events.listen()
-    }
-
-    /// Returns the address of the actor that accepts [`Call`](crate::Call) and
-    /// [`Cast`](crate::Cast). Store it rather than calling this for each message: cloning an actix
-    /// `Addr` allocates twice. Once the nest is shut down, the address is closed.
-    pub fn router(&self) -> Addr<Router> {
-        self.parts().router.clone()
     }
 
     /// Sends a request that has no return value, such as a request to stop a bird.

@@ -1,11 +1,14 @@
 //! What a program can find out about birds and nests.
 
 use std::fmt;
+use std::net::SocketAddr;
 
+use actix_rt::ArbiterHandle;
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
 
 use crate::api::recent_wakes;
 use crate::collections::sort_by;
+use crate::control::events::Events;
 use crate::delivery::DataPlane;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -138,6 +141,7 @@ impl fmt::Display for NestInfo {
     }
 }
 
+/// # Finding birds
 impl Flock {
     /// Whether a bird of this name is in this nest's copy of the registry.
     ///
@@ -205,6 +209,43 @@ impl Flock {
         self.inspect(Nest::count).await.unwrap_or_default()
     }
 
+    /// Returns the birds that run on this nest.
+    pub async fn local_birds(&self) -> Vec<BirdName> {
+        self.plane().local_birds()
+    }
+
+    /// Waits until the bird ends for good or [goes idle](Cause::Idle), and returns the cause. To learn of
+    /// crashes, too, use [`losses`](Self::losses).
+    ///
+    /// # Errors
+    /// - [`NoSuchBird`](RequestError::NoSuchBird): no bird of this name exists, as far as this nest
+    ///   knows.
+    /// - [`Closed`](RequestError::Closed): this nest is shut down.
+    /// - [`BadName`](RequestError::BadName): the text isn't a valid name.
+    pub async fn watch(&self, name: &str) -> Result<Cause, RequestError> {
+        let name = BirdName::new(name)?;
+        let begin = |name| self.core().run_in_driver(|actor| actor.watch(name));
+        let mut watch = begin(name.clone()).await.ok_or(RequestError::Closed)?;
+        if watch.is_none() && recent_wakes::catch_up(self, &name).await {
+            watch = begin(name).await.ok_or(RequestError::Closed)?;
+        }
+        watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)
+    }
+}
+
+/// # Inspecting nests
+impl Flock {
+    /// Returns the name of this nest.
+    pub fn name(&self) -> &str {
+        self.plane().name.as_str()
+    }
+
+    /// Returns the address that this nest listens on. `None` if the nest is
+    /// [local](crate::Builder::local).
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.parts().address
+    }
+
     /// Returns the nests that this nest considers alive, including this nest, sorted by name. The
     /// list is empty once this nest is shut down.
     ///
@@ -243,27 +284,18 @@ impl Flock {
         }
     }
 
-    /// Waits until the bird ends for good or [goes idle](Cause::Idle), and returns the cause. To learn of
-    /// crashes, too, use [`losses`](Self::losses).
-    ///
-    /// # Errors
-    /// - [`NoSuchBird`](RequestError::NoSuchBird): no bird of this name exists, as far as this nest
-    ///   knows.
-    /// - [`Closed`](RequestError::Closed): this nest is shut down.
-    /// - [`BadName`](RequestError::BadName): the text isn't a valid name.
-    pub async fn watch(&self, name: &str) -> Result<Cause, RequestError> {
-        let name = BirdName::new(name)?;
-        let begin = |name| self.core().run_in_driver(|actor| actor.watch(name));
-        let mut watch = begin(name.clone()).await.ok_or(RequestError::Closed)?;
-        if watch.is_none() && recent_wakes::catch_up(self, &name).await {
-            watch = begin(name).await.ok_or(RequestError::Closed)?;
-        }
-        watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)
+    /// Returns a receiver for the events that this nest sees from now on.
+    pub fn events(&self) -> Events {
+        self.core().events.listen()
     }
 
-    /// Returns the birds that run on this nest.
-    pub async fn local_birds(&self) -> Vec<BirdName> {
-        self.plane().local_birds()
+    /// Returns the threads that run the birds of this nest (see [`Builder::workers`](crate::Builder::workers)).
+    /// They accept no tasks once the nest is shut down.
+    ///
+    /// Calls are faster from these threads, because each answer arrives directly on the calling
+    /// thread. Don't block these threads, or you block the birds too.
+    pub fn arbiters(&self) -> Vec<ArbiterHandle> {
+        self.parts().threads.arbiters()
     }
 
     pub(crate) async fn inspect<T: Send + 'static>(

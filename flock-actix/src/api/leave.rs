@@ -16,6 +16,7 @@ pub enum Ended {
     CutShort,
 }
 
+/// # Shutting down
 impl Flock {
     /// Leaves the flock: hands all birds over to other nests, then shuts this nest down. Birds that
     /// implement [`Migrate`](crate::Migrate) keep their state. Other handles to this nest stop

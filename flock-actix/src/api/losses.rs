@@ -14,6 +14,7 @@ use crate::control::loss_watches::LossWatches;
 use crate::delivery::epoch::Loss;
 use crate::flock::Flock;
 
+/// # Noticing that a bird has lost its state
 impl Flock {
     /// Returns a stream with an item whenever the bird of this name may have lost its state, on any nest.
     ///

@@ -36,6 +36,7 @@ impl<B> StartOrGet<B> {
     }
 }
 
+/// # Predicting where a bird runs
 impl Flock {
     /// Returns the nest that would run a bird of this name, if it were started now with these
     /// labels. Sends nothing. For an existing bird, use [`whereis`](Self::whereis).

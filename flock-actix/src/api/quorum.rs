@@ -8,6 +8,7 @@ use crate::api::request::DEADLINE;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
+/// # Quorum
 impl Flock {
     /// Waits until at least `nests` nests are up, as far as this nest knows, and the flock's
     /// [policy](crate::Builder::policy) allows birds to run here. The count includes this nest.

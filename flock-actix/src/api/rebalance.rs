@@ -83,6 +83,7 @@ impl Change {
     }
 }
 
+/// # Rebalancing
 impl Flock {
     /// Starts moving birds to the nests that are still waiting for their share. Returns the names
     /// of those nests, as far as this nest knows them. Doesn't wait for the moves to finish. See

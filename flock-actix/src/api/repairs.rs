@@ -18,6 +18,7 @@ use crate::store::ListedBird;
 /// How many names are in memory at a time.
 const PAGE: usize = 1024;
 
+/// # Repairing stored birds
 impl Flock {
     /// Visits the birds of a species that the store keeps, awake, asleep or stopped, in the order of their names.
     /// It wakes none of them. A bird that is created meanwhile may be among them.

@@ -28,6 +28,7 @@ const MAX_PAGE: usize = 10_000;
 /// How many names of a bulk request are looked up or stopped at a time.
 const AT_ONCE: usize = 256;
 
+/// # Deleting and reading stored birds
 impl Flock {
     /// Stops a bird as [`stop`](Self::stop) does, and erases its state, maps, view rows and kept copies.
     /// The claims that it owns are freed.

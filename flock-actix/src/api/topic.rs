@@ -58,6 +58,7 @@ pub struct Topic<E> {
     event: PhantomData<fn(E)>,
 }
 
+/// # Topics
 impl Flock {
     /// Returns a reference to the [`Topic`] with this name. This method sends nothing.
     ///

@@ -397,6 +397,7 @@ pub enum Problem {
     WorkPaused,
 }
 
+/// # Health
 impl Flock {
     /// Returns whether this nest is alive and ready, and what is wrong. Never waits.
     pub fn health(&self) -> Health {

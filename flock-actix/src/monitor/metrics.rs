@@ -29,6 +29,7 @@ use crate::runtime::{lock, process};
 use crate::transport::Links;
 use crate::transport::hello::LinkKind;
 
+/// # Metrics
 impl Flock {
     /// Returns the metrics of this nest as OpenMetrics text, which Prometheus reads.
     /// Needs the feature `metrics`.

@@ -11,6 +11,7 @@ use crate::runtime::signals::Signals;
 
 const LAST_COMMANDS_WITHIN: Duration = Duration::from_secs(5);
 
+/// # Shutting down a web server
 impl Flock {
     /// Returns a future for a web server's graceful shutdown. After SIGTERM or SIGINT, it
     /// [ends this nest's streams](Self::end_streams) and resolves. The server then only waits for ordinary

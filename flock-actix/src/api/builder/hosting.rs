@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{NestName, SpeciesId};
+use flock_proto::{NestName, Rebalancing, SpeciesId};
 
 use crate::delivery::species::{Sleep, Species};
 use crate::durable::reminders::declared;
@@ -11,24 +11,8 @@ use crate::memory::{self, DURABLE_IDLE_TIME};
 use crate::supervision::bird_supervisor::species;
 use crate::{Bird, Builder, StartError};
 
+/// # Idle birds
 impl Builder {
-    /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
-    /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
-    ///
-    /// Labels are compared exactly. The nest's health names one that birds have needed in the last
-    /// minute and that no nest has, for up to 64 combinations of species and labels.
-    pub fn label(mut self, label: impl Into<String>) -> Self {
-        self.chosen.labels.get_or_insert_default().push(label.into());
-        self
-    }
-
-    /// Sets this nest's failure domain, such as its rack or availability zone: see
-    /// [`Standby::spread`](crate::Standby::spread).
-    pub fn zone(mut self, zone: impl Into<String>) -> Self {
-        self.chosen.zone = Some(zone.into());
-        self
-    }
-
     /// Sets the idle timeout of this species. A bird ends once it has been idle for `time`. It is
     /// idle while it receives no messages and has no replies pending. The timeout may fire up to
     /// 25% late. Default: 60 s for a [durable](crate::Stored) species whose birds start
@@ -91,7 +75,115 @@ impl Builder {
         self.settings.default_budget = Some(memory::default_budget_to_fill);
         self
     }
+}
 
+/// # Placing and moving birds
+impl Builder {
+    /// Sets the nest's weight. A nest of weight 2 gets about twice as many birds as a nest of
+    /// weight 1, and a nest of weight 0 gets none. The largest weight is 64. Default: 1.
+    ///
+    /// Give weight 0 to a nest without species. Otherwise starts and stops may take an extra hop
+    /// through it, and can time out on a slow link.
+    ///
+    /// Nests of equal weight get nearly equal shares. With 100,000 birds, the fullest of three nests
+    /// has at most 3 % more birds than the average. The fullest of ten has at most 6 % more.
+    pub const fn weight(mut self, weight: u32) -> Self {
+        self.chosen.weight = Some(weight);
+        self
+    }
+
+    /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
+    /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
+    ///
+    /// Labels are compared exactly. The nest's health names one that birds have needed in the last
+    /// minute and that no nest has, for up to 64 combinations of species and labels.
+    pub fn label(mut self, label: impl Into<String>) -> Self {
+        self.chosen.labels.get_or_insert_default().push(label.into());
+        self
+    }
+
+    /// Sets this nest's failure domain, such as its rack or availability zone: see
+    /// [`Standby::spread`](crate::Standby::spread).
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.chosen.zone = Some(zone.into());
+        self
+    }
+
+    /// Sets whether this nest takes over its share of the birds as soon as it is up, or waits for
+    /// [`Flock::rebalance`](crate::Flock::rebalance). Default: [`Rebalancing::Active`].
+    ///
+    /// Each nest follows its own setting, so use the same setting for all nests of a flock.
+    ///
+    /// A passive nest also stops waiting when another nest leaves. So after a rolling restart, only the
+    /// last nest stays empty. A nest that waits does run the birds for which no other nest has the
+    /// species and labels.
+    pub const fn rebalancing(mut self, when: Rebalancing) -> Self {
+        self.chosen.rebalancing = Some(when);
+        self
+    }
+
+    /// Sets a delay before this nest takes over its share of the birds. The delay restarts whenever
+    /// the hash ring changes, for example because another nest takes its share. Default: 0.
+    ///
+    /// The delay lets nests that join in quick succession take their shares together, so birds move
+    /// less often. The nest doesn't wait when another nest leaves or dies, or when there are no
+    /// birds.
+    pub const fn cool_down(mut self, span: Duration) -> Self {
+        self.chosen.cool_down = Some(span);
+        self
+    }
+
+    /// Limits how many birds move from this nest to others at the same time. The minimum is 1.
+    /// Default: no overall limit. Whatever the setting, at most 256 birds move to any one nest at a
+    /// time.
+    ///
+    /// This limit applies only to rebalancing, which happens when a nest takes its share of the
+    /// birds or changes its weight. It doesn't apply when this nest leaves, or when birds move
+    /// after a partition has healed. A bird keeps running and answering calls while it waits to
+    /// move.
+    ///
+    /// A bird whose move waits for long calls or for jobs already counts. So with a low limit, a few
+    /// such birds delay the moves of all others.
+    pub const fn moves_at_once(mut self, most: usize) -> Self {
+        self.chosen.moves_at_once = Some(most);
+        self
+    }
+
+    /// Limits how many birds per second start to move from this nest. The minimum is 1. Default: no
+    /// limit.
+    ///
+    /// The moves start at even intervals, give or take 10 ms. The limit applies to the same moves
+    /// as [`moves_at_once`](Self::moves_at_once).
+    pub const fn moves_per_second(mut self, most: u32) -> Self {
+        self.chosen.moves_per_second = Some(most);
+        self
+    }
+
+    /// Sets how long this nest may take to hand its birds over when it
+    /// [leaves](crate::Flock::leave). Default: 30 s.
+    pub const fn leave_timeout(mut self, wait: Duration) -> Self {
+        self.chosen.leave_timeout = Some(wait);
+        self
+    }
+
+    /// Sets how long a bird has to finish its in-flight calls before it stops or moves. Calls that
+    /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). A bird
+    /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
+    /// time. Default: 5 s.
+    ///
+    /// A move waits for calls in up to three rounds of this length. Together they get at most two
+    /// thirds of the [leave timeout](Self::leave_timeout), but never less than one round. In the second
+    /// round, quick calls can overtake slow ones. Nothing overtakes a cast.
+    ///
+    /// A bird takes no further message if it is stopped or superseded, loses the quorum, ends with the
+    /// last nest, or moves within a minute after a partition.
+    pub const fn drain_timeout(mut self, wait: Duration) -> Self {
+        self.chosen.drain_timeout = Some(wait);
+        self
+    }
+}
+
+impl Builder {
     /// Validates the labels and the zone, and applies the idle timeouts to their species. Then
     /// copies each species' rules into `self.hosting`.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {

@@ -25,6 +25,7 @@ pub(super) struct PreparedHttp {
     listener: Option<TcpListener>,
 }
 
+/// # Health probes, metrics and the live page
 impl Builder {
     /// Serves `/alive`, `/ready`, `/metrics` and the live page at this address, given as `ip:port`
     /// or `localhost:port`. The server starts before the nest has joined, and ends with the nest.

@@ -1,4 +1,4 @@
-//! Settings for the listen address and for authentication (a key or certificates).
+//! Settings for the nest's addresses, and for authentication (a key or certificates).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +17,23 @@ use crate::security::noise::Keyring;
 /// The timeout for resolving the host name in [`Builder::bind`].
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// # Addresses and encryption
 impl Builder {
+    /// Sets the address to listen on, as `host:port`. Port 0 means any free port. Default:
+    /// `127.0.0.1:0`.
+    pub fn bind(mut self, address: impl Into<String>) -> Self {
+        self.chosen.bind = Some(address.into());
+        self
+    }
+
+    /// Sets the address that other nests dial, as `host:port`. Default: the address that this nest
+    /// listens on. If that is `0.0.0.0` or `[::]`, the default is the machine's address of that
+    /// family, provided it has exactly one besides loopback and link-local addresses.
+    pub fn advertise(mut self, address: impl Into<String>) -> Self {
+        self.chosen.advertise = Some(address.into());
+        self
+    }
+
     /// Sets the flock's key. Links are encrypted with it, and only nests with the same key can
     /// connect. A nest with a key and a nest without one refuse each other.
     /// Needs the feature `noise`.

@@ -1,9 +1,12 @@
-//! The addresses through which a nest finds its flock.
+//! How a nest finds its flock: the addresses of its seeds, and how long it waits.
+
+use std::time::Duration;
 
 use crate::api::builder::Builder;
 use crate::error::StartError;
 use crate::runtime::sockets::address::fault;
 
+/// # Finding the flock
 impl Builder {
     /// Sets the addresses (`host:port`) through which this nest finds its flock. Give every nest of
     /// a deployment the same list: a nest skips its own address, and the first nest to start founds
@@ -25,6 +28,38 @@ impl Builder {
     /// that start at the same moment and reach each other can still form a new flock together.
     pub const fn join_only(mut self) -> Self {
         self.chosen.join_only = Some(true);
+        self
+    }
+
+    /// Sets how long [`join`](Self::join) looks for an existing flock before it founds a new one.
+    /// Default: 2 s, and up to 40 s while the host name of a seed doesn't resolve.
+    pub const fn form_after(mut self, wait: Duration) -> Self {
+        self.chosen.form_after = Some(wait);
+        self
+    }
+
+    /// Sets how long [`join`](Self::join) waits for this nest's [name](Self::name) to become free.
+    /// The name may still belong to a nest that is leaving, or to an unreachable nest that hasn't
+    /// been declared dead yet. Default: 60 s.
+    ///
+    /// If the name belongs to a live nest that isn't leaving, `join` doesn't wait. It fails with
+    /// [`StartError::NameTaken`].
+    ///
+    /// Of several new processes with one name, one joins. Two cases remain:
+    ///
+    /// - Processes that reach no common member can both join. When they meet, one runs on as a flock of
+    ///   its own until you stop it.
+    /// - If a duplicate first reaches a joining nest, the running one may be taken for dead for a
+    ///   moment. It rejoins, and the duplicate fails.
+    pub const fn wait_for_name(mut self, wait: Duration) -> Self {
+        self.chosen.wait_for_name = Some(wait);
+        self
+    }
+
+    /// Sets whether this nest reports [ready](crate::Health::ready) while it is the flock's only
+    /// member. The setting matters only if the seed list contains other nests. Default: true.
+    pub const fn ready_when_alone(mut self, ready: bool) -> Self {
+        self.chosen.ready_when_alone = Some(ready);
         self
     }
 

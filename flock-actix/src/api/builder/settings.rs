@@ -18,6 +18,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(8);
 /// nearly half of this time to commit.
 const MIN_SHED_AFTER: Duration = Duration::from_millis(50);
 
+/// # Settings from the deployment
 impl Builder {
     /// Takes over every field of `settings` that is set. It replaces what was set before, also if
     /// it is a list. So call this after the methods that set your program's defaults:
@@ -40,57 +41,6 @@ impl Builder {
     /// its first 255 characters.
     pub fn app_version(mut self, version: impl Into<String>) -> Self {
         self.chosen.app_version = Some(version.into());
-        self
-    }
-
-    /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events
-    /// and snapshots that wait for followers. Beyond it, durable birds that are idle sleep before their
-    /// [time](Self::idle_after). No call fails because of the budget.
-    ///
-    /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
-    /// other systems have no budget unless you set one. The upper limit is 1 TiB.
-    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container. The default follows a limit that
-    /// changes while the nest runs, and `memory.high` counts as a limit.
-    ///
-    /// The budget counts estimates, which miss spare capacity and plain fields. So on Linux the nest also measures
-    /// its process. When that holds three quarters of what it may use, the nest lowers the budget until the process
-    /// stops growing, and reports [`ShortOfMemory`](crate::Problem::ShortOfMemory).
-    pub const fn memory_bytes(mut self, budget: usize) -> Self {
-        self.chosen.memory_bytes = Some(budget);
-        self
-    }
-
-    /// Turns on load shedding. Once the durable birds of any nest wait longer than this for the store or for their
-    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail at
-    /// once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
-    ///
-    /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
-    /// Zero, the default, turns shedding off.
-    ///
-    /// Calls from birds and jobs are never refused, nor are those with
-    /// [`wait_when_full`](crate::calls::Outgoing::wait_when_full).
-    /// Neither are casts, waits for an outcome, or the repeats that Flock makes of a keyed call. A task
-    /// that a job spawns counts as a new caller.
-    ///
-    /// The calls that arrive before an overload is noticed are all accepted. So some answers in its first seconds
-    /// are late.
-    ///
-    /// These cases aren't treated as a general overload:
-    ///
-    /// - **A slow `hatch` or handler** that awaits something refuses no call.
-    /// - **One hot bird** can't crowd out the others. If calls must be refused, those to birds that
-    ///   already have one are refused first.
-    /// - **A short outage** of the store or of a nest is waited out. About a thousand calls can wait in
-    ///   the flock, shared evenly among its nests. Only further ones are refused.
-    pub const fn shed_after(mut self, wait: Duration) -> Self {
-        self.chosen.shed_after = Some(wait);
-        self
-    }
-
-    /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
-    /// the species with this wire name. The old field is then dropped, and the new one gets its default.
-    pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
-        self.chosen.allow_renames.get_or_insert_default().push(species.into());
         self
     }
 

@@ -27,6 +27,7 @@ const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 const OPEN_EVERY: Duration = Duration::from_millis(250);
 
+/// # The store
 impl Builder {
     /// Sets the store for [durable](crate::Stored) birds: a URL, or a [`Store`] of your own. All
     /// nests of a flock that have a store need the same one. They find each other through it, so
@@ -69,7 +70,10 @@ impl Builder {
         self.chosen.deliver_within = Some(time);
         self
     }
+}
 
+/// # Deploying a new build
+impl Builder {
     /// Reads the store with this build instead of starting a nest, and reports what the build would
     /// upgrade, drop or fail to read. It writes nothing and runs no bird. Its memory doesn't grow with the
     /// store.
@@ -143,6 +147,15 @@ impl Builder {
         Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 
+    /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
+    /// the species with this wire name. The old field is then dropped, and the new one gets its default.
+    pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
+        self.chosen.allow_renames.get_or_insert_default().push(species.into());
+        self
+    }
+}
+
+impl Builder {
     pub(super) fn readers(&self) -> Vec<Reader> {
         let own = self.readers.iter().map(|of| of(&self.settings.allow_renames));
         own.chain([Reader::of_built_in::<ClaimBird>()]).collect()

@@ -4,6 +4,7 @@ use actix::System;
 
 use crate::api::builder::Builder;
 
+/// # The actix `System`
 impl Builder {
     /// Makes this the `System::current()` of the nest's birds, so that they share its `SystemService`s with
     /// the program. actix-broker needs that. By default, the birds of a nest have a `System` of their own, and

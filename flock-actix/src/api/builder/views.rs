@@ -15,6 +15,7 @@ use crate::{Builder, StartError};
 
 const MAX_VIEWS_OF_SPECIES: usize = 32;
 
+/// # Views
 impl Builder {
     /// Keeps a [view](crate::views) up to date with each commit of this nest, and fills it from the stored birds if
     /// it is new. Call this on every nest that runs the view's species. A [table](crate::views::Table) comes with

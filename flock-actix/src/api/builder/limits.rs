@@ -1,0 +1,93 @@
+//! The settings for threads, memory and load shedding.
+
+use std::time::Duration;
+
+use crate::api::builder::Builder;
+
+/// # Threads, memory and overload
+impl Builder {
+    /// Sets the number of threads that run birds, at least 1. Default: 1. See also
+    /// [`worker_per_core`](Self::worker_per_core).
+    pub const fn workers(mut self, workers: usize) -> Self {
+        self.chosen.workers = Some(workers);
+        self
+    }
+
+    /// Runs birds on one thread for each core that the process may use. That number respects the
+    /// process's CPU affinity, and the CPU limit of its container.
+    pub fn worker_per_core(self) -> Self {
+        self.workers(crate::runtime::threads::cores())
+    }
+
+    /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events
+    /// and snapshots that wait for followers. Beyond it, durable birds that are idle sleep before their
+    /// [time](Self::idle_after). No call fails because of the budget.
+    ///
+    /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
+    /// other systems have no budget unless you set one. The upper limit is 1 TiB.
+    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container. The default follows a limit that
+    /// changes while the nest runs, and `memory.high` counts as a limit.
+    ///
+    /// The budget counts estimates, which miss spare capacity and plain fields. So on Linux the nest also measures
+    /// its process. When that holds three quarters of what it may use, the nest lowers the budget until the process
+    /// stops growing, and reports [`ShortOfMemory`](crate::Problem::ShortOfMemory).
+    pub const fn memory_bytes(mut self, budget: usize) -> Self {
+        self.chosen.memory_bytes = Some(budget);
+        self
+    }
+
+    /// Turns on load shedding. Once the durable birds of any nest wait longer than this for the store or for their
+    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail at
+    /// once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
+    ///
+    /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
+    /// Zero, the default, turns shedding off.
+    ///
+    /// Calls from birds and jobs are never refused, nor are those with
+    /// [`wait_when_full`](crate::calls::Outgoing::wait_when_full).
+    /// Neither are casts, waits for an outcome, or the repeats that Flock makes of a keyed call. A task
+    /// that a job spawns counts as a new caller.
+    ///
+    /// The calls that arrive before an overload is noticed are all accepted. So some answers in its first seconds
+    /// are late.
+    ///
+    /// These cases aren't treated as a general overload:
+    ///
+    /// - **A slow `hatch` or handler** that awaits something refuses no call.
+    /// - **One hot bird** can't crowd out the others. If calls must be refused, those to birds that
+    ///   already have one are refused first.
+    /// - **A short outage** of the store or of a nest is waited out. About a thousand calls can wait in
+    ///   the flock, shared evenly among its nests. Only further ones are refused.
+    pub const fn shed_after(mut self, wait: Duration) -> Self {
+        self.chosen.shed_after = Some(wait);
+        self
+    }
+
+    /// Sets the size limit for the encoded state of a bird. A larger state of a bird that
+    /// [migrates](crate::Migrate) is lost when it moves. A [durable](crate::Stored) bird undoes the
+    /// change that makes its state larger. Default: 1 MiB. The upper limit is 4 MiB.
+    pub const fn snapshot_bytes(mut self, most: usize) -> Self {
+        self.chosen.snapshot_bytes = Some(most);
+        self
+    }
+
+    /// Limits the total size of messages from other nests in one bird's mailbox. Default: 64 MiB.
+    ///
+    /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::CallError::Overloaded),
+    /// but an empty mailbox accepts a message of any size. A second limit, 16 times this value,
+    /// applies to all mailboxes of the nest together.
+    ///
+    /// Messages from this nest don't count, because they aren't encoded and so have no known size.
+    pub const fn inbox_bytes(mut self, most: usize) -> Self {
+        self.chosen.inbox_bytes = Some(most);
+        self
+    }
+
+    /// Limits the memory for checkpoints that this nest holds for birds on other nests (see
+    /// [`Standby`](crate::Standby)). Beyond the limit, new checkpoints fail with
+    /// [`CheckpointError::Full`](crate::CheckpointError::Full). Default: 256 MiB.
+    pub const fn standby_bytes(mut self, most: usize) -> Self {
+        self.chosen.standby_bytes = Some(most);
+        self
+    }
+}

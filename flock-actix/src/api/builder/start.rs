@@ -1,0 +1,110 @@
+//! The methods that every program needs: the nest's species and name, and its start.
+
+use std::any::TypeId;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::Instrument;
+
+use crate::api::builder::Builder;
+use crate::bird::{Bird, message_handler};
+use crate::check::reader::Reader;
+use crate::control::events::Events;
+use crate::durable::views::table::registration::tables_of;
+use crate::error::StartError;
+use crate::flock::Flock;
+use crate::spans;
+use crate::supervision::bird_supervisor::species;
+
+/// # Starting a nest
+impl Builder {
+    /// Adds a species that this nest can run.
+    pub fn species<B: Bird>(mut self) -> Self {
+        self.add_species(species::<B>(), message_handler::of::<B>());
+        self.launchers.add::<B>();
+        if B::DURABLE {
+            self.readers.push(Reader::of::<B>);
+            self.views.extend(tables_of(TypeId::of::<B>()));
+        }
+        if const { B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() } {
+            tracing::warn!(
+                "birds of species {name} lose their state when they move, although the species \
+                 implements `Migrate`; add `migrates` to `#[species]`, or declare it with \
+                 `bird!(… as \"{name}\", migrates {{ … }})`",
+                name = B::SPECIES
+            );
+        }
+        self
+    }
+
+    /// Sets the nest's name, which identifies it across restarts. Default: the address that it
+    /// advertises.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.chosen.nest = Some(name.into());
+        self
+    }
+
+    /// Adds a value that the birds on this nest can read with
+    /// [`Hatching::data`](crate::Hatching::data), such as a database pool. A later value replaces an
+    /// earlier one of the same type.
+    pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.settings.data.push(Arc::new(value));
+        self
+    }
+
+    /// Starts the nest and joins the flock. The future resolves when the nest is up and has taken
+    /// its share of the bird names. If the nest is set to
+    /// [take its share later](Self::rebalancing), the future doesn't wait for that.
+    ///
+    /// If no seed answers within [`form_after`](Self::form_after), the nest founds a flock, because
+    /// the first nest of a deployment has no other nest to join. It logs a warning
+    /// ([`Event::Alone`](crate::Event::Alone)) and keeps dialling the seeds. If two flocks find
+    /// each other later, they merge.
+    ///
+    /// A nest without seeds founds a flock immediately. But if it has a fixed port, it first
+    /// listens for 1.5 s. This gives the former peers of a restarted nest time to dial it.
+    ///
+    /// Dropping the future shuts the nest down. So does dropping the last [`Flock`] handle later.
+    ///
+    /// # With a store
+    /// The addresses in the store serve as seeds until they are 6 s old. If nothing answers there, this
+    /// nest waits at most 10 s. If it is refused there, it founds a flock, keeps dialling, and isn't
+    /// ready. So nests that start together with different keys may wait for each other.
+    ///
+    /// A nest that can't reach its store keeps its members, but admits no new nest with a store.
+    /// After 10 s, `join` takes that as a refusal.
+    ///
+    /// # Errors
+    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and at least one refused
+    ///   its key, certificate, flock name, version or clock.
+    /// - [`NameTaken`](StartError::NameTaken): another nest of the flock has this nest's name.
+    /// - [`TooFewNests`](StartError::TooFewNests): the flock's [policy](Self::policy) doesn't allow
+    ///   a new nest at the moment.
+    ///
+    /// The other errors indicate an invalid setting or an operating system failure: see
+    /// [`StartError`]. A failed join leaves no threads or sockets behind.
+    pub async fn join(self) -> Result<Flock, StartError> {
+        self.warn_of_unused_variables();
+        let span = spans::join(&self.flock, self.chosen.nest.as_deref());
+        let joined = self.start(true).instrument(span.clone()).await;
+        spans::finish(&span, joined.is_err().then_some("failed"));
+        joined
+    }
+
+    /// Starts a flock that consists of this nest only. The nest opens no socket.
+    ///
+    /// # Errors
+    /// A setting is wrong, or the operating system can't start a thread: see [`StartError`].
+    pub async fn local(mut self) -> Result<Flock, StartError> {
+        self.warn_of_unused_variables();
+        self.chosen.seeds = None;
+        self.chosen.form_after = Some(Duration::ZERO);
+        self.start(false).await
+    }
+
+    /// Returns a receiver for all of this nest's events. This includes events from the join itself,
+    /// such as unreachable seeds and refused connections.
+    pub fn events(&self) -> Events {
+        self.events.listen()
+    }
+}
