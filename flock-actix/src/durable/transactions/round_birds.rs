@@ -163,8 +163,8 @@ impl RoundBirds {
         hold: Option<Hold>,
     ) -> Vec<Arc<MemberAccess>> {
         let Some(index) = self.0.get_mut(access.index) else { return Vec::new() };
-        entry.hold_state = hold.map_or(HoldState::Missed, HoldState::Held);
-        entry.accesses.clone()
+        index.hold_state = hold.map_or(HoldState::Missed, HoldState::Held);
+        index.accesses.clone()
     }
 
     /// The next member in line at each bird that this ended member has used.
