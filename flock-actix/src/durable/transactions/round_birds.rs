@@ -162,9 +162,9 @@ impl RoundBirds {
         access: &MemberAccess,
         hold: Option<Hold>,
     ) -> Vec<Arc<MemberAccess>> {
-        let Some(index) = self.0.get_mut(access.index) else { return Vec::new() };
-        index.hold_state = hold.map_or(HoldState::Missed, HoldState::Held);
-        index.accesses.clone()
+        let Some(entry) = self.0.get_mut(access.index) else { return Vec::new() };
+        entry.hold_state = hold.map_or(HoldState::Missed, HoldState::Held);
+        entry.accesses.clone()
     }
 
     /// The next member in line at each bird that this ended member has used.
