@@ -169,8 +169,6 @@ pub(crate) struct DataPlane {
     /// Set before the first hatch if the nest has a store.
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
-    /// The whole nest, for `Flock::of`. Its type is hidden, because it is built on this module.
-    pub(crate) whole: OnceLock<std::sync::Weak<dyn std::any::Any + Send + Sync>>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     pub(crate) backlogs: Backlogs,
@@ -225,7 +223,6 @@ impl DataPlane {
             workers: OnceLock::new(),
             store: OnceLock::new(),
             service,
-            whole: OnceLock::new(),
             pending: PendingCalls::new(),
             parked: Mutex::default(),
             backlogs: Backlogs::default(),

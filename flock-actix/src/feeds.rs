@@ -59,7 +59,6 @@ pub(crate) mod streams;
 pub(crate) mod upstream;
 pub(crate) mod wire;
 
-use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -68,7 +67,6 @@ use flock_proto::{MessageId, NestId, Time, View};
 
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
-use crate::delivery::service::Service;
 use crate::durable::storage::Storage;
 use crate::feeds::departures::Departures;
 use crate::feeds::follow_calls::FollowCalls;
@@ -78,6 +76,7 @@ use crate::feeds::pull_client::PullClients;
 use crate::feeds::pull_server::PullServers;
 use crate::feeds::row_checks::RowChecks;
 use crate::feeds::streams::Streams;
+use crate::flock::services::NestServices;
 
 pub use public::*;
 
@@ -90,8 +89,6 @@ const NEW_PEER_GRACE: Duration = Duration::from_secs(2);
 pub(crate) struct Feeds {
     pub(crate) publishers: Publishers,
     servers: PullServers,
-    /// `None` if the nest has no store.
-    storage: Option<Arc<Storage>>,
     row_checks: RowChecks,
     pub(crate) departures: Departures,
     clients: PullClients,
@@ -120,14 +117,9 @@ pub(crate) struct FeedCounts {
 }
 
 impl Feeds {
-    pub(crate) fn new(storage: Option<Arc<Storage>>) -> Self {
-        Self { storage, ..Self::default() }
-    }
-
     #[inline]
     pub(crate) fn of(plane: &DataPlane) -> &Self {
-        let service: &dyn Any = &*plane.service;
-        service.downcast_ref().expect("each data plane is made with feeds as its service")
+        &NestServices::of(plane).feeds
     }
 
     /// Removes the followers that have ended here, and the sessions with nests that are gone.
@@ -143,22 +135,27 @@ impl Feeds {
     fn fresh_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
-}
 
-impl Service for Feeds {
-    fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo) {
+    pub(crate) fn on_call(
+        &self,
+        plane: &Arc<DataPlane>,
+        message: MessageId,
+        body: &[u8],
+        reply: ReplyTo,
+    ) {
         self.servers.on_call(plane, message, body, reply);
     }
 
-    fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
+    /// Does the periodic work.
+    pub(crate) fn sweep(&self, plane: &Arc<DataPlane>, storage: Option<&Arc<Storage>>, now: Time) {
         self.sweep_sessions(plane, now);
         self.publishers.sweep(now);
-        if let Some(storage) = &self.storage {
+        if let Some(storage) = storage {
             self.row_checks.sweep(plane, storage, now);
         }
     }
 
-    fn close(&self, plane: &Arc<DataPlane>) {
+    pub(crate) fn close(&self, plane: &Arc<DataPlane>) {
         self.publishers.close();
         self.servers.close();
         self.clients.close(plane);

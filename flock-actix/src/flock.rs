@@ -4,10 +4,12 @@
 //! - `parts`: the running parts of a nest, and the order in which they shut down.
 //! - `leave`: how a nest leaves its flock.
 //! - `router`: the actor that calls birds for other actors.
+//! - `services`: the feeds and the storage, for code that has only the data plane.
 
 pub(crate) mod leave;
 pub(crate) mod parts;
 pub(crate) mod router;
+pub(crate) mod services;
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::flock::parts::NestParts;
+use crate::flock::services::NestServices;
 use crate::transport::Links;
 
 /// A handle to a nest and, through it, to the whole flock. It is cheap to clone, and works on any
@@ -70,7 +73,7 @@ impl Flock {
     /// dropped.
     pub(crate) fn new(parts: NestParts) -> Self {
         let parts = Arc::new(parts);
-        let _ = parts.plane.whole.set(Arc::<NestParts>::downgrade(&parts));
+        let _ = NestServices::of(&parts.plane).parts.set(Arc::downgrade(&parts));
         Self { shutdown_guard: Some(Arc::new(ShutdownGuard(parts.clone()))), parts }
     }
 
@@ -82,7 +85,7 @@ impl Flock {
     /// Makes such a handle to the nest of a data plane. `None` if that nest is gone.
     #[cfg(feature = "ws")]
     pub(crate) fn of(plane: &DataPlane) -> Option<Self> {
-        let parts = plane.whole.get()?.upgrade()?.downcast().ok()?;
+        let parts = NestServices::of(plane).parts.get()?.upgrade()?;
         Some(Self { parts, shutdown_guard: None })
     }
 

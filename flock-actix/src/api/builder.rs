@@ -59,11 +59,11 @@ use crate::durable::storage::clocks::Clocks;
 use crate::durable::views::definition::Definition;
 use crate::durable::views::maintenance::OwnViews;
 use crate::error::StartError;
-use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::flock::leave::Leave;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
+use crate::flock::services::NestServices;
 use crate::older;
 use crate::overload;
 use crate::runtime::clock::Clock;
@@ -351,10 +351,17 @@ impl Builder {
             let keep_copies_for = self.settings.keep_copies_for;
             Storage::new(client, self.directory.clone(), keep_copies_for, resources.is_work_paused)
         });
-        let feeds = Box::new(Feeds::new(storage.clone()));
+        let services = Box::new(NestServices::new(storage.clone()));
         let (view, settings) = (nest.view(), self.settings);
-        let plane =
-            DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
+        let plane = DataPlane::new(
+            name.clone(),
+            view,
+            self.species,
+            settings,
+            clock,
+            core.clone(),
+            services,
+        );
         if let Some(storage) = &storage {
             storage.jobs.set_kinds(self.job_kinds);
             storage.jobs.set_paused(&resources.paused_jobs);

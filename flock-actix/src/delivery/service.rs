@@ -56,7 +56,7 @@ pub(crate) const RECENT_WRITE: Duration = Duration::from_secs(5);
 #[cfg(feature = "testing")]
 const PING: MessageId = MessageId::of("flock.ping");
 
-/// A layer above the data plane that lives as long as it does. The module `feeds` implements this.
+/// A layer above the data plane that lives as long as it does. The engine's `NestServices` implements this.
 pub(crate) trait Service: Any + Send + Sync {
     fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo);
 

@@ -5,7 +5,6 @@
 //!    `first_calls` skips this read where it can.
 //! 3. The instance reads the row again, because only now is it the only instance.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ use crate::older;
 use crate::overload::load::Load;
 
 /// The store in which birds sleep, as the data plane sees it. The module `durable` implements this.
-pub(crate) trait BirdStore: Any + Send + Sync {
+pub(crate) trait BirdStore: Send + Sync {
     /// Reads a bird's row, and passes the result to [`DataPlane::on_looked_up`].
     fn look_up(&self, entry: Arc<BirdEntry>, info: CallInfo);
 

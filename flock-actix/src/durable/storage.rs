@@ -42,7 +42,6 @@ pub(crate) mod version;
 pub(super) mod warned;
 pub(crate) mod work_pause;
 
-use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +68,7 @@ use crate::durable::storage::warned::Warned;
 use crate::durable::transactions::nest_transactions::NestTransactions;
 use crate::durable::unreachable_birds::KnownUnreachableBirds;
 use crate::durable::views::nest_views::NestViews;
+use crate::flock::services::NestServices;
 use crate::runtime::threads::Executor;
 use crate::store::Store;
 
@@ -137,12 +137,8 @@ impl Storage {
     }
 
     /// The storage of the nest that a reference to a bird is bound to, if that nest has a store.
-    ///
-    /// This is a downcast, because a reference holds only the data plane, which can't name this type. All
-    /// other code is handed the storage, or takes it from its `Flock` or its gate.
     pub(super) fn of_bird(bird: &Target) -> Option<&Arc<Self>> {
-        let store: &dyn Any = &**bird.home()?.store.get()?;
-        store.downcast_ref()
+        NestServices::of(bird.home()?).storage.as_ref()
     }
 
     /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down. Commits and the

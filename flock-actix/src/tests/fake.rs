@@ -25,10 +25,10 @@ use crate::delivery::inbox::InboxLimits;
 use crate::delivery::orders::HatchOrder;
 use crate::delivery::settings::Settings;
 use crate::delivery::species::Species;
-use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
+use crate::flock::services::NestServices;
 use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::lock;
@@ -160,9 +160,16 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
     species.insert(SpeciesId::of(NEVER_BEGINS), never_begins);
     launchers.0.insert(SpeciesId::of(NEVER_BEGINS), |_, _| panic!("no instance can start"));
     let view = view(me, nests, |_| Via::Link);
-    let feeds = Box::new(Feeds::default());
-    let plane =
-        DataPlane::new(nest_name(me), view, species, settings, Clock::new(), core.clone(), feeds);
+    let services = Box::new(NestServices::default());
+    let plane = DataPlane::new(
+        nest_name(me),
+        view,
+        species,
+        settings,
+        Clock::new(),
+        core.clone(),
+        services,
+    );
     let _ = core.plane.set(Arc::downgrade(&plane));
     let flock = flock_around(&plane);
     start_supervisors(&flock, &launchers);
