@@ -3,6 +3,7 @@
 //!
 //! - `core_handle`: the queue through which all threads send inputs to the core.
 //! - `nest_actor`: passes inputs to the core and carries out its effects.
+//! - `observer`: what it tells the storage of durable birds.
 //! - `pending_requests`: the requests that the core hasn't answered yet.
 //! - `events`: distributes events to the log and to readers.
 //! - `directory`: passes the store's table of nests to the core and the links.
@@ -20,6 +21,7 @@ pub(crate) mod events;
 pub(crate) mod loss_watches;
 pub(crate) mod lost_store;
 pub(crate) mod nest_actor;
+pub(crate) mod observer;
 pub(crate) mod partition_heal;
 mod pending_requests;
 mod registry_changes;

@@ -45,6 +45,7 @@ use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
 use crate::control::events::EventHub;
 use crate::control::nest_actor::NestActor;
+use crate::control::observer::ClusterObserver;
 use crate::control::{directory, epoch_server, lost_store, revivals};
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::Species;
@@ -437,7 +438,8 @@ impl Builder {
         executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
         executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();
-        context.run(NestActor::new(nest, (core, links, plane), storage, joining));
+        let observer = storage.map(|storage| storage as Arc<dyn ClusterObserver>);
+        context.run(NestActor::new(nest, (core, links, plane), observer, joining));
         flock
     }
 }

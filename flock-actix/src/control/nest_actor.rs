@@ -16,13 +16,13 @@ use tokio::sync::oneshot;
 
 use crate::collections::SortedMap;
 use crate::control::core_handle::{Core, CoreMessage};
+use crate::control::observer::ClusterObserver;
 use crate::control::pending_requests::PendingRequests;
 use crate::control::status;
 use crate::delivery::DataPlane;
 use crate::delivery::commands::Command;
 use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::HatchOrder;
-use crate::durable::storage::Storage;
 use crate::durable::storage::read_lease::Contact;
 use crate::error::StartError;
 use crate::runtime::{heap, lock};
@@ -48,7 +48,7 @@ pub(crate) struct NestActor {
     core: Arc<Core>,
     links: Arc<Links>,
     plane: Arc<DataPlane>,
-    storage: Option<Arc<Storage>>,
+    storage: Option<Arc<dyn ClusterObserver>>,
     requests: PendingRequests,
     /// Birds that are about to be sent to the worker threads that will run them.
     starting: Vec<InstanceOrder>,
@@ -73,7 +73,7 @@ impl NestActor {
     pub(crate) fn new(
         nest: Nest,
         (core, links, plane): (Arc<Core>, Arc<Links>, Arc<DataPlane>),
-        storage: Option<Arc<Storage>>,
+        storage: Option<Arc<dyn ClusterObserver>>,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> Self {
         Self {
@@ -176,10 +176,10 @@ impl NestActor {
                     self.notify_watchers(&event);
                     self.core.loss_watches.on_event(&event);
                     if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {
-                        self.renew_trust(|_| Contact::Split);
+                        self.report_contact(|_| Contact::Split);
                     }
                     if let (Event::NestDown(_), Some(storage)) = (&event, &self.storage) {
-                        storage.deaths.note();
+                        storage.on_nest_down();
                     }
                     if let Event::Moved { bird, to } = &event
                         && let Some(span) = self.moves.remove(bird)
@@ -289,7 +289,7 @@ impl NestActor {
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => {
                 self.links.set_clock(ahead, system);
-                self.storage.as_ref().inspect(|storage| storage.clocks.set_agreed_time(ahead));
+                self.storage.as_ref().inspect(|storage| storage.on_agreed_time(ahead));
             }
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
         }
@@ -351,16 +351,16 @@ impl NestActor {
         if let Some(directory) = self.links.directory() {
             directory.set_members(view.members().iter().map(|member| member.name.clone()));
         }
-        self.renew_trust(|nest| {
+        self.report_contact(|nest| {
             let listed = self.links.directory().map(|directory| directory.fresh_nests());
             status::contact(nest, listed.as_deref().unwrap_or_default())
         });
     }
 
     /// Tells the storage of the durable birds whether another instance may be running unnoticed.
-    fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
+    fn report_contact(&self, contact: impl FnOnce(&Nest) -> Contact) {
         if let Some(storage) = &self.storage {
-            storage.client.read_lease.renew(self.plane.now(), contact(&self.nest));
+            storage.on_contact(self.plane.now(), contact(&self.nest));
         }
     }
 

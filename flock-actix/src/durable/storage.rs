@@ -46,8 +46,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{Event, NestName};
+use flock_proto::{Event, NestName, Time};
 
+use crate::control::observer::ClusterObserver;
 use crate::delivery::send::Target;
 use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
@@ -61,6 +62,7 @@ use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::committer::Committer;
 use crate::durable::storage::queues::Lane;
+use crate::durable::storage::read_lease::Contact;
 use crate::durable::storage::reads::Reads;
 use crate::durable::storage::rollback_detector::RollbackDetector;
 use crate::durable::storage::spot_checks::SpotChecks;
@@ -169,6 +171,20 @@ impl Storage {
 
     pub(crate) fn report(&self, event: Event) {
         (self.client.report)(event);
+    }
+}
+
+impl ClusterObserver for Storage {
+    fn on_nest_down(&self) {
+        self.deaths.note();
+    }
+
+    fn on_agreed_time(&self, ahead: i64) {
+        self.clocks.set_agreed_time(ahead);
+    }
+
+    fn on_contact(&self, now: Time, contact: Contact) {
+        self.client.read_lease.renew(now, contact);
     }
 }
 
