@@ -31,6 +31,9 @@ use tracing::{Level, Span, debug_span};
 
 use crate::runtime::log_interest::may_want_debug;
 
+/// Users name this in their filters, so it must not follow the module's path.
+const TARGET: &str = "flock_actix::spans";
+
 /// A job drops a longer `tracestate`.
 const MAX_STORED_STATE: usize = 512;
 
@@ -39,7 +42,7 @@ const MAX_STORED_STATE: usize = 512;
 pub(crate) fn are_on() -> bool {
     #[cold]
     fn is_target_on() -> bool {
-        may_want_debug!(SPAN)
+        may_want_debug!(SPAN, TARGET)
     }
     tracing::level_enabled!(Level::DEBUG) && is_target_on()
 }
@@ -75,7 +78,7 @@ impl Parent {
 #[cold]
 pub(crate) fn call(bird: &BirdName, species: &str, message_type: &str) -> Span {
     debug_span!(
-        "flock.call",
+        target: TARGET, "flock.call",
         bird = bird.as_str(),
         species,
         message_type,
@@ -88,7 +91,7 @@ pub(crate) fn call(bird: &BirdName, species: &str, message_type: &str) -> Span {
 #[cold]
 pub(crate) fn cast(bird: &BirdName, species: &str, message_type: &str) -> Option<Parent> {
     let bird = bird.as_str();
-    let span = debug_span!("flock.cast", bird, species, message_type, otel.kind = "producer");
+    let span = debug_span!(target: TARGET, "flock.cast", bird, species, message_type, otel.kind = "producer");
     Parent::Local(span).context().map(Parent::Detached)
 }
 
@@ -101,7 +104,7 @@ pub(crate) fn handler(
 ) -> Span {
     let local = if let Some(Parent::Local(span)) = parent { span.id() } else { None };
     let (nest, bird) = (nest.as_str(), bird.as_str());
-    let span = debug_span!(parent: local, "flock.handle", nest, bird, species, message_type, otel.kind = "server");
+    let span = debug_span!(target: TARGET, parent: local, "flock.handle", nest, bird, species, message_type, otel.kind = "server");
     #[cfg(feature = "otel")]
     if let Some(Parent::Detached(context)) = parent {
         otel::set_parent(&span, context);
@@ -129,7 +132,7 @@ fn stored_parent(stored: Option<&Bytes>) -> Option<Parent> {
 #[cfg_attr(not(feature = "otel"), expect(unused_variables, reason = "no span is stored"))]
 pub(crate) fn attempt(parent: Option<&Bytes>, bird: &BirdName, job: &str, attempt: u32) -> Span {
     let span = debug_span!(
-        parent: None,
+        target: TARGET, parent: None,
         "flock.job",
         bird = bird.as_str(),
         job,
@@ -157,7 +160,7 @@ pub(crate) fn result(
 
 pub(crate) fn reminder(bird: &BirdName, reminder: &str) -> Span {
     debug_span!(
-        parent: None,
+        target: TARGET, parent: None,
         "flock.reminder",
         bird = bird.as_str(),
         reminder,
@@ -168,7 +171,7 @@ pub(crate) fn reminder(bird: &BirdName, reminder: &str) -> Span {
 
 pub(crate) fn inbox_row(bird: &str, method: &str, row: i64) -> Span {
     debug_span!(
-        parent: None,
+        target: TARGET, parent: None,
         "flock.inbox",
         bird,
         method,
@@ -182,7 +185,7 @@ pub(crate) fn inbox_row(bird: &str, method: &str, row: i64) -> Span {
 /// `bird` is the one on which the transaction was begun.
 pub(crate) fn transaction(operation: &str, bird: &BirdName, birds: usize) -> Span {
     debug_span!(
-        "flock.transaction",
+        target: TARGET, "flock.transaction",
         operation,
         bird = bird.as_str(),
         birds,
@@ -194,7 +197,7 @@ pub(crate) fn transaction(operation: &str, bird: &BirdName, birds: usize) -> Spa
 pub(crate) fn hatch(nest: &NestName, bird: &BirdName, species: &str, attempt: u32) -> Span {
     let (nest, bird) = (nest.as_str(), bird.as_str());
     debug_span!(
-        "flock.hatch",
+        target: TARGET, "flock.hatch",
         nest,
         bird,
         species,
@@ -205,11 +208,11 @@ pub(crate) fn hatch(nest: &NestName, bird: &BirdName, species: &str, attempt: u3
 }
 
 pub(crate) fn hand_over(nest: &NestName, bird: &BirdName, reason: &str) -> Span {
-    debug_span!("flock.move", nest = nest.as_str(), bird = bird.as_str(), reason, to = Empty)
+    debug_span!(target: TARGET, "flock.move", nest = nest.as_str(), bird = bird.as_str(), reason, to = Empty)
 }
 
 pub(crate) fn join(flock: &str, nest: Option<&str>) -> Span {
-    debug_span!("flock.join", flock, nest, outcome = Empty, otel.status_code = Empty)
+    debug_span!(target: TARGET, "flock.join", flock, nest, outcome = Empty, otel.status_code = Empty)
 }
 
 /// Records the outcome of a span that has this field. `failure` is `None` after a success.

@@ -140,7 +140,7 @@ impl EventHub {
         if self.journal.is_watched() {
             return true;
         }
-        lock(&self.recent).readers > 0 || may_want_debug!(EVENT)
+        lock(&self.recent).readers > 0 || may_want_debug!(EVENT, module_path!())
     }
 
     pub(crate) fn listen(self: &Arc<Self>) -> Events {

@@ -4,17 +4,17 @@
 //! `tracing-subscriber` stores its answer to these macros, and applies it to the thread's next
 //! event. If the answer was "disabled", the layer drops that event, whatever its level or source.
 
-/// False if the subscriber rejects all debug-level spans or events of the calling module. The
+/// False if the subscriber rejects all debug-level spans or events with this target. The first
 /// argument is `SPAN` or `EVENT`. Returns true if the subscriber's filter is dynamic.
 macro_rules! may_want_debug {
-    ($kind:ident) => {{
+    ($kind:ident, $target:expr) => {{
         use tracing_core::callsite::DefaultCallsite;
         use tracing_core::{Kind, Level, Metadata};
 
         static CALLSITE: DefaultCallsite = DefaultCallsite::new(&METADATA);
         static METADATA: Metadata<'static> = tracing_core::metadata! {
             name: "interest",
-            target: module_path!(),
+            target: $target,
             level: Level::DEBUG,
             fields: &[],
             callsite: &CALLSITE,
