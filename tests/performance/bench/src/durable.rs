@@ -7,7 +7,7 @@
 //! - `updates`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, writes, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`. `awake`, `once`, `jobs`, `ledgers`, `requests`, `views`: the benches of these names.
+//! - `faults`: the bench `durable-faults`. `awake`, `jobs`, `requests`: the benches of these names.
 //!
 //! What with:
 //!
@@ -24,14 +24,11 @@ pub(super) mod database;
 pub(super) mod faults;
 mod instructions;
 pub(super) mod jobs;
-pub(super) mod ledgers;
 pub(super) mod nest;
-pub(super) mod once;
 mod pgbench;
 pub(super) mod requests;
 mod sleepers;
 mod updates;
-pub(super) mod views;
 
 use std::time::Duration;
 

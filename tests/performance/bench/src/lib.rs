@@ -10,44 +10,34 @@
 //! - `figures`: makes a report from named numbers.
 //! - `progress`: shows what the bench is doing.
 //! - `yardstick`: a unit of time that depends on the host.
+//! - `calls`: makes calls between two processes, with Flock and with plain TCP.
 //!
 //! The benches:
 //!
 //! - `registry`: a registry with a million names.
 //! - `simulate`: random scenarios for simulated nests.
 //! - `turmoil`: random scenarios for real nests on simulated hosts.
-//! - `membership`: how soon a hundred simulated nests notice joins, a crash and a healed partition.
 //! - `model`: a model checker for the ownership rules.
 //! - `kill`: time until the birds of a killed process run again.
 //! - `moves`: how fast birds and their states move when more nests join a single nest.
 //! - `split`: how real processes recover from a network partition.
 //! - `attack`: unauthenticated connections and malformed frames, sent to real nests.
-//! - `calls`: calls and casts between two processes, compared with plain TCP connections.
 //! - `users`: calls from the threads of a web server, and HTTP requests that cause calls.
 //! - `peers`: the same calls, compared with other libraries.
-//! - `calls::keyed`: calls with and without encryption.
-//! - `local`: calls within a thread, compared with actix's `Addr::send`.
 //! - `idle`: memory use of idle birds, and how fast birds start.
-//! - `demand`: the first call to an on-demand bird, and the per-call overhead of idle time-outs and
-//!   nest labels.
-//! - `demand::reminders`: many reminders, while a nest is killed.
 //! - `durable`: durable birds, compared with bare SQL and with other birds.
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
-//! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
 //! - `durable::awake`: birds that stay awake, in a scan, a deploy and a kill.
 //! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
 //! - `durable::requests`: whole requests, beside plain SQL.
 //! - `durable::requests::scripts`: the scripts of `pgbench`, beside that program.
-//! - `durable::ledgers`: long logs, and the inbox.
-//! - `durable::views`: views, compared with an ordinary table.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
 
 mod attack;
 mod calls;
-mod demand;
 mod durable;
 mod examples;
 mod feeds;
@@ -56,8 +46,6 @@ mod idle;
 mod item;
 mod kill;
 mod lists;
-mod local;
-mod membership;
 mod model;
 mod moves;
 mod options;
@@ -95,7 +83,6 @@ struct Bench {
 /// All benches, in the order in which the help text lists them.
 const BENCHES: &[Bench] = &[
     registry::BENCH,
-    membership::BENCH,
     simulate::BENCH,
     turmoil::BENCH,
     model::BENCH,
@@ -103,25 +90,17 @@ const BENCHES: &[Bench] = &[
     moves::BENCH,
     split::BENCH,
     attack::BENCH,
-    calls::BENCH,
     users::BENCH,
     peers::BENCH,
-    calls::keyed::BENCH,
-    local::BENCH,
     idle::BENCH,
-    demand::BENCH,
-    demand::reminders::BENCH,
     durable::BENCH,
     durable::faults::BENCH,
-    durable::once::BENCH,
     lists::change::BENCH,
     lists::memory::BENCH,
     durable::awake::BENCH,
     durable::jobs::BENCH,
-    durable::ledgers::BENCH,
     durable::requests::BENCH,
     durable::requests::scripts::BENCH,
-    durable::views::BENCH,
     feeds::BENCH,
     examples::BANK,
     examples::LIMITER,
@@ -165,14 +144,11 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
     let roles = [
         calls::play,
         users::server::play,
-        demand::nest::play,
         durable::nest::play,
         durable::faults::play,
         durable::awake::play,
         durable::jobs::nest::play,
-        durable::ledgers::nest::play,
         durable::requests::promptness::play,
-        durable::views::nest::play,
         feeds::nest::play,
     ];
     roles.into_iter().find_map(|play| play(word))

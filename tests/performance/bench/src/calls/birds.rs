@@ -1,4 +1,4 @@
-//! Sends calls and casts to birds in another process. The calling nest runs no birds itself.
+//! Sends calls to birds in another process. The calling nest runs no birds itself.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use actix::{Actor as _, Addr, Recipient};
-use anyhow::{Context as _, ensure};
-use flock_actix::{BirdRef, Builder, Call, CallError, Flock, Router};
+use anyhow::Context as _;
+use flock_actix::{BirdRef, Call, CallError, Flock, Router};
 use tokio::sync::oneshot;
 
-use super::echo::{Echo, FLOCK, Heard, Note, Ping, Pong, StartPlainActor};
+use super::echo::{Echo, FLOCK, Ping, Pong, StartPlainActor};
 use super::meter::{CallCounts, Measured, Meter, SAMPLE};
 
 /// How calls are made.
@@ -38,10 +38,6 @@ pub(crate) enum Face {
 /// so each caller reaches all of them.
 pub(crate) const STRIDE: usize = 97;
 
-/// How many casts the caller sends before checking how many arrived. A burst this small never fills
-/// the link's buffer or the inbox.
-const BURST: usize = 32;
-
 /// The calling nest. It runs no birds itself, and holds references to the callee's birds.
 #[derive(Debug)]
 pub(crate) struct Caller {
@@ -52,11 +48,7 @@ pub(crate) struct Caller {
 impl Caller {
     /// Joins the flock of the nest at address `at`, and starts `birds` birds on that nest.
     pub(crate) async fn join(at: &str, birds: usize) -> anyhow::Result<Self> {
-        Self::join_as(flock_tests::builder(FLOCK)?, at, birds).await
-    }
-
-    pub(super) async fn join_as(nest: Builder, at: &str, birds: usize) -> anyhow::Result<Self> {
-        let flock = nest
+        let flock = flock_tests::builder(FLOCK)?
             .name("caller")
             .seeds([at])
             .weight(0)
@@ -66,11 +58,6 @@ impl Caller {
             .await?;
         let birds = start_birds(&flock, birds).await?;
         Ok(Self { flock, birds: birds.into() })
-    }
-
-    /// The nest that makes the calls.
-    pub(super) const fn nest(&self) -> &Flock {
-        &self.flock
     }
 
     /// Runs `in_flight` concurrent callers. Each calls one bird after the other.
@@ -113,38 +100,6 @@ impl Caller {
             Ok(measured)
         };
         if face == Face::Ref { self.on_a_worker(run).await } else { run().await }
-    }
-
-    /// Runs `in_flight` concurrent senders, which send bursts of casts to one bird after another. A
-    /// cast is counted only after the bird has handled it.
-    pub(crate) async fn casts(
-        &self,
-        meter: &Meter,
-        in_flight: usize,
-        bytes: usize,
-        birds: usize,
-    ) -> anyhow::Result<Measured> {
-        ensure!(
-            birds.is_multiple_of(in_flight),
-            "the number of birds must be a multiple of the number of senders"
-        );
-        let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
-        let meter = meter.clone();
-        self.on_a_worker(move || async move {
-            let counts = Rc::<CallCounts>::default();
-            let caster = |first| {
-                let own: Vec<_> = birds.iter().skip(first).step_by(in_flight).cloned().collect();
-                let counts = counts.clone();
-                tokio::task::spawn_local(async move { cast_on(&own, bytes, &counts).await })
-            };
-            let casters: Vec<_> = (0..in_flight).map(caster).collect();
-            let measured = meter.measure(&counts).await?;
-            for caster in casters {
-                caster.await??;
-            }
-            Ok(measured)
-        })
-        .await
     }
 
     /// Runs `run` on one of the nest's worker threads, to mimic a bird calling other birds.
@@ -251,21 +206,4 @@ async fn call_on(
         }
         at = (at + STRIDE) % birds.len();
     }
-}
-
-async fn cast_on(birds: &[BirdRef<Echo>], bytes: usize, counts: &CallCounts) -> anyhow::Result<()> {
-    let data = vec![7; bytes];
-    while !counts.is_over() {
-        for bird in birds {
-            for _ in 0..BURST {
-                bird.do_send(Note { data: data.clone() });
-            }
-            // A bird handles one nest's messages in order, so it handles the whole burst before it
-            // answers `Heard`.
-            let heard = bird.send(Heard).await?;
-            counts.add(heard);
-            counts.fail((BURST as u64).saturating_sub(heard));
-        }
-    }
-    Ok(())
 }

@@ -27,19 +27,6 @@ pub(crate) struct Pong {
     pub(crate) data: Vec<u8>,
 }
 
-/// A cast that the bird counts.
-#[derive(Clone, Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-pub(crate) struct Note {
-    #[serde(with = "serde_bytes")]
-    pub(crate) data: Vec<u8>,
-}
-
-/// Asks how many [`Note`]s the bird has handled since it was last asked.
-#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "u64")]
-pub(crate) struct Heard;
-
 /// Asks the bird to start an [`Echo`] on its thread, as a plain actix actor.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "PlainActor")]
@@ -64,11 +51,9 @@ impl Work {
     }
 }
 
-/// Answers each [`Ping`] with the same data, and counts casts.
-#[derive(Debug, Default)]
-pub(crate) struct Echo {
-    heard: u64,
-}
+/// Answers each [`Ping`] with the same data.
+#[derive(Debug)]
+pub(crate) struct Echo;
 
 impl Actor for Echo {
     type Context = Context<Self>;
@@ -78,7 +63,7 @@ impl Bird for Echo {
     type Args = ();
 
     async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self::default())
+        Ok(Self)
     }
 }
 
@@ -87,23 +72,6 @@ impl Handler<Ping> for Echo {
 
     fn handle(&mut self, Ping { n, data }: Ping, _: &mut Context<Self>) -> Self::Result {
         MessageResult(Pong { n, data })
-    }
-}
-
-impl Handler<Note> for Echo {
-    type Result = ();
-
-    fn handle(&mut self, note: Note, _: &mut Context<Self>) {
-        drop(note);
-        self.heard += 1;
-    }
-}
-
-impl Handler<Heard> for Echo {
-    type Result = MessageResult<Heard>;
-
-    fn handle(&mut self, Heard: Heard, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(std::mem::take(&mut self.heard))
     }
 }
 
@@ -119,11 +87,11 @@ impl Handler<StartPlainActor> for Echo {
     type Result = MessageResult<StartPlainActor>;
 
     fn handle(&mut self, _: StartPlainActor, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(PlainActor { recipient: Self::default().start().recipient() })
+        MessageResult(PlainActor { recipient: Self.start().recipient() })
     }
 }
 
-flock_actix::bird!(Echo as "echo" { Ping, Note, Heard, Work, StartPlainActor });
+flock_actix::bird!(Echo as "echo" { Ping, Work, StartPlainActor });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 
@@ -159,29 +127,13 @@ pub(crate) struct Child {
 
 impl Child {
     pub(crate) fn start(role: &str) -> anyhow::Result<Self> {
-        Self::start_by(role, |_| {})
+        Self::start_with(role, &[])
     }
 
     pub(crate) fn start_with(role: &str, vars: &[(&str, &str)]) -> anyhow::Result<Self> {
-        Self::start_by(role, |process| {
-            process.envs(vars.iter().copied());
-        })
-    }
-
-    /// Starts the child, passing the flock key in its environment. `None` means no key.
-    pub(super) fn start_keyed(role: &str, key: Option<&str>) -> anyhow::Result<Self> {
-        Self::start_by(role, |process| {
-            match key {
-                Some(key) => process.env(flock_tests::KEY, key),
-                None => process.env_remove(flock_tests::KEY),
-            };
-        })
-    }
-
-    fn start_by(role: &str, change: impl FnOnce(&mut Command)) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's file")?;
         let mut process = Command::new(program);
-        change(&mut process);
+        process.envs(vars.iter().copied());
         Self::spawn(process, role)
     }
 

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use serde::Serialize;
 
 /// When many calls are in flight, only every 16th latency is recorded.
 pub(crate) const SAMPLE: u64 = 16;
@@ -98,7 +97,7 @@ pub(crate) struct Measured {
 }
 
 /// Percentiles of the recorded latencies, in microseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Latencies {
     pub(crate) p50: f64,
     pub(crate) p99: f64,
@@ -114,15 +113,6 @@ impl Latencies {
             round(f64::from(nanos.unwrap_or_default()) / 1000.0)
         };
         Self { p50: at(0.5), p99: at(0.99), p999: at(0.999) }
-    }
-
-    /// Combines several rounds by taking the median of each percentile.
-    pub(crate) fn median(rounds: impl Iterator<Item = Self> + Clone) -> Self {
-        Self {
-            p50: median(rounds.clone().map(|it| it.p50)),
-            p99: median(rounds.clone().map(|it| it.p99)),
-            p999: median(rounds.map(|it| it.p999)),
-        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::calls::meter::median;
 const SELECT: &str =
     "SELECT name, stamp, slot, record FROM flock_birds ORDER BY length(name), name";
 
-pub(super) const SQLITE_SETTINGS: &str = "
+const SQLITE_SETTINGS: &str = "
     PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -8192;";
 
 const SQLITE_UPDATE: &str = "

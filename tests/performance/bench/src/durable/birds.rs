@@ -25,13 +25,13 @@ pub(super) struct Add;
 pub(super) struct Get;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct State {
+struct State {
     count: u64,
     items: Vec<Item>,
 }
 
 impl State {
-    pub(super) const fn add(&mut self) -> u64 {
+    const fn add(&mut self) -> u64 {
         self.count += 1;
         self.count
     }

@@ -21,8 +21,7 @@ const BESIDES: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) &'static str);
 
-pub(super) const PEERS: &[Peer] =
-    &[Peer("actix-telepathy"), Peer("ractor_cluster"), Peer("tonic"), Peer("kameo")];
+pub(super) const PEERS: &[Peer] = &[Peer("ractor_cluster"), Peer("kameo")];
 
 impl Peer {
     /// The folder of the library's package in `tests/performance/peers`.

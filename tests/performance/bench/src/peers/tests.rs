@@ -67,6 +67,6 @@ fn unknown_names_are_errors() {
     let names =
         |only| wanted(only).map(|peers| peers.iter().map(|peer| peer.0).collect::<Vec<_>>());
     assert_eq!(names("all").map(|all| all.len()), Ok(PEERS.len()));
-    assert_eq!(names("kameo,tonic"), Ok(vec!["kameo", "tonic"]));
+    assert_eq!(names("kameo,ractor_cluster"), Ok(vec!["kameo", "ractor_cluster"]));
     assert!(names("kameo,nobody").is_err());
 }
