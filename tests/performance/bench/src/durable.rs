@@ -79,7 +79,7 @@ struct Run<'a> {
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let only: Vec<_> = options.text("--only").split(',').collect();
-    let is_part = |name: &str| name == "instructions" || PARTS.iter().any(|it| it.0 == name);
+    let is_part = |name: &str| name == "instructions" || PARTS.iter().any(|part| part.0 == name);
     if let Some(unknown) = only.iter().find(|name| !is_part(name)) {
         return Err(Misuse(format!("--only: unknown part: {unknown}")).into());
     }
@@ -107,7 +107,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 
 fn stores(options: &Options) -> Result<Vec<Store>, Misuse> {
     let store = |name| {
-        let known = [Store::Sqlite, Store::Postgres].into_iter().find(|it| name_of(*it) == name);
+        let known = [Store::Sqlite, Store::Postgres].into_iter().find(|store| name_of(*store) == name);
         known.ok_or_else(|| Misuse(format!("--stores: unknown store: {name}")))
     };
     options.text("--stores").split(',').map(store).collect()

@@ -53,7 +53,7 @@ struct Run {
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let only: Vec<_> = options.text("--only").split(',').collect();
-    if let Some(unknown) = only.iter().find(|name| !PARTS.iter().any(|it| it.0 == **name)) {
+    if let Some(unknown) = only.iter().find(|name| !PARTS.iter().any(|part| part.0 == **name)) {
         return Err(Misuse(format!("--only: unknown part: {unknown}")).into());
     }
     let at_least = |name: &str, least: u64| match options.get(name)? {

@@ -37,9 +37,10 @@ impl Figures {
         let figures = self.rows.iter().map(|(what, figure, _)| (what, round(*figure)));
         let mut report = Report::new(&figures.collect::<BTreeMap<_, _>>());
         for (what, figure, target) in self.rows {
-            let found = match figure >= 1000.0 {
-                true => thousands(figure.round() as u64),
-                false => format!("{figure:.3}"),
+            let found = if figure >= 1000.0 {
+                thousands(figure.round() as u64)
+            } else {
+                format!("{figure:.3}")
             };
             match target {
                 Some((must, is_met)) => report.promise(what, found, must, is_met),

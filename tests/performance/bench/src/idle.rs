@@ -106,18 +106,18 @@ async fn start(
     Ok(took)
 }
 
-fn report(it: &Figures) -> Report {
-    let mut report = Report::new(it);
-    report.row("birds, each with a name of 22 bytes", thousands(it.birds as u64));
-    let bytes = format!("{} B", thousands(it.bytes_per_bird as u64));
-    report.promise("memory per idle bird", bytes, "≤ 2,000 B", it.bytes_per_bird <= BYTES);
-    let starts = format!("{}/s", thousands(it.starts_per_s as u64));
+fn report(figures: &Figures) -> Report {
+    let mut report = Report::new(figures);
+    report.row("birds, each with a name of 22 bytes", thousands(figures.birds as u64));
+    let bytes = format!("{} B", thousands(figures.bytes_per_bird as u64));
+    report.promise("memory per idle bird", bytes, "≤ 2,000 B", figures.bytes_per_bird <= BYTES);
+    let starts = format!("{}/s", thousands(figures.starts_per_s as u64));
     report.row("starts on one nest", starts);
-    let [million, unit] = [1e6 / it.starts_per_s, it.yardstick_s].map(Duration::from_secs_f64);
+    let [million, unit] = [1e6 / figures.starts_per_s, figures.yardstick_s].map(Duration::from_secs_f64);
     let (found, must, kept) = yardstick::judge(million, unit, STARTS);
     report.promise("a million starts on one nest", found, must, kept);
-    report.row("CPU per start", format!("{:.2} µs", it.cpu_us_per_start));
-    report.row("CPU used by other processes", format!("{:.0} %", it.others * 100.0));
+    report.row("CPU per start", format!("{:.2} µs", figures.cpu_us_per_start));
+    report.row("CPU used by other processes", format!("{:.0} %", figures.others * 100.0));
     report.note("Memory is the growth of the process's RSS, including its registry.");
     report
 }

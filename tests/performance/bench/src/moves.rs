@@ -107,10 +107,10 @@ fn measure(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures
         names.iter().filter(|name| census.get(*name).is_none_or(|on| on.len() != 1)).count();
     let homes = single(census);
     let hatchings: Vec<Hatchings> = nests.all().map(|nest| nest.ask(Command::Hatchings)).collect();
-    let last = hatchings.iter().map(|it| it.last_us).max().context("there is no nest")?;
+    let last = hatchings.iter().map(|nest| nest.last_us).max().context("there is no nest")?;
     // `hatchings` is sorted by nest name. Skip `nest-0`, which was up before the others joined.
     let first_up =
-        hatchings.iter().skip(1).map(|it| it.up_us).min().context("no nest has joined")?;
+        hatchings.iter().skip(1).map(|nest| nest.up_us).min().context("no nest has joined")?;
     let lost: Vec<String> = nests.nest("nest-0").ask(Command::Examine(names, bytes));
     Ok(Figures {
         birds,
@@ -118,7 +118,7 @@ fn measure(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures
         joiners,
         states_lost: lost.len(),
         amiss,
-        moved: hatchings.iter().map(|it| it.count).sum::<u64>() - before.count,
+        moved: hatchings.iter().map(|nest| nest.count).sum::<u64>() - before.count,
         moved_needed: homes.values().filter(|home| *home != "nest-0").count(),
         settled_ms: ms(last.saturating_sub(begun)),
         since_first_up_ms: ms(last.saturating_sub(first_up)),
@@ -131,7 +131,7 @@ fn all_join(joiners: usize, seeds: &[String]) -> anyhow::Result<Vec<Nest>> {
         let started: Vec<_> = (1..=joiners)
             .map(|n| scope.spawn(move || nest(format!("nest-{n}"), seeds.to_vec())))
             .collect();
-        let joined = |it: thread::ScopedJoinHandle<'_, anyhow::Result<Nest>>| match it.join() {
+        let joined = |handle: thread::ScopedJoinHandle<'_, anyhow::Result<Nest>>| match handle.join() {
             Ok(nest) => nest,
             Err(panic) => std::panic::resume_unwind(panic),
         };

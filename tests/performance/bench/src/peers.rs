@@ -233,17 +233,17 @@ fn figures(
         let over = |of: fn(&Measured) -> f64| {
             round(median(rounds.iter().filter_map(|round| round.get(at)).map(of)))
         };
-        let ratios = flock.iter().zip(rounds).filter_map(|(flock, it)| {
-            let (flock, it) = (flock.get(at)?, it.get(at)?);
-            Some(flock.rate / it.rate)
+        let ratios = flock.iter().zip(rounds).filter_map(|(flock, other)| {
+            let (flock, other) = (flock.get(at)?, other.get(at)?);
+            Some(flock.rate / other.rate)
         });
         let figures = Figures {
-            per_second: over(|it| it.rate).round(),
-            p50_us: over(|it| it.us.p50),
-            p99_us: over(|it| it.us.p99),
-            p999_us: over(|it| it.us.p999),
-            cpu_us: over(|it| it.cpu_us),
-            failed: rounds.iter().filter_map(|round| round.get(at)).map(|it| it.failed).sum(),
+            per_second: over(|measured| measured.rate).round(),
+            p50_us: over(|measured| measured.us.p50),
+            p99_us: over(|measured| measured.us.p99),
+            p999_us: over(|measured| measured.us.p999),
+            cpu_us: over(|measured| measured.cpu_us),
+            failed: rounds.iter().filter_map(|round| round.get(at)).map(|measured| measured.failed).sum(),
             flock_ratio: round(median(ratios)),
         };
         ((*key).to_owned(), figures)
@@ -253,26 +253,26 @@ fn figures(
 
 fn report(all: &All) -> Report {
     let mut report = Report::new(all);
-    let many = |it: &Contender| it.calls.get(MANY).copied();
+    let many = |contender: &Contender| contender.calls.get(MANY).copied();
     let flock = all.contenders.iter().filter(|contender| contender.is_flock());
     let peers = || all.contenders.iter().filter(|contender| !contender.is_flock());
     let best = peers()
-        .filter_map(|it| Some((it, many(it)?)))
+        .filter_map(|peer| Some((peer, many(peer)?)))
         .min_by(|(_, one), (_, other)| one.flock_ratio.total_cmp(&other.flock_ratio));
-    let (name, times) = best.map_or(("none", 0.0), |(it, best)| (&it.name, best.flock_ratio));
+    let (name, times) = best.map_or(("none", 0.0), |(peer, best)| (&peer.name, best.flock_ratio));
     let what = format!("calls/s of flock ÷ best other ({name}), {MANY} in flight");
     report.promise(what, format!("{times:.2} ×"), format!("≥ {TIMES:.0} ×"), times >= TIMES);
     let failed: u64 = flock.flat_map(|own| own.calls.values()).map(|scene| scene.failed).sum();
     report.promise("failed calls of flock", thousands(failed), "0", failed == 0);
-    for it in &all.contenders {
-        let called = format!("{} {}", it.name, it.version);
-        if let Some(why) = &it.missing {
+    for contender in &all.contenders {
+        let called = format!("{} {}", contender.name, contender.version);
+        if let Some(why) = &contender.missing {
             report.note(format!("{called}: {why}"));
             report.promise(called, "not measured", "measured", false);
             continue;
         }
         for (key, _) in SCENES {
-            let Some(found) = it.calls.get(key) else { continue };
+            let Some(found) = contender.calls.get(key) else { continue };
             let Figures { per_second, p50_us, p99_us, p999_us, cpu_us, failed, flock_ratio } =
                 *found;
             let rate = format!("{}/s", thousands(per_second as u64));
@@ -280,7 +280,7 @@ fn report(all: &All) -> Report {
             let times = format!("{p50_us:.1}, {p99_us:.1}, {p999_us:.1} µs");
             report.row("… latency: p50, p99, p99.9", times);
             report.row("… CPU per call, both processes", format!("{cpu_us:.1} µs"));
-            if it.name != FLOCK {
+            if contender.name != FLOCK {
                 report.row("… calls/s of flock ÷ this row", format!("{flock_ratio:.2} ×"));
             }
             if failed > 0 {

@@ -26,7 +26,7 @@ impl Handles {
         for pid in pids {
             let files = fs::read_dir(format!("/proc/{pid}/fd"))?;
             let targets = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
-            nests.push(targets.map(|it| established.get(it.to_str()?).copied()).collect());
+            nests.push(targets.map(|target| established.get(target.to_str()?).copied()).collect());
         }
         Ok(Self::sort(&nests, relay))
     }

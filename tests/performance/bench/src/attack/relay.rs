@@ -36,7 +36,7 @@ impl Relay {
             for caller in listener.incoming().map_while(Result::ok) {
                 // Connections that arrive before the target is set are closed.
                 if let Some(nest) = to.get().and_then(|to| TcpStream::connect(to).ok()) {
-                    let port = nest.local_addr().map(|it| it.port());
+                    let port = nest.local_addr().map(|address| address.port());
                     used.lock().unwrap_or_else(PoisonError::into_inner).extend(port);
                     // If this fails, the connection is closed.
                     let _ = join(&caller, &nest, &heard);

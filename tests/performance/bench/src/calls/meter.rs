@@ -176,7 +176,7 @@ pub(crate) fn peak_mb(pid: u32) -> anyhow::Result<f64> {
 /// A value in kB from `/proc/PID/status`.
 pub(crate) fn status_kb(pid: u32, line: &str) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let found = status.lines().find_map(|it| it.strip_prefix(line));
+    let found = status.lines().find_map(|row| row.strip_prefix(line));
     let kb = found.and_then(|rest| rest.split_whitespace().next());
     Ok(kb.with_context(|| format!("no {line} of {pid}"))?.parse()?)
 }

@@ -75,7 +75,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
         rounds.push([changes(0)?, changes(idle)?]);
     }
     for (at, change) in ["a join", "a leave", "a kill"].into_iter().enumerate() {
-        let [none, many] = [0, 1].map(|side| median(&rounds, |it| it[side][at]));
+        let [none, many] = [0, 1].map(|side| median(&rounds, |round| round[side][at]));
         figures.show(&format!("longest call in {change} without idle birds, ms"), none);
         figures.at_most(
             &format!("longest call in {change} with idle birds, ms"),
@@ -120,7 +120,7 @@ fn changes(idle: u64) -> Result<[f64; 3]> {
     let start = || Nest::in_role(&format!("{ROLE}{}", 1 << 30), &database);
     let mut nests = vec![start()?, start()?, start()?];
     let mut front = Nest::in_role(&format!("{ROLE}{FRONT}"), &database)?;
-    let join = longest_call(&mut front, idle, || start().map(|it| nests.push(it)))?;
+    let join = longest_call(&mut front, idle, || start().map(|nest| nests.push(nest)))?;
     let leave = longest_call(&mut front, idle, || nests.remove(0).ask(&Order::Leave))?;
     let kill = longest_call(&mut front, idle, || {
         drop(nests.remove(0));

@@ -110,9 +110,9 @@ impl Connection {
             Self::Sqlite(db) => {
                 db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
                 let (mut update, mut written) = (db.prepare_cached(SQLITE_UPDATE)?, 0);
-                for it in rows {
+                for row in rows {
                     written +=
-                        update.execute((FLOCK, &it.name, it.stamp, it.next_stamp(), &it.record))?;
+                        update.execute((FLOCK, &row.name, row.stamp, row.next_stamp(), &row.record))?;
                 }
                 db.prepare_cached("COMMIT")?.execute([])?;
                 Ok(written)
@@ -120,14 +120,14 @@ impl Connection {
             Self::Postgres(client, statement, runtime) => {
                 let values: [&(dyn ToSql + Sync); 9] = [
                     &FLOCK,
-                    &column(rows, |it| &it.name),
+                    &column(rows, |row| &row.name),
                     &column(rows, |_| "durable"),
-                    &column(rows, |it| it.stamp),
+                    &column(rows, |row| row.stamp),
                     &column(rows, Row::next_stamp),
                     &column(rows, |_| "live"),
-                    &column(rows, |it| it.slot),
+                    &column(rows, |row| row.slot),
                     &column(rows, |_| None::<i64>),
-                    &column(rows, |it| &it.record),
+                    &column(rows, |row| &row.record),
                 ];
                 let result = runtime.block_on(client.query_one(&*statement, &values))?;
                 Ok(result.try_get::<_, Vec<i64>>(0)?.len())
@@ -143,8 +143,8 @@ fn column<'a, T>(rows: &'a [Row], field: impl Fn(&'a Row) -> T) -> Vec<T> {
 fn open_sqlite(database: &Database) -> Result<(Connection, Vec<Row>)> {
     let db = rusqlite::Connection::open(database.file())?;
     db.execute_batch(SQLITE_SETTINGS)?;
-    let read = |it: &rusqlite::Row<'_>| {
-        Ok(Row { name: it.get(0)?, stamp: it.get(1)?, slot: it.get(2)?, record: it.get(3)? })
+    let read = |row: &rusqlite::Row<'_>| {
+        Ok(Row { name: row.get(0)?, stamp: row.get(1)?, slot: row.get(2)?, record: row.get(3)? })
     };
     let rows = db.prepare(SELECT)?.query_map([], read)?.collect::<Result<_, _>>()?;
     Ok((Connection::Sqlite(db), rows))
@@ -168,11 +168,11 @@ fn open_postgres(database: &Database, sql: &str) -> Result<(Connection, Vec<Row>
         Type::BYTEA_ARRAY,
     ];
     let statement = runtime.block_on(client.prepare_typed(sql, &types))?;
-    let read = |it: tokio_postgres::Row| Row {
-        name: it.get(0),
-        stamp: it.get(1),
-        slot: it.get(2),
-        record: it.get(3),
+    let read = |row: tokio_postgres::Row| Row {
+        name: row.get(0),
+        stamp: row.get(1),
+        slot: row.get(2),
+        record: row.get(3),
     };
     let rows = runtime.block_on(client.query(SELECT, &[]))?.into_iter().map(read).collect();
     Ok((Connection::Postgres(client, statement, runtime), rows))

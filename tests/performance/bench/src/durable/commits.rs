@@ -35,14 +35,14 @@ pub(super) fn many(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result
     let mut nest = warm_nest(&database, load)?;
     let rounds = run.repeat(&figures.heading, || {
         let (calls, rows) = (nest.run(load)?, bare.run(BATCH, span)?);
-        let simplest = simplest.as_mut().map(|it| it.run(BATCH, span)).transpose()?;
-        Ok((calls.per_second, rows.per_second, simplest.map_or(0.0, |it| it.per_second)))
+        let simplest = simplest.as_mut().map(|baseline| baseline.run(BATCH, span)).transpose()?;
+        Ok((calls.per_second, rows.per_second, simplest.map_or(0.0, |speed| speed.per_second)))
     })?;
-    figures.show("calls per second", median(&rounds, |it| it.0));
-    figures.show("rows per second in bare SQL", median(&rounds, |it| it.1));
-    figures.at_least("calls ÷ rows in bare SQL", median(&rounds, |it| it.0 / it.1), 0.35);
+    figures.show("calls per second", median(&rounds, |round| round.0));
+    figures.show("rows per second in bare SQL", median(&rounds, |round| round.1));
+    figures.at_least("calls ÷ rows in bare SQL", median(&rounds, |round| round.0 / round.1), 0.35);
     if simplest.is_some() {
-        figures.show("calls ÷ rows by one plain UPDATE", median(&rounds, |it| it.0 / it.2));
+        figures.show("calls ÷ rows by one plain UPDATE", median(&rounds, |round| round.0 / round.2));
     }
     Ok(())
 }
@@ -55,9 +55,9 @@ pub(super) fn single(store: Store, run: &Run<'_>, figures: &mut Figures) -> Resu
     let rounds = run
         .repeat(&figures.heading, || Ok((nest.run(load)?.p50_ms, bare.run(1, run.span)?.p50_ms)))?;
     nest.leave()?;
-    figures.show("ms for a call (p50)", median(&rounds, |it| it.0));
-    figures.show("ms for a bare commit (p50)", median(&rounds, |it| it.1));
-    figures.at_most("ms for a call minus a bare commit", median(&rounds, |it| it.0 - it.1), 0.3);
+    figures.show("ms for a call (p50)", median(&rounds, |round| round.0));
+    figures.show("ms for a bare commit (p50)", median(&rounds, |round| round.1));
+    figures.at_most("ms for a call minus a bare commit", median(&rounds, |round| round.0 - round.1), 0.3);
     let (syncs, calls) = match store {
         Store::Sqlite => traced_syncs(&database, load)?,
         Store::Postgres => reported_syncs(&database, load)?,
@@ -76,11 +76,11 @@ pub(super) fn hot(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result<
             (nest.run(load)?, nest.run(Load { species: Species::Volatile, ..load })?);
         Ok((durable.per_second, volatile.per_second, bare.run(1, run.span)?.p50_ms))
     })?;
-    let ratio = median(&rounds, |it| it.0 / it.1);
-    let per_commit = median(&rounds, |it| it.0 * it.2 / 1e3);
-    figures.show("calls per second", median(&rounds, |it| it.0));
-    figures.show("calls per second to a bird that isn't durable", median(&rounds, |it| it.1));
-    figures.show("ms for a bare commit (p50)", median(&rounds, |it| it.2));
+    let ratio = median(&rounds, |round| round.0 / round.1);
+    let per_commit = median(&rounds, |round| round.0 * round.2 / 1e3);
+    figures.show("calls per second", median(&rounds, |round| round.0));
+    figures.show("calls per second to a bird that isn't durable", median(&rounds, |round| round.1));
+    figures.show("ms for a bare commit (p50)", median(&rounds, |round| round.2));
     figures.show("calls in the time of a bare commit", per_commit);
     let must = format!("≥ {HOT_RATIO}, or {HOT_CALLS_PER_COMMIT} calls in the time of a commit");
     let is_met = ratio >= HOT_RATIO || per_commit >= HOT_CALLS_PER_COMMIT;

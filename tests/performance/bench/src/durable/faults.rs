@@ -34,7 +34,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     for store in stores(options)? {
         let (name, program) = (name_of(store), (std::env::current_exe()?, vec![ROLE.into()]));
         let plan = Plan { program, store, seed, at_least };
-        let verdict = flock_faults::run(&plan, &|it| progress.now(format_args!("{name}: {it}")));
+        let verdict = flock_faults::run(&plan, &|step| progress.now(format_args!("{name}: {step}")));
         verdicts.push((name, verdict.context(name)?));
     }
     let rows = verdicts.iter().flat_map(|(store, verdict)| rows(store, verdict));
@@ -42,14 +42,15 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let figures: BTreeMap<_, _> = rows.iter().map(|(what, count, _)| (what, count)).collect();
     let mut report = Report::new(&figures);
     for (what, count, must_be_zero) in rows {
-        match must_be_zero {
-            true => report.promise(what, thousands(count), "0", count == 0),
-            false => report.row(what, thousands(count)),
+        if must_be_zero {
+            report.promise(what, thousands(count), "0", count == 0);
+        } else {
+            report.row(what, thousands(count));
         }
     }
     for (store, verdict) in verdicts.iter().filter(|(_, verdict)| !verdict.is_proven()) {
         let cases = verdict.findings.broken.values().flat_map(|cases| cases.iter().take(3));
-        cases.chain(&verdict.coverage.gaps).for_each(|it| report.note(format!("{store}: {it}")));
+        cases.chain(&verdict.coverage.gaps).for_each(|case| report.note(format!("{store}: {case}")));
     }
     Ok(report)
 }

@@ -24,7 +24,7 @@ pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     let program = build()?;
     let count = |scene: &str| {
         let rounds = run.repeat(&format!("{scene}, "), || per_call(&program, scene, run.calls))?;
-        anyhow::Ok(median(&rounds, |it| *it))
+        anyhow::Ok(median(&rounds, |count| *count))
     };
     let (remote, local) = (count("remote")?, count("local")?);
     let (read, method) = (count("durable")?, count("method")?);
@@ -37,7 +37,7 @@ pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     for (scene, what) in [("write", "a write with its commit"), ("keyed", "the same with a key")] {
         let calls = run.calls / READS_PER_WRITE;
         let rounds = run.repeat(&format!("{scene}, "), || per_call(&program, scene, calls))?;
-        figures.show(what, median(&rounds, |it| *it));
+        figures.show(what, median(&rounds, |count| *count));
     }
     Ok(())
 }

@@ -98,15 +98,15 @@ fn orders(options: &Options, progress: &Progress, figures: &mut Figures) -> Resu
         round()?;
         let rounds: Vec<(Speed, Speed)> = (0..rounds).map(|_| round()).collect::<Result<_>>()?;
         if at_once == 1 {
-            figures.show("ms for one order at a time (p50)", median(&rounds, |it| it.0.1));
-            figures.show("the same with DBOS", median(&rounds, |it| it.1.1));
-            figures.at_most("one at a time ÷ DBOS", median(&rounds, |it| it.0.1 / it.1.1), 1.2);
+            figures.show("ms for one order at a time (p50)", median(&rounds, |round| round.0.1));
+            figures.show("the same with DBOS", median(&rounds, |round| round.1.1));
+            figures.at_most("one at a time ÷ DBOS", median(&rounds, |round| round.0.1 / round.1.1), 1.2);
         } else {
-            figures.show("orders per second, 256 at a time", median(&rounds, |it| it.0.0));
-            figures.show("orders per second with DBOS", median(&rounds, |it| it.1.0));
+            figures.show("orders per second, 256 at a time", median(&rounds, |round| round.0.0));
+            figures.show("orders per second with DBOS", median(&rounds, |round| round.1.0));
             figures.at_least(
                 "orders per second ÷ DBOS",
-                median(&rounds, |it| it.0.0 / it.1.0),
+                median(&rounds, |round| round.0.0 / round.1.0),
                 3.5,
             );
         }

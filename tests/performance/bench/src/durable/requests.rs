@@ -112,10 +112,10 @@ async fn compare(url: &str, rounds: usize, span: Duration, figures: &mut Figures
             let with_flock = birds::per_second(&flock, scene, span).await?;
             rates.push((with_flock, tables.per_second(scene, best.1, span).await?));
         }
-        figures.show(&format!("{scene:?}, per second"), median(&rates, |it| it.0));
-        figures.show(&format!("{scene:?} in SQL, per second"), median(&rates, |it| it.1));
+        figures.show(&format!("{scene:?}, per second"), median(&rates, |(flock, _)| *flock));
+        figures.show(&format!("{scene:?} in SQL, per second"), median(&rates, |(_, sql)| *sql));
         figures.show(&format!("{scene:?} in SQL, connections"), best.1 as f64);
-        figures.at_least(&format!("{scene:?} ÷ SQL"), median(&rates, |it| it.0 / it.1), least);
+        figures.at_least(&format!("{scene:?} ÷ SQL"), median(&rates, |(flock, sql)| flock / sql), least);
     }
     flock.leave().await?;
     Ok(())

@@ -44,14 +44,14 @@ pub(super) fn measure(store: Store, run: &Run<'_>, figures: &mut Figures) -> Res
     })?;
     let mut compare = |what: &str, figure: fn(&Life) -> f64, most| {
         let (few, many) = (thousands(few), thousands(many));
-        figures.show(&format!("{what}, {few} birds"), median(&rounds, |it| figure(&it.0)));
-        figures.show(&format!("{what}, {many} birds"), median(&rounds, |it| figure(&it.1)));
-        let ratio = median(&rounds, |it| figure(&it.1) / figure(&it.0));
+        figures.show(&format!("{what}, {few} birds"), median(&rounds, |round| figure(&round.0)));
+        figures.show(&format!("{what}, {many} birds"), median(&rounds, |round| figure(&round.1)));
+        let ratio = median(&rounds, |round| figure(&round.1) / figure(&round.0));
         figures.at_most(&format!("{what}, {many} ÷ {few}"), ratio, most);
     };
-    compare("peak MB of the nest", |it| it.peak_mb, SAME_MEMORY);
-    compare("ms to the first answer", |it| it.start_ms, SAME_TIME);
-    compare("ms to wake one (p50)", |it| it.wake_ms, SAME_TIME);
+    compare("peak MB of the nest", |life| life.peak_mb, SAME_MEMORY);
+    compare("ms to the first answer", |life| life.start_ms, SAME_TIME);
+    compare("ms to wake one (p50)", |life| life.wake_ms, SAME_TIME);
     Ok(())
 }
 

@@ -36,7 +36,7 @@ impl Cluster {
         let (mut nests, mut seeds) = (Vec::new(), Vec::new());
         for proxy in (0..NESTS).map(|nest| proxies.get(nest)) {
             let mut nest = Process::start(Command::new(std::env::current_exe()?).arg(ROLE))?;
-            let advertise = proxy.map(|it| it.address().to_owned());
+            let advertise = proxy.map(|proxy| proxy.address().to_owned());
             nest.tell(&Settings { seeds: seeds.clone(), advertise: advertise.clone() })?;
             let address: String = nest.next_json(PATIENCE)?;
             proxy.inspect(|proxy| proxy.lead_to(&address));

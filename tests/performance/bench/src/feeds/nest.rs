@@ -155,10 +155,10 @@ impl Nest {
             Order::Spawn => {
                 std::mem::take(&mut self.of_birds)
                     .into_iter()
-                    .for_each(|it| it.spawn(tally.clone()));
+                    .for_each(|follower| follower.spawn(tally.clone()));
                 std::mem::take(&mut self.of_baseline)
                     .into_iter()
-                    .for_each(|it| it.spawn(tally.clone()));
+                    .for_each(|follower| follower.spawn(tally.clone()));
             }
             Order::Publish(Side::Flock(bird), events) => self.bird(bird)?.do_send(Publish(events)),
             Order::Publish(Side::Baseline, events) => {
@@ -196,7 +196,7 @@ impl Nest {
     async fn await_members(&self, count: usize) {
         loop {
             let nests = self.flock.nests().await;
-            if nests.iter().filter(|it| it.state == NestState::Up && it.weight > 0).count() == count
+            if nests.iter().filter(|nest| nest.state == NestState::Up && nest.weight > 0).count() == count
             {
                 return;
             }
@@ -277,7 +277,7 @@ async fn time(bird: &BirdRef<Speaker>, span: Duration) -> Result<Latency> {
     let micros = |time: Duration| time.as_secs_f64() * 1e6;
     Ok(Latency {
         call: median(calls.into_iter().map(micros)),
-        publish: median(events.iter().map(|it| micros(it.0))),
-        cast_and_publish: median(events.iter().map(|it| micros(it.1))),
+        publish: median(events.iter().map(|times| micros(times.0))),
+        cast_and_publish: median(events.iter().map(|times| micros(times.1))),
     })
 }

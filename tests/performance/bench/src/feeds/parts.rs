@@ -36,9 +36,9 @@ pub(super) fn deliveries(run: &Run, figures: &mut Figures) -> Result<()> {
             Ok(delivered as f64 / begun.elapsed().as_secs_f64())
         };
         let rounds = repeat(run, || Ok((rate(sides[0])?, rate(sides[1])?)))?;
-        figures.show(&format!("{what}, per second"), median(&rounds, |it| it.0));
-        figures.show(&format!("{what}, per second in the baseline"), median(&rounds, |it| it.1));
-        figures.at_least(&format!("{what} ÷ baseline"), median(&rounds, |it| it.0 / it.1), 0.7);
+        figures.show(&format!("{what}, per second"), median(&rounds, |round| round.0));
+        figures.show(&format!("{what}, per second in the baseline"), median(&rounds, |round| round.1));
+        figures.at_least(&format!("{what} ÷ baseline"), median(&rounds, |round| round.0 / round.1), 0.7);
     }
     Ok(())
 }
@@ -47,10 +47,10 @@ pub(super) fn latency(run: &Run, figures: &mut Figures) -> Result<()> {
     let mut cluster = Cluster::start()?;
     let order = Order::Time { bird: cluster.host(1)?[0], span: run.span };
     let rounds: Vec<Latency> = repeat(run, || cluster.ask(0, &order))?;
-    figures.show("a call, p50 µs", median(&rounds, |it| it.call));
-    figures.show("a cast and its event, p50 µs", median(&rounds, |it| it.cast_and_publish));
-    figures.show("publish to follower, p50 µs", median(&rounds, |it| it.publish));
-    figures.at_most("publish to follower ÷ call", median(&rounds, |it| it.publish / it.call), 1.4);
+    figures.show("a call, p50 µs", median(&rounds, |round| round.call));
+    figures.show("a cast and its event, p50 µs", median(&rounds, |round| round.cast_and_publish));
+    figures.show("publish to follower, p50 µs", median(&rounds, |round| round.publish));
+    figures.at_most("publish to follower ÷ call", median(&rounds, |round| round.publish / round.call), 1.4);
     Ok(())
 }
 
@@ -112,9 +112,9 @@ pub(super) fn kill(run: &Run, figures: &mut Figures) -> Result<()> {
     };
     let rounds = repeat(run, || Ok((seconds(true)?, seconds(false)?)))?;
     let all = format!("{} followers", thousands(followers * HUB as u64));
-    figures.show("seconds until birds without followers answer", median(&rounds, |it| it.1));
-    figures.show(&format!("seconds until {all} have a snapshot"), median(&rounds, |it| it.0));
-    figures.at_most("the slowest round", rounds.iter().map(|it| it.0).fold(0.0, f64::max), 1.0);
+    figures.show("seconds until birds without followers answer", median(&rounds, |round| round.1));
+    figures.show(&format!("seconds until {all} have a snapshot"), median(&rounds, |round| round.0));
+    figures.at_most("the slowest round", rounds.iter().map(|round| round.0).fold(0.0, f64::max), 1.0);
     Ok(())
 }
 

@@ -54,6 +54,6 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
 pub(crate) fn own_memory(field: &str) -> Result<f64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let size = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-    let size = size.and_then(|it| it.trim().strip_suffix(" kB")).context("no such size")?;
+    let size = size.and_then(|size| size.trim().strip_suffix(" kB")).context("no such size")?;
     Ok(size.parse::<f64>()? * 1024.0)
 }

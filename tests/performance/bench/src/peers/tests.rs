@@ -42,12 +42,12 @@ fn a_library_without_figures_breaks_a_promise() {
 fn a_call_of_flock_that_failed_breaks_a_promise_and_one_of_another_does_not() {
     let with = |name: &str| {
         let mut all = all(&[("slow", 10.0)]);
-        let it = all
+        let library = all
             .contenders
             .iter_mut()
-            .find(|it| it.name == name)
+            .find(|contender| contender.name == name)
             .expect("the library is in the list");
-        it.calls.get_mut(ONE).expect("one call in flight was measured").failed = 1;
+        library.calls.get_mut(ONE).expect("one call in flight was measured").failed = 1;
         report(&all).is_as_promised()
     };
     assert!(!with(FLOCK));
@@ -57,8 +57,8 @@ fn a_call_of_flock_that_failed_breaks_a_promise_and_one_of_another_does_not() {
 #[test]
 fn ratios_are_those_of_each_round_and_not_of_the_medians() {
     // The machine is three times as fast in the second round, for this library and for flock.
-    let it = contender("it", &[20.0, 60.0, 20.0], &[80.0, 300.0, 120.0]);
-    let found = it.calls.get(MANY).expect("many calls in flight were measured");
+    let other = contender("other", &[20.0, 60.0, 20.0], &[80.0, 300.0, 120.0]);
+    let found = other.calls.get(MANY).expect("many calls in flight were measured");
     assert_eq!((found.per_second, found.flock_ratio), (20.0, 5.0));
 }
 

@@ -51,27 +51,27 @@ pub(super) async fn on_loopback(run: &Run<'_>, figures: &mut Figures) -> Result<
     };
     let rounds = run.repeat("threads", round).await?;
     let of = |figure: fn(&Round) -> f64| median(&rounds, figure);
-    figures.show("calls/s from an actix-web thread", of(|it| it.web.rate));
-    figures.at_least("… ÷ from a nest's thread", of(|it| it.web.rate / it.nest.rate), 0.9);
-    figures.at_least("… ÷ chan", of(|it| it.web.rate / it.chan.rate), 0.22);
-    figures.show("CPU time of such a call, µs", of(|it| it.web.cpu_us));
-    figures.show("… ÷ that of chan", of(|it| it.web.cpu_us / it.chan.cpu_us));
+    figures.show("calls/s from an actix-web thread", of(|round| round.web.rate));
+    figures.at_least("… ÷ from a nest's thread", of(|round| round.web.rate / round.nest.rate), 0.9);
+    figures.at_least("… ÷ chan", of(|round| round.web.rate / round.chan.rate), 0.22);
+    figures.show("CPU time of such a call, µs", of(|round| round.web.cpu_us));
+    figures.show("… ÷ that of chan", of(|round| round.web.cpu_us / round.chan.cpu_us));
     figures.show(
         "calls/s from tokio's multi-threaded runtime ÷ chan",
-        of(|it| it.tokio.rate / it.chan.rate),
+        of(|round| round.tokio.rate / round.chan.rate),
     );
-    figures.show("calls/s to 10,240 birds ÷ to 1,024", of(|it| it.more_birds.rate / it.web.rate));
+    figures.show("calls/s to 10,240 birds ÷ to 1,024", of(|round| round.more_birds.rate / round.web.rate));
     figures.at_least(
         "calls/s through the nest's Router ÷ BirdRef",
-        of(|it| it.router.rate / it.web.rate),
+        of(|round| round.router.rate / round.web.rate),
         0.35,
     );
     figures.show(
         "… through a Router on the caller's thread",
-        of(|it| it.own_router.rate / it.web.rate),
+        of(|round| round.own_router.rate / round.web.rate),
     );
-    figures.show("a single call from an actix-web thread, p50, µs", of(|it| it.single.us.p50));
-    figures.at_most("… ÷ ping-pong", of(|it| it.single.us.p50 / it.ping_pong.us.p50), 1.8);
+    figures.show("a single call from an actix-web thread, p50, µs", of(|round| round.single.us.p50));
+    figures.at_most("… ÷ ping-pong", of(|round| round.single.us.p50 / round.ping_pong.us.p50), 1.8);
     Ok(())
 }
 

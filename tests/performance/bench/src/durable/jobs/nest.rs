@@ -72,7 +72,7 @@ impl Purchase {
     }
 
     fn stepped(&mut self, done: Done<Step>) -> Result<(), MethodError> {
-        let steps = done.result.map_err(|it| it.to_string())?;
+        let steps = done.result.map_err(|failure| failure.to_string())?;
         *self.steps.write() = steps;
         if let Some(name) = ["charge", "mail"].get(steps as usize - 1) {
             return Ok(self.steps.run(name, Step(steps)).map(drop)?);
@@ -80,7 +80,7 @@ impl Purchase {
         // As with DBOS, the caller goes on only when the last result is stored.
         let (committed, id) = (self.steps.committed(), self.id);
         actix::spawn(async move {
-            let caller = CALLERS.lock().ok().and_then(|mut it| it.remove(&id));
+            let caller = CALLERS.lock().ok().and_then(|mut callers| callers.remove(&id));
             committed.await.ok().and_then(|()| caller?.send(()).ok())
         });
         Ok(())
@@ -131,7 +131,7 @@ impl Nest {
 }
 
 pub(crate) fn play(word: &str) -> Option<Result<()>> {
-    (word == ROLE).then(|| Nest::serve(|it| it.species::<Purchase>().species::<Invoice>(), execute))
+    (word == ROLE).then(|| Nest::serve(|nest| nest.species::<Purchase>().species::<Invoice>(), execute))
 }
 
 async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {

@@ -156,7 +156,7 @@ pub(crate) async fn execute(flock: &Flock, order: &str, number: u64) -> Result<O
     let is_remote = |id: &u64| {
         flock
             .nest_for::<Chat>(&format!("chat-{id}"), &[])
-            .is_ok_and(|it| it.as_str() != flock.name())
+            .is_ok_and(|nest| nest.as_str() != flock.name())
     };
     let chats = (0..).filter(is_remote).take(number as usize).map(|id| flock.by_id::<Chat>(id));
     match order {
@@ -208,5 +208,5 @@ async fn request(flock: &Flock, tenant: u64) -> Result<()> {
 }
 
 async fn each<T>(all: impl Iterator<Item = T>, act: impl AsyncFn(T) -> Result<()>) -> Result<()> {
-    stream::iter(all).map(|it| act(it)).buffer_unordered(1000).try_collect().await
+    stream::iter(all).map(|item| act(item)).buffer_unordered(1000).try_collect().await
 }

@@ -47,7 +47,7 @@ impl Nests {
     }
 
     fn ask_all(&mut self, order: &str, number: u64) -> Result<u64> {
-        self.0.iter_mut().map(|it| it.ask::<u64>(&(order, number), PATIENCE)).sum()
+        self.0.iter_mut().map(|nest| nest.ask::<u64>(&(order, number), PATIENCE)).sum()
     }
 
     /// Starts a load, and returns how fast it makes the nests count.
@@ -93,11 +93,11 @@ pub(super) fn limits(options: &Options, progress: &Progress, figures: &mut Figur
     };
     round()?;
     let rounds: Vec<[f64; 3]> = rounds(options)?.map(|_| round()).collect::<Result<_>>()?;
-    figures.show("jobs per second with 0.1.3", median(&rounds, |it| it[0]));
-    figures.show("jobs per second without limits", median(&rounds, |it| it[1]));
-    figures.show("jobs per second with a key and limits", median(&rounds, |it| it[2]));
-    figures.at_least("without limits ÷ 0.1.3", median(&rounds, |it| it[1] / it[0]), 0.55);
-    figures.at_least("with a key and limits ÷ without", median(&rounds, |it| it[2] / it[1]), 0.4);
+    figures.show("jobs per second with 0.1.3", median(&rounds, |round| round[0]));
+    figures.show("jobs per second without limits", median(&rounds, |round| round[1]));
+    figures.show("jobs per second with a key and limits", median(&rounds, |round| round[2]));
+    figures.at_least("without limits ÷ 0.1.3", median(&rounds, |round| round[1] / round[0]), 0.55);
+    figures.at_least("with a key and limits ÷ without", median(&rounds, |round| round[2] / round[1]), 0.4);
     Ok(())
 }
 
@@ -124,13 +124,13 @@ pub(super) fn tenants(waiting: u64, progress: &Progress, figures: &mut Figures) 
         }
         let what = |text| format!("{} jobs: {text}", thousands(jobs));
         figures
-            .show(&what("ms until another tenant's job has ended (p50)"), median(&times, |it| *it));
+            .show(&what("ms until another tenant's job has ended (p50)"), median(&times, |time| *time));
         figures.at_most(
             &what("the same, at most"),
             times.iter().copied().fold(0.0, f64::max),
             1000.0,
         );
-        let peak = nests.0.iter().map(|it| peak_mb(it.pid())).sum::<Result<f64>>()?;
+        let peak = nests.0.iter().map(|nest| peak_mb(nest.pid())).sum::<Result<f64>>()?;
         figures.show(&what("peak MB of all nests"), peak);
         peaks.push(peak);
     }
@@ -153,8 +153,8 @@ pub(super) fn reports(options: &Options, progress: &Progress, figures: &mut Figu
         ])
     };
     let rounds: Vec<[f64; 2]> = rounds(options)?.map(round).collect::<Result<_>>()?;
-    figures.show("events per second that birds publish themselves", median(&rounds, |it| it[0]));
-    figures.show("reports per second", median(&rounds, |it| it[1]));
-    figures.at_least("reports ÷ events", median(&rounds, |it| it[1] / it[0]), 0.22);
+    figures.show("events per second that birds publish themselves", median(&rounds, |round| round[0]));
+    figures.show("reports per second", median(&rounds, |round| round[1]));
+    figures.at_least("reports ÷ events", median(&rounds, |round| round[1] / round[0]), 0.22);
     Ok(())
 }

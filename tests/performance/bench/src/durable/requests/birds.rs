@@ -167,7 +167,7 @@ pub(super) async fn per_second(flock: &Flock, scene: Scene, span: Duration) -> R
     let begun = Instant::now();
     let before = FINISHED.load(Relaxed);
     let count =
-        scene.repeat(CALLERS, span, async |_, it| Ok(make(flock, scene, it).await??)).await?;
+        scene.repeat(CALLERS, span, async |_, request| Ok(make(flock, scene, request).await??)).await?;
     while FINISHED.load(Relaxed) - before < count {
         sleep(Duration::from_millis(2)).await;
     }

@@ -12,7 +12,7 @@ const DELAY: Duration = Duration::from_micros(500);
 
 /// Returns the URL of the proxy, which runs until the process ends.
 pub(super) fn add_to(url: &str) -> Result<String> {
-    let server = url.split('@').nth(1).and_then(|it| it.split('/').next());
+    let server = url.split('@').nth(1).and_then(|rest| rest.split('/').next());
     let server = server.context("the URL has no host")?.to_owned();
     let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
     listener.set_nonblocking(true)?;

@@ -54,11 +54,11 @@ pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Res
         for _ in 0..plan.rounds {
             rounds.push(counters.round(callers, plan.span).await?);
         }
-        figures.show(&format!("{title}, many keys, per second"), median(&rounds, |it| it.many));
-        figures.show(&format!("{title}, few keys, per second"), median(&rounds, |it| it.few));
+        figures.show(&format!("{title}, many keys, per second"), median(&rounds, |rates| rates.many));
+        figures.show(&format!("{title}, few keys, per second"), median(&rounds, |rates| rates.few));
         figures.at_least(
             &format!("{title}, many ÷ few"),
-            median(&rounds, |it| it.many / it.few),
+            median(&rounds, |rates| rates.many / rates.few),
             0.9,
         );
     }

@@ -24,9 +24,9 @@ impl Meters {
         let sql = "SELECT pg_backend_pid()::text, (pg_current_wal_insert_lsn() - '0/0')::float8";
         let row = db.query_one(sql, &[]).await?;
         let server = Process::read(row.get(0))?.parent;
-        let all = fs::read_dir("/proc")?.flatten().map(|it| it.file_name());
+        let all = fs::read_dir("/proc")?.flatten().map(|entry| entry.file_name());
         let all = all.filter_map(|id| Process::read(id.to_str()?).ok());
-        let children: f64 = all.filter(|it| it.parent == server).map(|it| it.micros).sum();
+        let children: f64 = all.filter(|process| process.parent == server).map(|process| process.micros).sum();
         Ok(Self {
             server_micros: children + Process::read(&server.to_string())?.micros,
             own_micros: Process::read("self")?.micros,
@@ -47,13 +47,13 @@ impl Process {
     fn read(id: &str) -> Result<Self> {
         let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
         let fields: Vec<_> = stat.rsplit_once(") ").context("no name")?.1.split(' ').collect();
-        let ticks = fields[11..15].iter().map(|it| it.parse::<f64>()).sum::<Result<f64, _>>()?;
+        let ticks = fields[11..15].iter().map(|field| field.parse::<f64>()).sum::<Result<f64, _>>()?;
         Ok(Self { parent: fields[1].parse()?, micros: ticks * MICROS_PER_TICK })
     }
 }
 
 pub(super) fn resident_mib() -> Result<f64> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let kib = status.split_whitespace().skip_while(|it| *it != "VmRSS:").nth(1);
+    let kib = status.split_whitespace().skip_while(|word| *word != "VmRSS:").nth(1);
     Ok(kib.context("no VmRSS")?.parse::<f64>()? / 1024.0)
 }

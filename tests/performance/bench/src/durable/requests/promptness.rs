@@ -83,7 +83,7 @@ pub(super) fn measure(database: &Database, rounds: usize, figures: &mut Figures)
     let mut nest = Child::in_role(ROLE, database)?;
     nest.ask::<()>(&Order::CreateBirds)?;
     let late: Vec<f64> = (0..rounds).map(|_| nest.ask(&Order::Remind)).collect::<Result<_>>()?;
-    figures.at_most("ms by which the latest reminder is late", median(&late, |it| *it), 1000.0);
+    figures.at_most("ms by which the latest reminder is late", median(&late, |delay| *delay), 1000.0);
     let round = |_| {
         let mut victim = Child::in_role(ROLE, database)?;
         victim.ask::<()>(&Order::LetJobsHang)?;
@@ -93,7 +93,7 @@ pub(super) fn measure(database: &Database, rounds: usize, figures: &mut Figures)
         nest.ask(&Order::AwaitJobs)
     };
     let times: Vec<f64> = (0..rounds).map(round).collect::<Result<_>>()?;
-    figures.show("ms from a kill until its jobs have run", median(&times, |it| *it));
+    figures.show("ms from a kill until its jobs have run", median(&times, |time| *time));
     Ok(())
 }
 

@@ -100,9 +100,9 @@ impl Contest {
         })
         .await?;
         figures.heading = format!("{}: ", script.name());
-        figures.show("Flock, per second", median(&rates, |it| it.0));
-        figures.show("pgbench, per second", median(&rates, |it| it.1));
-        let ratio = median(&rates, |it| it.0 / it.1);
+        figures.show("Flock, per second", median(&rates, |(flock, _)| *flock));
+        figures.show("pgbench, per second", median(&rates, |(_, pgbench)| *pgbench));
+        let ratio = median(&rates, |(flock, pgbench)| flock / pgbench);
         match self.plan.aim(script) {
             Some(least) => figures.at_least("Flock ÷ pgbench", ratio, least),
             None => figures.show("Flock ÷ pgbench", ratio),
@@ -147,7 +147,7 @@ impl Plan {
 impl Script {
     fn named(name: &str) -> Result<Self, Misuse> {
         let all = [Self::TpcbLike, Self::SimpleUpdate, Self::SelectOnly];
-        let known = all.into_iter().find(|it| it.name() == name);
+        let known = all.into_iter().find(|script| script.name() == name);
         known.ok_or_else(|| Misuse(format!("--only: unknown script: {name}")))
     }
 

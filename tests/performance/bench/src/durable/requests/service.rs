@@ -134,7 +134,7 @@ impl Service {
         }
         match birds::make(&self.nest(number), scene, request).await {
             Ok(Ok(())) => {
-                self.to_finish.update(|it| it + 1);
+                self.to_finish.update(|count| count + 1);
                 Outcome::Answered(Instant::now())
             }
             Ok(Err(CallError::Busy)) => Outcome::Refused,
@@ -218,6 +218,6 @@ impl Service {
 impl Second {
     /// How many requests were answered within a second.
     fn good(&self) -> f64 {
-        self.latencies.iter().filter(|it| **it < SECOND).count() as f64
+        self.latencies.iter().filter(|latency| **latency < SECOND).count() as f64
     }
 }

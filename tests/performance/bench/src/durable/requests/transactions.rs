@@ -105,17 +105,17 @@ impl Market {
         // The search has warmed up SQL, and this warms up Flock.
         rate(Side::Flock).await?;
         let rates = in_turns(self.plan.rounds, rate).await?;
-        figures.show(&format!("{kind:?}, per second"), median(&rates, |it| it.0));
-        figures.show(&format!("{kind:?} in SQL, per second"), median(&rates, |it| it.1));
+        figures.show(&format!("{kind:?}, per second"), median(&rates, |(flock, _)| *flock));
+        figures.show(&format!("{kind:?} in SQL, per second"), median(&rates, |(_, sql)| *sql));
         figures.show(&format!("{kind:?} in SQL, connections"), connections as f64);
-        figures.at_least(&format!("{kind:?} ÷ SQL"), median(&rates, |it| it.0 / it.1), least);
+        figures.at_least(&format!("{kind:?} ÷ SQL"), median(&rates, |(flock, sql)| flock / sql), least);
         Ok(())
     }
 
     async fn compare_single(&self, figures: &mut Figures) -> Result<()> {
         let rate = async |side| self.per_second(side, Kind::Transfer, 1).await;
         let rates = in_turns(self.plan.rounds, rate).await?;
-        compare(figures, "Transfer, one at a time, per second", &rates, |it| *it);
+        compare(figures, "Transfer, one at a time, per second", &rates, |rate| *rate);
         Ok(())
     }
 
@@ -148,12 +148,12 @@ impl Market {
         })
         .await?;
         let ratio = median(&costs, |(flock, sql)| flock.server_micros / sql.server_micros);
-        figures.show("Transfer, server's µs", median(&costs, |it| it.0.server_micros));
+        figures.show("Transfer, server's µs", median(&costs, |(flock, _)| flock.server_micros));
         figures.show("Transfer, server's µs, of these for idle nests", idle.server_micros);
-        figures.show("Transfer in SQL, server's µs", median(&costs, |it| it.1.server_micros));
+        figures.show("Transfer in SQL, server's µs", median(&costs, |(_, sql)| sql.server_micros));
         figures.at_most("Transfer, server's µs ÷ SQL", ratio, most);
-        figures.show("Transfer, service's µs", median(&costs, |it| it.0.own_micros));
-        compare(figures, "Transfer, bytes of WAL", &costs, |it| it.wal_bytes);
+        figures.show("Transfer, service's µs", median(&costs, |(flock, _)| flock.own_micros));
+        compare(figures, "Transfer, bytes of WAL", &costs, |cost| cost.wal_bytes);
         Ok(())
     }
 

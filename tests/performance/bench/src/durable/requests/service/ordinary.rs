@@ -19,14 +19,14 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
     for scene in [Scene::NewOrder, Scene::Transfer] {
         let title = |what| format!("{scene:?}, {what}");
         let costs = in_turns(rounds, async |side| cost(service, side, scene).await).await?;
-        compare(figures, &title("server's µs"), &costs, |it| it.server_micros);
-        compare(figures, &title("service's µs"), &costs, |it| it.own_micros);
-        compare(figures, &title("bytes of WAL"), &costs, |it| it.wal_bytes);
+        compare(figures, &title("server's µs"), &costs, |cost| cost.server_micros);
+        compare(figures, &title("service's µs"), &costs, |cost| cost.own_micros);
+        compare(figures, &title("bytes of WAL"), &costs, |cost| cost.wal_bytes);
         let times =
             in_turns(SINGLES, async |side| millis_of_one(service, side, scene).await).await?;
-        compare(figures, &title("ms for one"), &times, |it| *it);
+        compare(figures, &title("ms for one"), &times, |time| *time);
         let rates = in_turns(rounds, async |side| Ok(service.capacity(side, scene).await)).await?;
-        compare(figures, &title("per second"), &rates, |it| *it);
+        compare(figures, &title("per second"), &rates, |rate| *rate);
     }
     let sql = "SELECT count(*)::float8 FROM pg_stat_activity WHERE application_name = 'flock'";
     let connections: f64 = service.admin.query_one(sql, &[]).await?.get(0);
@@ -37,7 +37,7 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
 async fn cost(service: &Rc<Service>, side: Side, scene: Scene) -> Result<Meters> {
     let before = Meters::read(&service.admin).await?;
     let seconds = service.arrivals(side, scene, &RATES).await;
-    ensure!(seconds.iter().all(|it| it.refused + it.failed == 0), "{side:?} has lost requests");
+    ensure!(seconds.iter().all(|second| second.refused + second.failed == 0), "{side:?} has lost requests");
     service.finish().await;
     // Includes what a bird costs until it sleeps.
     sleep(3 * SECOND).await;

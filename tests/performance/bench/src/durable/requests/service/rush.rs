@@ -78,7 +78,7 @@ async fn count_doubts(service: &Service) -> usize {
     for _ in ONSET..RUSH + CALM {
         for nest in 0..all {
             let seen = service.nest(nest as u64).nests().await;
-            doubts += all.saturating_sub(seen.iter().filter(|it| !it.suspected).count());
+            doubts += all.saturating_sub(seen.iter().filter(|member| !member.suspected).count());
         }
         sleep(SECOND).await;
     }
@@ -103,7 +103,7 @@ impl Rush {
             let good: f64 = seconds[from..RUSH].iter().map(Second::good).sum();
             good / (RUSH - from) as f64 / capacity
         };
-        let last_bad = seconds[RUSH..].iter().rposition(|it| it.good() < 0.95 * f64::from(calm));
+        let last_bad = seconds[RUSH..].iter().rposition(|second| second.good() < 0.95 * f64::from(calm));
         figures.show("capacity", capacity);
         figures.show("good answers ÷ capacity, with the onset", share(0));
         if side == Side::Sql {
@@ -111,9 +111,9 @@ impl Rush {
             return Ok(());
         }
         figures.at_least("good answers ÷ capacity", share(ONSET), 0.8);
-        figures.at_most("seconds until all is normal", last_bad.map_or(0, |it| it + 1) as f64, 2.0);
+        figures.at_most("seconds until all is normal", last_bad.map_or(0, |index| index + 1) as f64, 2.0);
         figures.at_most("times that a nest was suspected or missing", doubts as f64, 0.0);
-        figures.show("failed calls", seconds.iter().map(|it| f64::from(it.failed)).sum());
+        figures.show("failed calls", seconds.iter().map(|second| f64::from(second.failed)).sum());
         figures.show("jobs left at its end", unfinished as f64);
         figures.show("MiB gained in its second half", growth);
         service.finish().await;

@@ -39,12 +39,12 @@ pub(super) async fn measure(
         minutes.push(minute);
     }
     figures.heading = "soak: ".into();
-    figures.at_most("failed", minutes.iter().map(|it| it["failed"]).sum(), 0.0);
+    figures.at_most("failed", minutes.iter().map(|minute| minute["failed"]).sum(), 0.0);
     let mut thirds = minutes.rchunks((minutes.len() / 3).max(1));
     let Some((last, middle)) = thirds.next().zip(thirds.next()) else { return Ok(()) };
     for title in LEVEL {
         // What grows steadily from nothing gets 5/3.
-        let growth = median(last, |it| it[title]) / median(middle, |it| it[title]);
+        let growth = median(last, |minute| minute[title]) / median(middle, |minute| minute[title]);
         figures.at_most(&format!("{title}, last third ÷ middle third"), growth, 1.3);
     }
     Ok(())
@@ -52,20 +52,20 @@ pub(super) async fn measure(
 
 async fn run_minute(service: &Rc<Service>, rate: u32) -> Result<Minute> {
     let seconds = service.arrivals(Side::Flock, Scene::BriefOrder, &[rate; 60]).await;
-    let mut latencies: Vec<_> = seconds.iter().flat_map(|it| &it.latencies).collect();
+    let mut latencies: Vec<_> = seconds.iter().flat_map(|second| &second.latencies).collect();
     latencies.sort_unstable();
     let millis = |percent: usize| {
         let latency = latencies.get(latencies.len() * percent / 100);
-        latency.map(|it| it.as_secs_f64() * 1e3).context("no checkout was answered")
+        latency.map(|latency| latency.as_secs_f64() * 1e3).context("no checkout was answered")
     };
     let own = [
         ("median ms", millis(50)?),
         ("p99 ms", millis(99)?),
-        ("refused", seconds.iter().map(|it| f64::from(it.refused)).sum()),
-        ("failed", seconds.iter().map(|it| f64::from(it.failed)).sum()),
+        ("refused", seconds.iter().map(|second| f64::from(second.refused)).sum()),
+        ("failed", seconds.iter().map(|second| f64::from(second.failed)).sum()),
         ("MiB of memory", resident_mib()?),
     ];
     let mut minute = Minute::from(own.map(|(title, figure)| (title.to_owned(), figure)));
-    minute.extend(service.admin.query(TABLES, &[]).await?.iter().map(|it| (it.get(0), it.get(1))));
+    minute.extend(service.admin.query(TABLES, &[]).await?.iter().map(|second| (second.get(0), second.get(1))));
     Ok(minute)
 }
