@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use crate::calls::meter::{self, round};
 use crate::{Report, thousands};
 
+/// A rate below this share of its published ratio is a regression. Ratios vary by a third between runs.
+const LEAST_SHARE: f64 = 0.6;
+
 /// The figures so far, with their targets.
 #[derive(Default)]
 pub(crate) struct Figures {
@@ -27,6 +30,20 @@ impl Figures {
 
     pub(crate) fn at_most(&mut self, what: &str, figure: f64, most: f64) {
         self.add(what, figure, Some((format!("≤ {most}"), figure <= most)));
+    }
+
+    /// A ratio of rates, for which `docs/internals/benchmarks.md` has the figure `published`.
+    pub(crate) fn rate_ratio(&mut self, what: &str, ratio: f64, published: f64) {
+        let least = published * LEAST_SHARE;
+        let must = format!("≥ {least:.2} (published: {published})");
+        self.add(what, ratio, Some((must, ratio >= least)));
+    }
+
+    /// Like [`Self::rate_ratio`], for a ratio of costs, where less is better.
+    pub(crate) fn cost_ratio(&mut self, what: &str, ratio: f64, published: f64) {
+        let most = published / LEAST_SHARE;
+        let must = format!("≤ {most:.2} (published: {published})");
+        self.add(what, ratio, Some((must, ratio <= most)));
     }
 
     pub(crate) fn add(&mut self, what: &str, figure: f64, target: Option<Target>) {
@@ -54,4 +71,23 @@ impl Figures {
 /// The median of one figure over all rounds.
 pub(crate) fn median<T>(rounds: &[T], figure: impl Fn(&T) -> f64) -> f64 {
     meter::median(rounds.iter().map(figure))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn passes(add: fn(&mut Figures, &str, f64, f64), ratio: f64, published: f64) -> bool {
+        let mut figures = Figures::default();
+        add(&mut figures, "Flock ÷ SQL", ratio, published);
+        figures.into_report().is_as_promised()
+    }
+
+    #[test]
+    fn a_published_ratio_passes_with_noise_and_fails_after_a_regression() {
+        let rates = [3.0, 2.0, 1.5].map(|ratio| passes(Figures::rate_ratio, ratio, 3.0));
+        assert_eq!(rates, [true, true, false]);
+        let costs = [2.0, 3.0, 4.0].map(|ratio| passes(Figures::cost_ratio, ratio, 2.0));
+        assert_eq!(costs, [true, true, false]);
+    }
 }

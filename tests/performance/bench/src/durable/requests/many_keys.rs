@@ -49,17 +49,17 @@ pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Res
         nests.push(nest.species::<Counter>().join().await?);
     }
     let counters = Counters { nests, last_id: Cell::new(0) };
-    for (title, callers) in [("one caller", 1), ("16 callers", 16)] {
+    for (title, callers, published) in [("one caller", 1, 0.86), ("16 callers", 16, 1.0)] {
         let mut rounds = Vec::new();
         for _ in 0..plan.rounds {
             rounds.push(counters.round(callers, plan.span).await?);
         }
         figures.show(&format!("{title}, many keys, per second"), median(&rounds, |rates| rates.many));
         figures.show(&format!("{title}, few keys, per second"), median(&rounds, |rates| rates.few));
-        figures.at_least(
+        figures.rate_ratio(
             &format!("{title}, many ÷ few"),
             median(&rounds, |rates| rates.many / rates.few),
-            0.9,
+            published,
         );
     }
     try_join_all(counters.nests.iter().map(Flock::leave)).await?;

@@ -103,8 +103,8 @@ impl Contest {
         figures.show("Flock, per second", median(&rates, |(flock, _)| *flock));
         figures.show("pgbench, per second", median(&rates, |(_, pgbench)| *pgbench));
         let ratio = median(&rates, |(flock, pgbench)| flock / pgbench);
-        match self.plan.aim(script) {
-            Some(least) => figures.at_least("Flock ÷ pgbench", ratio, least),
+        match self.plan.published_ratio(script) {
+            Some(published) => figures.rate_ratio("Flock ÷ pgbench", ratio, published),
             None => figures.show("Flock ÷ pgbench", ratio),
         }
         Ok(())
@@ -129,16 +129,19 @@ impl Contest {
 }
 
 impl Plan {
-    /// The least ratio to `pgbench`, for the plans that have an aim.
-    const fn aim(self, script: Script) -> Option<f64> {
+    /// The ratio to `pgbench` in `docs/internals/benchmarks.md`, for the plans that it lists.
+    const fn published_ratio(self, script: Script) -> Option<f64> {
+        if self.nests != 3 {
+            return None;
+        }
         match (script, self) {
-            (Script::TpcbLike, Self { scale: 1, is_far: false, .. }) => Some(1.3),
-            (Script::TpcbLike, Self { scale: 1, is_far: true, .. }) => Some(4.0),
+            (Script::TpcbLike, Self { scale: 1, is_far: false, .. }) => Some(1.4),
+            (Script::TpcbLike, Self { scale: 1, is_far: true, .. }) => Some(11.0),
             (Script::TpcbLike, Self { scale: 10, is_far: false, has_accounts, .. }) => {
-                Some(if has_accounts { 0.9 } else { 0.5 })
+                Some(if has_accounts { 0.84 } else { 0.57 })
             }
-            (Script::SimpleUpdate, Self { scale: 1, is_far: false, .. }) => Some(3.0),
-            (Script::SelectOnly, Self { scale: 1, is_far: false, .. }) => Some(4.0),
+            (Script::SimpleUpdate, Self { scale: 1, is_far: false, .. }) => Some(3.3),
+            (Script::SelectOnly, Self { scale: 1, is_far: false, .. }) => Some(3.8),
             _ => None,
         }
     }

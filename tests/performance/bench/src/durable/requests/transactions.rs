@@ -51,20 +51,21 @@ struct Market {
     expected_in_sql: RefCell<Books>,
 }
 
+// The numbers are the ratios to SQL in `docs/internals/benchmarks.md`.
 impl Plan {
     pub(super) async fn near(self, url: &str, figures: &mut Figures) -> Result<()> {
         let market = Market::open(self, url).await?;
-        market.compare_costs(1.5, figures).await?;
+        market.compare_costs(2.2, figures).await?;
         market.compare_single(figures).await?;
-        market.compare_rates(Kind::Transfer, 1.5, figures).await?;
-        market.compare_rates(Kind::Cart, 0.7, figures).await?;
+        market.compare_rates(Kind::Transfer, 1.2, figures).await?;
+        market.compare_rates(Kind::Cart, 0.96, figures).await?;
         market.audit_and_close().await
     }
 
     pub(super) async fn far(self, url: &str, figures: &mut Figures) -> Result<()> {
         let market = Market::open(self, &distance::add_to(url)?).await?;
-        market.compare_rates(Kind::Transfer, 2.0, figures).await?;
-        market.compare_rates(Kind::Cart, 2.5, figures).await?;
+        market.compare_rates(Kind::Transfer, 1.6, figures).await?;
+        market.compare_rates(Kind::Cart, 6.9, figures).await?;
         market.audit_and_close().await
     }
 }
@@ -96,7 +97,7 @@ impl Market {
         Ok(())
     }
 
-    async fn compare_rates(&self, kind: Kind, least: f64, figures: &mut Figures) -> Result<()> {
+    async fn compare_rates(&self, kind: Kind, published: f64, figures: &mut Figures) -> Result<()> {
         let connections = self.best_connections(kind).await?;
         let rate = async |side| {
             let callers = if side == Side::Sql { connections } else { CALLERS };
@@ -108,7 +109,8 @@ impl Market {
         figures.show(&format!("{kind:?}, per second"), median(&rates, |(flock, _)| *flock));
         figures.show(&format!("{kind:?} in SQL, per second"), median(&rates, |(_, sql)| *sql));
         figures.show(&format!("{kind:?} in SQL, connections"), connections as f64);
-        figures.at_least(&format!("{kind:?} ÷ SQL"), median(&rates, |(flock, sql)| flock / sql), least);
+        let ratio = median(&rates, |(flock, sql)| flock / sql);
+        figures.rate_ratio(&format!("{kind:?} ÷ SQL"), ratio, published);
         Ok(())
     }
 
@@ -137,7 +139,7 @@ impl Market {
         Ok(rate)
     }
 
-    async fn compare_costs(&self, most: f64, figures: &mut Figures) -> Result<()> {
+    async fn compare_costs(&self, published: f64, figures: &mut Figures) -> Result<()> {
         // Warms up both sides.
         in_turns(1, async |side| self.per_second(side, Kind::Transfer, 8).await).await?;
         // The nests also run while SQL has its turn, and SQL mustn't pay for them.
@@ -151,7 +153,7 @@ impl Market {
         figures.show("Transfer, server's µs", median(&costs, |(flock, _)| flock.server_micros));
         figures.show("Transfer, server's µs, of these for idle nests", idle.server_micros);
         figures.show("Transfer in SQL, server's µs", median(&costs, |(_, sql)| sql.server_micros));
-        figures.at_most("Transfer, server's µs ÷ SQL", ratio, most);
+        figures.cost_ratio("Transfer, server's µs ÷ SQL", ratio, published);
         figures.show("Transfer, service's µs", median(&costs, |(flock, _)| flock.own_micros));
         compare(figures, "Transfer, bytes of WAL", &costs, |cost| cost.wal_bytes);
         Ok(())

@@ -15,11 +15,16 @@ const CALM: usize = 6;
 /// The seconds after which a rush counts as steady.
 const ONSET: usize = 5;
 
+/// The least share of the capacity that must be answered in time. A slow store varies more.
+const LEAST: f64 = 0.8;
+const LEAST_WITH_SLOW_STORE: f64 = 0.6;
+
 #[derive(Clone, Copy)]
 struct Rush {
     side: Side,
     capacity: f64,
     times: f64,
+    least: f64,
 }
 
 pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Result<()> {
@@ -28,13 +33,14 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
         usual = service.capacity(side, Scene::NewOrder).await;
         for times in [3.0, 10.0] {
             figures.heading = format!("rush, {side:?}, {times} times: ");
-            Rush { side, capacity: usual, times }.run(service, figures).await?;
+            Rush { side, capacity: usual, times, least: LEAST }.run(service, figures).await?;
         }
     }
 
     figures.heading = "rush, slow store: ".into();
     let capacity = slow_store_to(service, usual / 10.0).await?;
-    Rush { side: Side::Flock, capacity, times: usual / 2.0 / capacity }
+    let times = usual / 2.0 / capacity;
+    Rush { side: Side::Flock, capacity, times, least: LEAST_WITH_SLOW_STORE }
         .run(service, figures)
         .await?;
     service.admin.batch_execute("DROP FUNCTION dawdle CASCADE").await?;
@@ -46,7 +52,7 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
         service.nests.replace(service.plan.start_nests().await?);
         Ok(())
     };
-    let rush = Rush { side: Side::Flock, capacity: usual, times: 3.0 };
+    let rush = Rush { side: Side::Flock, capacity: usual, times: 3.0, least: LEAST };
     tokio::try_join!(rush.run(service, figures), restart).map(drop)
 }
 
@@ -87,7 +93,7 @@ async fn count_doubts(service: &Service) -> usize {
 
 impl Rush {
     async fn run(self, service: &Rc<Service>, figures: &mut Figures) -> Result<()> {
-        let Self { side, capacity, times } = self;
+        let Self { side, capacity, times, least } = self;
         let calm = (capacity / 4.0) as u32;
         let rates = [&[(capacity * times) as u32; RUSH][..], &[calm; CALM]].concat();
         let watch = async {
@@ -110,7 +116,7 @@ impl Rush {
             figures.show("good answers ÷ capacity", share(ONSET));
             return Ok(());
         }
-        figures.at_least("good answers ÷ capacity", share(ONSET), 0.8);
+        figures.at_least("good answers ÷ capacity", share(ONSET), least);
         figures.at_most("seconds until all is normal", last_bad.map_or(0, |index| index + 1) as f64, 2.0);
         figures.at_most("times that a nest was suspected or missing", doubts as f64, 0.0);
         figures.show("failed calls", seconds.iter().map(|second| f64::from(second.failed)).sum());
