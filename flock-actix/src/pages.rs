@@ -18,7 +18,6 @@ pages! {
     BuildTransactions "../../docs/build/transactions.md"
     #[cfg(feature = "testing")] BuildProgress "../../docs/build/progress.md"
     #[cfg(feature = "testing")] BuildTables "../../docs/build/tables.md"
-    BuildViews "../../docs/build/views.md"
     #[cfg(feature = "testing")] BuildLogs "../../docs/build/logs.md"
     #[cfg(feature = "testing")] BuildInbox "../../docs/build/inbox.md"
     BuildReleases "../../docs/build/releases.md"
