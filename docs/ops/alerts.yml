@@ -59,7 +59,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "More than 1 % of the calls in {{ $labels.job }} fail. Run `flockctl status` to see the messages and their errors."
+          summary: "More than 1 % of the calls in {{ $labels.job }} fail. Run `flockctl status` to see the messages and their errors. The manual's page Errors says what to do about each."
       - alert: FlockCallsSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(flock_call_seconds_bucket[5m]))) > 1
         for: 10m

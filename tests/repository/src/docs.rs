@@ -171,3 +171,35 @@ fn every_page_is_in_the_books_table_of_contents() {
     let pages = files_below(vec![docs], ".md").into_iter().filter(|it| !it.ends_with("SUMMARY.md"));
     assert_eq!(listed, pages.collect(), "in SUMMARY.md (left), in docs (right)");
 }
+
+#[test]
+fn the_page_on_errors_lists_each_call_error_with_its_label() {
+    let sources = sources();
+    let (_, definition) = sources.split_once("pub enum CallError {\n").expect("the enum");
+    let (definition, _) = definition.split_once("\n}").expect("the end of the enum");
+    let variants: BTreeSet<_> = definition
+        .lines()
+        .filter_map(|line| line.strip_prefix("    "))
+        .filter(|line| line.starts_with(char::is_uppercase))
+        .map(first_word)
+        .collect();
+
+    let page = read("docs/reference/errors.md");
+    let mut listed = BTreeSet::new();
+    for row in page.lines().filter_map(|line| line.strip_prefix("| `")) {
+        let Some((variant, rest)) = row.split_once("`, `") else { continue };
+        if variant.starts_with(char::is_uppercase) {
+            let ending = format!("=> \"{}\",", first_word(rest));
+            let mut arms = sources.lines().filter_map(|line| line.trim().strip_prefix("Self::"));
+            let has_label = arms.any(|arm| first_word(arm) == variant && arm.ends_with(&ending));
+            assert!(has_label, "the code has another label than this row: {row}");
+            listed.insert(variant);
+        }
+    }
+    assert_eq!(listed, variants, "documented (left), in the code (right)");
+}
+
+/// The identifier with which `text` begins, which may be empty.
+pub(crate) fn first_word(text: &str) -> &str {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
+}
