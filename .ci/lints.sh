@@ -76,9 +76,12 @@ clippy() {
         lint clippy --workspace --test '*' --all-features -- -D warnings
 }
 
-# The published crates. `.ci/long` takes all packages.
+# The published crates, and the manual's links to their pages. `.ci/long` takes all packages.
 rustdoc() {
-    RUSTDOCFLAGS="-D warnings" lint doc -p flock-actix -p flock-actix-macros -p flock-proto --no-deps --all-features
+    local pages
+    mapfile -t pages < <(git ls-files '*.md')
+    RUSTDOCFLAGS="-D warnings" lint doc -p flock-actix -p flock-actix-macros -p flock-proto --no-deps --all-features &&
+        python3 tests/repository/book/check_api_links.py "$target/lints/doc" "${pages[@]}"
 }
 
 dbos_peer() {

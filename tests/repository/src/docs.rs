@@ -103,6 +103,21 @@ fn every_link_leads_to_a_file_and_a_heading() {
 }
 
 #[test]
+fn no_page_for_users_links_to_a_source_file_of_the_library() {
+    let parts = ["start", "build", "operate", "in-memory"];
+    let folders = parts.iter().map(|part| root().join("docs").join(part)).collect();
+    let mut found = Vec::new();
+    for page in files_below(folders, ".md") {
+        for (_, target) in links(&read(&page)) {
+            if target.contains("flock-actix/src") || target.contains("flock-proto/src") {
+                found.push(format!("{}: {target}", page.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "link to docs.rs or to the manual instead:\n{}", found.join("\n"));
+}
+
+#[test]
 fn every_guarantee_names_a_test_that_runs() {
     let text = read("docs/reference/guarantees.md");
     let mut checked = 0;
