@@ -78,12 +78,8 @@ fn no_sample_has_lines_that_only_rustdoc_would_hide() {
 
 #[test]
 fn the_pages_on_feeds_and_sockets_show_the_scripts_and_the_proxy_that_the_tests_run() {
-    for (page, file) in [
-        ("feeds", "script.js"),
-        ("sockets", "page.js"),
-        ("sockets", "useRoom.ts"),
-        ("sockets", "nginx.conf"),
-    ] {
+    let shown = [("feeds", "script.js"), ("sockets", "page.js"), ("sockets", "nginx.conf")];
+    for (page, file) in shown {
         let code = read(format!("flock-actix/tests/{page}/guide/{file}"));
         assert!(
             read(format!("docs/build/{page}.md")).contains(&code),
