@@ -22,11 +22,9 @@ pages! {
     #[cfg(feature = "testing")] BuildInbox "../../docs/build/inbox.md"
     BuildReleases "../../docs/build/releases.md"
     OperateNests "../../docs/operate/nests.md"
-    #[cfg(feature = "tls")] OperateSecurity "../../docs/operate/security.md"
     #[cfg(all(feature = "http", feature = "otel"))] OperateWatching "../../docs/operate/watching.md"
     InMemoryState "../../docs/in-memory/state.md"
     InMemoryOnDemand "../../docs/in-memory/on-demand.md"
     InMemoryReminders "../../docs/in-memory/reminders.md"
-    InMemoryPartitions "../../docs/in-memory/partitions.md"
     ReferenceConfiguration "../../docs/reference/configuration.md"
 }
