@@ -21,7 +21,6 @@ pages! {
     #[cfg(feature = "testing")] BuildLogs "../../docs/build/logs.md"
     #[cfg(feature = "testing")] BuildInbox "../../docs/build/inbox.md"
     BuildReleases "../../docs/build/releases.md"
-    OperateNests "../../docs/operate/nests.md"
     #[cfg(all(feature = "http", feature = "otel"))] OperateWatching "../../docs/operate/watching.md"
     InMemoryState "../../docs/in-memory/state.md"
     InMemoryOnDemand "../../docs/in-memory/on-demand.md"
