@@ -202,14 +202,12 @@ fn the_page_on_errors_lists_each_call_error_with_its_label() {
     let page = read("docs/reference/errors.md");
     let mut listed = BTreeSet::new();
     for row in page.lines().filter_map(|line| line.strip_prefix("| `")) {
-        let Some((variant, rest)) = row.split_once("`, `") else { continue };
-        if variant.starts_with(char::is_uppercase) {
-            let ending = format!("=> \"{}\",", first_word(rest));
-            let mut arms = sources.lines().filter_map(|line| line.trim().strip_prefix("Self::"));
-            let has_label = arms.any(|arm| first_word(arm) == variant && arm.ends_with(&ending));
-            assert!(has_label, "the code has another label than this row: {row}");
-            listed.insert(variant);
-        }
+        let (variant, rest) = row.split_once("`, `").expect("an error and its label");
+        let ending = format!("=> \"{}\",", first_word(rest));
+        let mut arms = sources.lines().filter_map(|line| line.trim().strip_prefix("Self::"));
+        let has_label = arms.any(|arm| first_word(arm) == variant && arm.ends_with(&ending));
+        assert!(has_label, "the code has another label than this row: {row}");
+        listed.insert(variant);
     }
     assert_eq!(listed, variants, "documented (left), in the code (right)");
 }
