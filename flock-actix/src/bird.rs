@@ -72,7 +72,8 @@ use crate::delivery::ending::Ending;
 ///
 /// ```
 /// use actix::prelude::*;
-/// use flock_actix::{Bird, Hatching, bird};
+/// use flock_actix::bird;
+/// use flock_actix::birds::{Bird, Hatching};
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -163,7 +164,7 @@ use crate::delivery::ending::Ending;
 /// use std::time::Duration;
 ///
 /// use actix::prelude::*;
-/// # use flock_actix::{Bird, Hatching, bird};
+/// # use flock_actix::bird; use flock_actix::birds::{Bird, Hatching};
 ///
 /// struct Ticker { price: u64 }
 ///
@@ -413,7 +414,7 @@ pub enum Never {}
 /// along when the bird moves to another nest: see [`Migrate`]. A species can't be both:
 ///
 /// ```compile_fail,E0080
-/// # use actix::prelude::*; use flock_actix::{Bird, Hatching, Migrate, SnapshotError, bird};
+/// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::in_memory::{Migrate, SnapshotError};
 /// # struct Counter;
 /// # impl Actor for Counter { type Context = Context<Self>; }
 /// # impl Bird for Counter {
@@ -450,7 +451,7 @@ pub enum Never {}
 /// following doesn't compile:
 ///
 /// ```compile_fail,E0080
-/// # use actix::prelude::*; use flock_actix::{Bird, Hatching, bird}; use serde::*;
+/// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use serde::*;
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Add;
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Sub;
 /// # struct Counter;
@@ -469,7 +470,7 @@ pub enum Never {}
 /// error names the message:
 ///
 /// ```compile_fail,E0277
-/// # use actix::prelude::*; use flock_actix::{Bird, BirdRef, Hatching, bird}; use serde::*;
+/// # use actix::prelude::*; use flock_actix::birds::{Bird, Hatching}; use flock_actix::{BirdRef, bird}; use serde::*;
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Add;
 /// # struct Counter;
 /// # impl Actor for Counter { type Context = Context<Self>; }
@@ -488,7 +489,7 @@ pub enum Never {}
 /// A message in the list needs a handler:
 ///
 /// ```compile_fail,E0277
-/// # use actix::prelude::*; use flock_actix::{Bird, Hatching, bird}; use serde::*;
+/// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use serde::*;
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Add;
 /// # struct Counter;
 /// # impl Actor for Counter { type Context = Context<Self>; }

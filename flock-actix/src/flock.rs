@@ -29,7 +29,7 @@ use crate::transport::Links;
 ///
 /// ```
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, Flock, Hatching, bird};
+/// # use flock_actix::birds::{Bird, Hatching}; use flock_actix::{Flock, bird};
 /// # struct Ticker;
 /// # impl Actor for Ticker { type Context = Context<Self>; }
 /// # impl Bird for Ticker {

@@ -53,7 +53,7 @@ settings! {
     /// format of serde:
     ///
     /// ```
-    /// # use flock_actix::{Flock, Settings};
+    /// # use flock_actix::Flock; use flock_actix::nests::Settings;
     /// # #[actix::main]
     /// # async fn main() -> anyhow::Result<()> {
     /// #[derive(serde::Deserialize)]

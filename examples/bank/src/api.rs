@@ -5,7 +5,8 @@ use std::time::Duration;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Json, Path, Query};
 use actix_web::{Error, Result, error, get, put};
-use flock_actix::{BirdRef, CallError, Flock};
+use flock_actix::calls::CallError;
+use flock_actix::{BirdRef, Flock};
 use serde::Deserialize;
 
 use crate::account::{ACCOUNTS, Account, AccountCalls, Outcome, Statement};

@@ -1,8 +1,9 @@
 //! Sells the tickets for one concert, which all buyers want at the same moment.
 
+use flock_actix::BirdRef;
+use flock_actix::calls::CallError;
 use flock_actix::prelude::*;
 use flock_actix::transactions::Transact;
-use flock_actix::{BirdRef, CallError};
 use serde::{Deserialize, Serialize};
 
 use crate::account::{Account, AccountCalls, Outcome};

@@ -1,8 +1,9 @@
 //! Moves money from one account to another.
 
+use flock_actix::BirdRef;
+use flock_actix::calls::CallError;
 use flock_actix::transactions::Transact;
 use flock_actix::transactions::TransactionRefusal::{OldNest, StoreLacks};
-use flock_actix::{BirdRef, CallError};
 use serde::{Deserialize, Serialize};
 
 use crate::account::{Account, AccountCalls, Outcome};

@@ -97,7 +97,7 @@ const RESOLVE_TIME: Duration = Duration::from_secs(40);
 ///
 /// ```no_run
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, Flock, Hatching, bird};
+/// # use flock_actix::birds::{Bird, Hatching}; use flock_actix::{Flock, bird};
 /// # struct Ticker;
 /// # impl Actor for Ticker { type Context = Context<Self>; }
 /// # impl Bird for Ticker {

@@ -33,7 +33,8 @@ pub trait TopicEvent: Serialize + DeserializeOwned + Send + Sync + 'static {
 /// demand that keeps nothing. It ends after 60 s without subscribers and events.
 ///
 /// ```
-/// use flock_actix::{Flock, Follow, Topic, TopicEvent};
+/// use flock_actix::Flock;
+/// use flock_actix::feeds::{Follow, Topic, TopicEvent};
 ///
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// struct News(String);

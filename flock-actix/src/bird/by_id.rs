@@ -16,7 +16,7 @@ use crate::{Bird, OnDemand};
 ///
 /// ```
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, ById, CallError, Chirp, Flock, Hatching, bird};
+/// # use flock_actix::birds::{Bird, ById, Hatching}; use flock_actix::calls::{CallError, Chirp}; use flock_actix::{Flock, bird};
 /// # struct Room(u64);
 /// # impl Actor for Room { type Context = Context<Self>; }
 /// # bird!(Room as "room" {});
@@ -51,7 +51,7 @@ use crate::{Bird, OnDemand};
 ///
 /// ```compile_fail,E0277
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, ById, Hatching, bird};
+/// # use flock_actix::bird; use flock_actix::birds::{Bird, ById, Hatching};
 /// # struct Room;
 /// # impl Actor for Room { type Context = Context<Self>; }
 /// # bird!(Room as "room" {});

@@ -27,7 +27,7 @@ use crate::feeds::wire::{MAX_EVENT, MAX_USER, encode_value};
 /// The types are the species' own, so publishing or expecting another one doesn't compile:
 ///
 /// ```compile_fail,E0308
-/// # use actix::prelude::*; use flock_actix::{Bird, Feed, Hatching, Publishes, bird};
+/// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::feeds::{Feed, Publishes};
 /// # struct Room { feed: Feed<Self> }
 /// # impl Actor for Room { type Context = Context<Self>; }
 /// # impl Bird for Room {
@@ -70,7 +70,9 @@ pub trait Publishes: Bird {
 ///
 /// ```
 /// use actix::prelude::*;
-/// use flock_actix::{Bird, Feed, Follow, Hatching, Publishes, bird};
+/// use flock_actix::bird;
+/// use flock_actix::birds::{Bird, Hatching};
+/// use flock_actix::feeds::{Feed, Follow, Publishes};
 /// # use serde::{Deserialize, Serialize};
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Add(u64);
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "u64")] struct Total;

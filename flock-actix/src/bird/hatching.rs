@@ -52,7 +52,8 @@ impl From<Why> for HatchWhy {
 ///
 /// ```
 /// use actix::prelude::*;
-/// use flock_actix::{Bird, Flock, Hatching, bird};
+/// use flock_actix::birds::{Bird, Hatching};
+/// use flock_actix::{Flock, bird};
 ///
 /// struct Session {
 ///     user: String,
@@ -161,7 +162,7 @@ impl fmt::Debug for Hatching {
 /// free.
 ///
 /// ```
-/// # use flock_actix::Gone;
+/// # use flock_actix::birds::Gone;
 /// # struct User;
 /// # fn read(_: u64) -> Option<User> { None }
 /// fn hatch(id: u64) -> anyhow::Result<User> {

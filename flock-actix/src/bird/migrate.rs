@@ -37,7 +37,7 @@ use crate::runtime::panics::caught;
 ///
 /// ```
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, Hatching, Migrate, SnapshotError, bird};
+/// # use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::in_memory::{Migrate, SnapshotError};
 /// # use serde::{Deserialize, Serialize};
 /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "u64")] struct Add(u64);
 /// # struct Counter { total: u64 }

@@ -11,7 +11,7 @@ use crate::delivery::species::ArgsOfName;
 ///
 /// ```
 /// # use actix::prelude::*;
-/// # use flock_actix::{Bird, Hatching, OnDemand, bird};
+/// # use flock_actix::bird; use flock_actix::birds::{Bird, Hatching, OnDemand};
 /// # struct Seat;
 /// # impl Actor for Seat { type Context = Context<Self>; }
 /// # impl Bird for Seat {

@@ -54,7 +54,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// The species must be durable:
     ///
     /// ```compile_fail,E0599
-    /// # use actix::prelude::*; use flock_actix::{Bird, BirdRef, Chirp, Hatching, bird};
+    /// # use actix::prelude::*; use flock_actix::birds::{Bird, Hatching}; use flock_actix::calls::Chirp; use flock_actix::{BirdRef, bird};
     /// # struct Counter;
     /// # impl Actor for Counter { type Context = Context<Self>; }
     /// # impl Bird for Counter {

@@ -34,7 +34,7 @@ impl<B> BirdRef<B> {
     ///
     /// ```
     /// # use actix::prelude::*;
-    /// # use flock_actix::{Bird, Hatching, bird};
+    /// # use flock_actix::bird; use flock_actix::birds::{Bird, Hatching};
     /// # use serde::{Deserialize, Serialize};
     /// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "u64")] struct Add(u64);
     /// # struct Counter(u64);
@@ -51,7 +51,8 @@ impl<B> BirdRef<B> {
     /// # fn main() {}
     /// use std::time::Duration;
     ///
-    /// use flock_actix::{BirdRef, CallError};
+    /// use flock_actix::BirdRef;
+    /// use flock_actix::calls::CallError;
     ///
     /// async fn count(robin: &BirdRef<Counter>, wren: &BirdRef<Counter>) -> Result<u64, CallError> {
     ///     let total = robin.send(Add(2)).deadline(Duration::from_secs(1)).await?;

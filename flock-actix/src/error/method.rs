@@ -43,7 +43,8 @@ impl From<anyhow::Error> for MethodError {
 /// Lets `?` convert Flock's errors into a variant of your own enum, which holds a [`MethodError`].
 ///
 /// ```
-/// use flock_actix::{BirdName, MethodError, from_flock_errors};
+/// use flock_actix::birds::BirdName;
+/// use flock_actix::{MethodError, from_flock_errors};
 ///
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// enum PayError {

@@ -46,7 +46,8 @@ const MAX_KEY: u64 = 64 * 1024;
 ///
 /// ```no_run
 /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
-/// use flock_actix::{Flock, Tls};
+/// use flock_actix::Flock;
+/// use flock_actix::nests::Tls;
 ///
 /// let tls = Tls::from_pem_files("flock-ca.pem", "nest-1.pem", "nest-1.key")?;
 /// let flock = Flock::builder("canaries").bind("10.0.0.7:7101").tls(tls.clone()).join().await?;

@@ -21,7 +21,7 @@ use crate::versions::OldState;
 /// arguments, and how to upgrade older ones. A type without this trait has version 1.
 ///
 /// ```
-/// use flock_actix::{OldState, Versioned, versioned};
+/// use flock_actix::state::{OldState, Versioned, versioned};
 /// # use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Serialize, Deserialize)]

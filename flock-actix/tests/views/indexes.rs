@@ -206,3 +206,24 @@ async fn a_build_that_would_hold_up_commits_is_left_to_an_operator(site: &Site) 
         nest.leave().await.unwrap();
     }
 }
+
+on!(sqlite, postgres: sql_searches_text_as_the_manual_shows);
+async fn sql_searches_text_as_the_manual_shows(site: &Site) {
+    let manual = std::fs::read_to_string("../docs/build/tables.md").unwrap();
+    let (_, section) = manual.split_once("## Searching text").unwrap();
+    let blocks = section.split("```sql").skip(1);
+    let blocks: Vec<_> = blocks.map(|rest| rest.split_once("```").unwrap().0.trim()).collect();
+    let nest = site.nest(all_views).await;
+    place(&nest, 1, "Ada Lovelace", 5).await;
+    // Each name is a row, and with this many the planner takes the index.
+    place(&nest, 2, &"bob&".repeat(900), 5).await;
+    site.until_sql(blocks[0], "1").await;
+    if let Site::Postgres(_) = site {
+        let (index, query) = blocks[1].split_once(';').unwrap();
+        site.sql(index).unwrap();
+        site.sql("ANALYZE").unwrap();
+        assert_eq!(site.sql(query).unwrap(), "1");
+        let plan = site.sql(&format!("EXPLAIN {query}")).unwrap();
+        assert!(plan.contains("orders_by_words"), "{plan}");
+    }
+}

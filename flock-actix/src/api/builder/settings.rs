@@ -24,7 +24,7 @@ impl Builder {
     /// it is a list. So call this after the methods that set your program's defaults:
     ///
     /// ```no_run
-    /// # use flock_actix::{Flock, Settings};
+    /// # use flock_actix::Flock; use flock_actix::nests::Settings;
     /// # async fn start() -> anyhow::Result<()> {
     /// let nest = Flock::builder("shop").bind("127.0.0.1:7101"); // unless FLOCK_BIND is set
     /// let flock = nest.settings(Settings::from_env()?).join().await?;

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// `cron`.
 ///
 /// ```
-/// # use flock_actix::{Cron, MethodError, Stored};
+/// # use flock_actix::reminders::Cron; use flock_actix::{MethodError, Stored};
 /// fn plan(state: &mut Stored<u64>) -> Result<(), MethodError> {
 ///     Ok(state.remind("report", Cron::new("0 3 * * MON-FRI", "Europe/Berlin")?)?)
 /// }

@@ -107,7 +107,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 
 fn stores(options: &Options) -> Result<Vec<Store>, Misuse> {
     let store = |name| {
-        let known = [Store::Sqlite, Store::Postgres].into_iter().find(|store| name_of(*store) == name);
+        let known =
+            [Store::Sqlite, Store::Postgres].into_iter().find(|store| name_of(*store) == name);
         known.ok_or_else(|| Misuse(format!("--stores: unknown store: {name}")))
     };
     options.text("--stores").split(',').map(store).collect()

@@ -37,7 +37,8 @@ struct Transfers {
 /// Runs the bank example, which itself fails if its audit finds a mismatch.
 fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let sent: u32 = options.get("--transfers")?;
-    let args = [sent, options.get("--cuts")?, options.get("--kills")?].map(|number| number.to_string());
+    let args =
+        [sent, options.get("--cuts")?, options.get("--kills")?].map(|number| number.to_string());
     let figures: Transfers = run("bank", &args, progress)?;
     let mut report = Report::new(&figures);
     let (audited, sent) = (figures.transfers, u64::from(sent));

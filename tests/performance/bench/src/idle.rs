@@ -113,7 +113,8 @@ fn report(figures: &Figures) -> Report {
     report.promise("memory per idle bird", bytes, "≤ 2,000 B", figures.bytes_per_bird <= BYTES);
     let starts = format!("{}/s", thousands(figures.starts_per_s as u64));
     report.row("starts on one nest", starts);
-    let [million, unit] = [1e6 / figures.starts_per_s, figures.yardstick_s].map(Duration::from_secs_f64);
+    let [million, unit] =
+        [1e6 / figures.starts_per_s, figures.yardstick_s].map(Duration::from_secs_f64);
     let (found, must, kept) = yardstick::judge(million, unit, STARTS);
     report.promise("a million starts on one nest", found, must, kept);
     report.row("CPU per start", format!("{:.2} µs", figures.cpu_us_per_start));

@@ -131,10 +131,11 @@ fn all_join(joiners: usize, seeds: &[String]) -> anyhow::Result<Vec<Nest>> {
         let started: Vec<_> = (1..=joiners)
             .map(|n| scope.spawn(move || nest(format!("nest-{n}"), seeds.to_vec())))
             .collect();
-        let joined = |handle: thread::ScopedJoinHandle<'_, anyhow::Result<Nest>>| match handle.join() {
-            Ok(nest) => nest,
-            Err(panic) => std::panic::resume_unwind(panic),
-        };
+        let joined =
+            |handle: thread::ScopedJoinHandle<'_, anyhow::Result<Nest>>| match handle.join() {
+                Ok(nest) => nest,
+                Err(panic) => std::panic::resume_unwind(panic),
+            };
         started.into_iter().map(joined).collect()
     })
 }

@@ -243,7 +243,11 @@ fn figures(
             p99_us: over(|measured| measured.us.p99),
             p999_us: over(|measured| measured.us.p999),
             cpu_us: over(|measured| measured.cpu_us),
-            failed: rounds.iter().filter_map(|round| round.get(at)).map(|measured| measured.failed).sum(),
+            failed: rounds
+                .iter()
+                .filter_map(|round| round.get(at))
+                .map(|measured| measured.failed)
+                .sum(),
             flock_ratio: round(median(ratios)),
         };
         ((*key).to_owned(), figures)

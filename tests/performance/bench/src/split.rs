@@ -146,7 +146,8 @@ impl Split {
     fn side(&self, second: bool) -> Vec<&Nest> {
         let half = usize::from(self.figures.nests / 2);
         let is_second = |nest: &Nest| {
-            let number = nest.name().strip_prefix("nest-").and_then(|digits| digits.parse::<usize>().ok());
+            let number =
+                nest.name().strip_prefix("nest-").and_then(|digits| digits.parse::<usize>().ok());
             number.is_some_and(|number| number >= half)
         };
         self.nests.all().filter(|nest| is_second(nest) == second).collect()

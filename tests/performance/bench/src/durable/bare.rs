@@ -111,8 +111,13 @@ impl Connection {
                 db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
                 let (mut update, mut written) = (db.prepare_cached(SQLITE_UPDATE)?, 0);
                 for row in rows {
-                    written +=
-                        update.execute((FLOCK, &row.name, row.stamp, row.next_stamp(), &row.record))?;
+                    written += update.execute((
+                        FLOCK,
+                        &row.name,
+                        row.stamp,
+                        row.next_stamp(),
+                        &row.record,
+                    ))?;
                 }
                 db.prepare_cached("COMMIT")?.execute([])?;
                 Ok(written)

@@ -42,7 +42,8 @@ pub(super) fn many(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result
     figures.show("rows per second in bare SQL", median(&rounds, |round| round.1));
     figures.at_least("calls ÷ rows in bare SQL", median(&rounds, |round| round.0 / round.1), 0.35);
     if simplest.is_some() {
-        figures.show("calls ÷ rows by one plain UPDATE", median(&rounds, |round| round.0 / round.2));
+        figures
+            .show("calls ÷ rows by one plain UPDATE", median(&rounds, |round| round.0 / round.2));
     }
     Ok(())
 }
@@ -57,7 +58,11 @@ pub(super) fn single(store: Store, run: &Run<'_>, figures: &mut Figures) -> Resu
     nest.leave()?;
     figures.show("ms for a call (p50)", median(&rounds, |round| round.0));
     figures.show("ms for a bare commit (p50)", median(&rounds, |round| round.1));
-    figures.at_most("ms for a call minus a bare commit", median(&rounds, |round| round.0 - round.1), 0.3);
+    figures.at_most(
+        "ms for a call minus a bare commit",
+        median(&rounds, |round| round.0 - round.1),
+        0.3,
+    );
     let (syncs, calls) = match store {
         Store::Sqlite => traced_syncs(&database, load)?,
         Store::Postgres => reported_syncs(&database, load)?,

@@ -75,7 +75,9 @@ impl Database {
     pub(super) fn number(&self, sql: &str) -> Result<i64> {
         Ok(match &self.server {
             Some(server) => server.query(sql)?.parse()?,
-            None => rusqlite::Connection::open(self.file())?.query_row(sql, [], |row| row.get(0))?,
+            None => {
+                rusqlite::Connection::open(self.file())?.query_row(sql, [], |row| row.get(0))?
+            }
         })
     }
 }

@@ -34,7 +34,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     for store in stores(options)? {
         let (name, program) = (name_of(store), (std::env::current_exe()?, vec![ROLE.into()]));
         let plan = Plan { program, store, seed, at_least };
-        let verdict = flock_faults::run(&plan, &|step| progress.now(format_args!("{name}: {step}")));
+        let verdict =
+            flock_faults::run(&plan, &|step| progress.now(format_args!("{name}: {step}")));
         verdicts.push((name, verdict.context(name)?));
     }
     let rows = verdicts.iter().flat_map(|(store, verdict)| rows(store, verdict));
@@ -50,7 +51,9 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     }
     for (store, verdict) in verdicts.iter().filter(|(_, verdict)| !verdict.is_proven()) {
         let cases = verdict.findings.broken.values().flat_map(|cases| cases.iter().take(3));
-        cases.chain(&verdict.coverage.gaps).for_each(|case| report.note(format!("{store}: {case}")));
+        cases
+            .chain(&verdict.coverage.gaps)
+            .for_each(|case| report.note(format!("{store}: {case}")));
     }
     Ok(report)
 }

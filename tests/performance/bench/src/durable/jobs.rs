@@ -100,7 +100,11 @@ fn orders(options: &Options, progress: &Progress, figures: &mut Figures) -> Resu
         if at_once == 1 {
             figures.show("ms for one order at a time (p50)", median(&rounds, |round| round.0.1));
             figures.show("the same with DBOS", median(&rounds, |round| round.1.1));
-            figures.at_most("one at a time ÷ DBOS", median(&rounds, |round| round.0.1 / round.1.1), 1.2);
+            figures.at_most(
+                "one at a time ÷ DBOS",
+                median(&rounds, |round| round.0.1 / round.1.1),
+                1.2,
+            );
         } else {
             figures.show("orders per second, 256 at a time", median(&rounds, |round| round.0.0));
             figures.show("orders per second with DBOS", median(&rounds, |round| round.1.0));

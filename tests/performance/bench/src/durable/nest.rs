@@ -154,7 +154,8 @@ async fn run<B: ById<Args = u64> + Hears<Add>>(flock: &Flock, load: Load) -> Res
     };
     let birds = (0..load.callers).map(birds_of).collect::<Result<Vec<_>, _>>()?;
     let begun = Instant::now();
-    let callers: Vec<_> = birds.into_iter().map(|own| actix::spawn(call(own, begun, load))).collect();
+    let callers: Vec<_> =
+        birds.into_iter().map(|own| actix::spawn(call(own, begun, load))).collect();
     let (mut done, mut times) = (0, Vec::new());
     for caller in callers {
         let (calls, timed) = caller.await??;

@@ -115,7 +115,11 @@ async fn compare(url: &str, rounds: usize, span: Duration, figures: &mut Figures
         figures.show(&format!("{scene:?}, per second"), median(&rates, |(flock, _)| *flock));
         figures.show(&format!("{scene:?} in SQL, per second"), median(&rates, |(_, sql)| *sql));
         figures.show(&format!("{scene:?} in SQL, connections"), best.1 as f64);
-        figures.at_least(&format!("{scene:?} ÷ SQL"), median(&rates, |(flock, sql)| flock / sql), least);
+        figures.at_least(
+            &format!("{scene:?} ÷ SQL"),
+            median(&rates, |(flock, sql)| flock / sql),
+            least,
+        );
     }
     flock.leave().await?;
     Ok(())

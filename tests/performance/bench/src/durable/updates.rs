@@ -29,7 +29,9 @@ pub(super) fn measure(store: Store, run: &Run<'_>, figures: &mut Figures) -> Res
     nest.leave()?;
 
     let updates = Updates::new(birds)?;
-    let trials = CONNECTIONS.map(|connections| anyhow::Ok((updates.run(connections, Duration::ZERO)? as u64, connections)));
+    let trials = CONNECTIONS.map(|connections| {
+        anyhow::Ok((updates.run(connections, Duration::ZERO)? as u64, connections))
+    });
     let (_, connections) =
         trials.into_iter().try_fold((0, 0), |best, trial| trial.map(|trial| best.max(trial)))?;
     figures.show("connections with the most UPDATEs", connections as f64);
@@ -40,7 +42,10 @@ pub(super) fn measure(store: Store, run: &Run<'_>, figures: &mut Figures) -> Res
             nest.leave()?;
             Ok(([awake.per_second, waking.per_second], updates.run(connections, run.span)?))
         })?;
-        figures.show(&format!("{callers} callers: UPDATEs per second"), median(&rounds, |round| round.1));
+        figures.show(
+            &format!("{callers} callers: UPDATEs per second"),
+            median(&rounds, |round| round.1),
+        );
         for (at, (birds, target)) in [("awake", 1.7), ("sleeping", 0.6)].into_iter().enumerate() {
             let what = format!("{callers} callers: changes to {birds} birds");
             figures.show(&format!("{what} per second"), median(&rounds, |round| round.0[at]));

@@ -196,7 +196,8 @@ impl Nest {
     async fn await_members(&self, count: usize) {
         loop {
             let nests = self.flock.nests().await;
-            if nests.iter().filter(|nest| nest.state == NestState::Up && nest.weight > 0).count() == count
+            if nests.iter().filter(|nest| nest.state == NestState::Up && nest.weight > 0).count()
+                == count
             {
                 return;
             }

@@ -37,8 +37,13 @@ pub(super) fn deliveries(run: &Run, figures: &mut Figures) -> Result<()> {
         };
         let rounds = repeat(run, || Ok((rate(sides[0])?, rate(sides[1])?)))?;
         figures.show(&format!("{what}, per second"), median(&rounds, |round| round.0));
-        figures.show(&format!("{what}, per second in the baseline"), median(&rounds, |round| round.1));
-        figures.at_least(&format!("{what} ÷ baseline"), median(&rounds, |round| round.0 / round.1), 0.7);
+        figures
+            .show(&format!("{what}, per second in the baseline"), median(&rounds, |round| round.1));
+        figures.at_least(
+            &format!("{what} ÷ baseline"),
+            median(&rounds, |round| round.0 / round.1),
+            0.7,
+        );
     }
     Ok(())
 }
@@ -50,7 +55,11 @@ pub(super) fn latency(run: &Run, figures: &mut Figures) -> Result<()> {
     figures.show("a call, p50 µs", median(&rounds, |round| round.call));
     figures.show("a cast and its event, p50 µs", median(&rounds, |round| round.cast_and_publish));
     figures.show("publish to follower, p50 µs", median(&rounds, |round| round.publish));
-    figures.at_most("publish to follower ÷ call", median(&rounds, |round| round.publish / round.call), 1.4);
+    figures.at_most(
+        "publish to follower ÷ call",
+        median(&rounds, |round| round.publish / round.call),
+        1.4,
+    );
     Ok(())
 }
 
@@ -114,7 +123,11 @@ pub(super) fn kill(run: &Run, figures: &mut Figures) -> Result<()> {
     let all = format!("{} followers", thousands(followers * HUB as u64));
     figures.show("seconds until birds without followers answer", median(&rounds, |round| round.1));
     figures.show(&format!("seconds until {all} have a snapshot"), median(&rounds, |round| round.0));
-    figures.at_most("the slowest round", rounds.iter().map(|round| round.0).fold(0.0, f64::max), 1.0);
+    figures.at_most(
+        "the slowest round",
+        rounds.iter().map(|round| round.0).fold(0.0, f64::max),
+        1.0,
+    );
     Ok(())
 }
 

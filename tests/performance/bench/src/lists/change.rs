@@ -40,8 +40,13 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let mut figures = Figures::default();
     figures.show("bytes of the state", rmp_serde::to_vec_named(&state)?.len() as f64);
     figures.show("a change, µs", median(&rounds, |round| micros(round.0)));
-    figures.show("encoding and decoding by rmp-serde, µs", median(&rounds, |round| micros(round.1)));
-    figures.at_most("a change ÷ that", median(&rounds, |round| round.0.div_duration_f64(round.1)), 1.7);
+    figures
+        .show("encoding and decoding by rmp-serde, µs", median(&rounds, |round| micros(round.1)));
+    figures.at_most(
+        "a change ÷ that",
+        median(&rounds, |round| round.0.div_duration_f64(round.1)),
+        1.7,
+    );
     Ok(figures.into_report())
 }
 

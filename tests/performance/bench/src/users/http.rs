@@ -53,14 +53,20 @@ pub(super) async fn requests(run: &Run<'_>, figures: &mut Figures) -> Result<()>
     let rounds = run.repeat("http", round).await?;
     let of = |figure: fn(&Round) -> f64| median(&rounds, figure);
     figures.show("requests/s that call a remote bird", of(|round| round.remote.per_second));
-    figures
-        .show("… ÷ requests that call no bird", of(|round| round.remote.per_second / round.free.per_second));
-    figures.show("… the same for a local bird", of(|round| round.local.per_second / round.free.per_second));
+    figures.show(
+        "… ÷ requests that call no bird",
+        of(|round| round.remote.per_second / round.free.per_second),
+    );
+    figures.show(
+        "… the same for a local bird",
+        of(|round| round.local.per_second / round.free.per_second),
+    );
     figures.show(
         "requests/s with 10,240 birds ÷ with 1,024",
         of(|round| round.more_birds.per_second / round.remote.per_second),
     );
-    figures.show("what a remote call adds to a single request, p50, µs", of(|round| round.added_us));
+    figures
+        .show("what a remote call adds to a single request, p50, µs", of(|round| round.added_us));
     figures.at_most("… ÷ ping-pong", of(|round| round.added_us / round.ping_pong_us), 2.6);
     Ok(())
 }
@@ -81,7 +87,8 @@ pub(super) async fn cores(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
         wrk(on(CORES[at], "wrk".as_ref()), &url, CONNECTIONS).map(|load| load.per_second)
     };
     let rounds = run.repeat("cores", async || Ok((rate(0)?, rate(1)?))).await?;
-    figures.show("requests/s to handlers of 100 µs, on two cores", median(&rounds, |round| round.1));
+    figures
+        .show("requests/s to handlers of 100 µs, on two cores", median(&rounds, |round| round.1));
     figures.at_least("… ÷ on one core", median(&rounds, |(one, two)| two / one), 1.8);
     Ok(())
 }

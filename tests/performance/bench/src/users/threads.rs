@@ -60,7 +60,10 @@ pub(super) async fn on_loopback(run: &Run<'_>, figures: &mut Figures) -> Result<
         "calls/s from tokio's multi-threaded runtime ÷ chan",
         of(|round| round.tokio.rate / round.chan.rate),
     );
-    figures.show("calls/s to 10,240 birds ÷ to 1,024", of(|round| round.more_birds.rate / round.web.rate));
+    figures.show(
+        "calls/s to 10,240 birds ÷ to 1,024",
+        of(|round| round.more_birds.rate / round.web.rate),
+    );
     figures.at_least(
         "calls/s through the nest's Router ÷ BirdRef",
         of(|round| round.router.rate / round.web.rate),
@@ -70,7 +73,8 @@ pub(super) async fn on_loopback(run: &Run<'_>, figures: &mut Figures) -> Result<
         "… through a Router on the caller's thread",
         of(|round| round.own_router.rate / round.web.rate),
     );
-    figures.show("a single call from an actix-web thread, p50, µs", of(|round| round.single.us.p50));
+    figures
+        .show("a single call from an actix-web thread, p50, µs", of(|round| round.single.us.p50));
     figures.at_most("… ÷ ping-pong", of(|round| round.single.us.p50 / round.ping_pong.us.p50), 1.8);
     Ok(())
 }

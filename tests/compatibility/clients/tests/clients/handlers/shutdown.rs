@@ -1,4 +1,4 @@
-//! The graceful shutdown that the manual shows.
+//! The graceful shutdown that the manual describes.
 
 use axum::Router;
 use flock_actix::Flock;

@@ -131,7 +131,8 @@ impl Nest {
 }
 
 pub(crate) fn play(word: &str) -> Option<Result<()>> {
-    (word == ROLE).then(|| Nest::serve(|nest| nest.species::<Purchase>().species::<Invoice>(), execute))
+    (word == ROLE)
+        .then(|| Nest::serve(|nest| nest.species::<Purchase>().species::<Invoice>(), execute))
 }
 
 async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {

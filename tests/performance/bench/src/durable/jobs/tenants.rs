@@ -97,7 +97,11 @@ pub(super) fn limits(options: &Options, progress: &Progress, figures: &mut Figur
     figures.show("jobs per second without limits", median(&rounds, |round| round[1]));
     figures.show("jobs per second with a key and limits", median(&rounds, |round| round[2]));
     figures.at_least("without limits ÷ 0.1.3", median(&rounds, |round| round[1] / round[0]), 0.55);
-    figures.at_least("with a key and limits ÷ without", median(&rounds, |round| round[2] / round[1]), 0.4);
+    figures.at_least(
+        "with a key and limits ÷ without",
+        median(&rounds, |round| round[2] / round[1]),
+        0.4,
+    );
     Ok(())
 }
 
@@ -123,8 +127,10 @@ pub(super) fn tenants(waiting: u64, progress: &Progress, figures: &mut Figures) 
             sleep(Duration::from_millis(50));
         }
         let what = |text| format!("{} jobs: {text}", thousands(jobs));
-        figures
-            .show(&what("ms until another tenant's job has ended (p50)"), median(&times, |time| *time));
+        figures.show(
+            &what("ms until another tenant's job has ended (p50)"),
+            median(&times, |time| *time),
+        );
         figures.at_most(
             &what("the same, at most"),
             times.iter().copied().fold(0.0, f64::max),
@@ -153,7 +159,8 @@ pub(super) fn reports(options: &Options, progress: &Progress, figures: &mut Figu
         ])
     };
     let rounds: Vec<[f64; 2]> = rounds(options)?.map(round).collect::<Result<_>>()?;
-    figures.show("events per second that birds publish themselves", median(&rounds, |round| round[0]));
+    figures
+        .show("events per second that birds publish themselves", median(&rounds, |round| round[0]));
     figures.show("reports per second", median(&rounds, |round| round[1]));
     figures.at_least("reports ÷ events", median(&rounds, |round| round[1] / round[0]), 0.22);
     Ok(())

@@ -166,8 +166,9 @@ pub(super) async fn make(
 pub(super) async fn per_second(flock: &Flock, scene: Scene, span: Duration) -> Result<f64> {
     let begun = Instant::now();
     let before = FINISHED.load(Relaxed);
-    let count =
-        scene.repeat(CALLERS, span, async |_, request| Ok(make(flock, scene, request).await??)).await?;
+    let count = scene
+        .repeat(CALLERS, span, async |_, request| Ok(make(flock, scene, request).await??))
+        .await?;
     while FINISHED.load(Relaxed) - before < count {
         sleep(Duration::from_millis(2)).await;
     }

@@ -54,7 +54,8 @@ pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Res
         for _ in 0..plan.rounds {
             rounds.push(counters.round(callers, plan.span).await?);
         }
-        figures.show(&format!("{title}, many keys, per second"), median(&rounds, |rates| rates.many));
+        figures
+            .show(&format!("{title}, many keys, per second"), median(&rounds, |rates| rates.many));
         figures.show(&format!("{title}, few keys, per second"), median(&rounds, |rates| rates.few));
         figures.rate_ratio(
             &format!("{title}, many ÷ few"),

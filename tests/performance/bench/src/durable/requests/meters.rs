@@ -26,7 +26,8 @@ impl Meters {
         let server = Process::read(row.get(0))?.parent;
         let all = fs::read_dir("/proc")?.flatten().map(|entry| entry.file_name());
         let all = all.filter_map(|id| Process::read(id.to_str()?).ok());
-        let children: f64 = all.filter(|process| process.parent == server).map(|process| process.micros).sum();
+        let children: f64 =
+            all.filter(|process| process.parent == server).map(|process| process.micros).sum();
         Ok(Self {
             server_micros: children + Process::read(&server.to_string())?.micros,
             own_micros: Process::read("self")?.micros,
@@ -47,7 +48,8 @@ impl Process {
     fn read(id: &str) -> Result<Self> {
         let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
         let fields: Vec<_> = stat.rsplit_once(") ").context("no name")?.1.split(' ').collect();
-        let ticks = fields[11..15].iter().map(|field| field.parse::<f64>()).sum::<Result<f64, _>>()?;
+        let ticks =
+            fields[11..15].iter().map(|field| field.parse::<f64>()).sum::<Result<f64, _>>()?;
         Ok(Self { parent: fields[1].parse()?, micros: ticks * MICROS_PER_TICK })
     }
 }

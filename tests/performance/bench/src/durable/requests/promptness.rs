@@ -83,7 +83,11 @@ pub(super) fn measure(database: &Database, rounds: usize, figures: &mut Figures)
     let mut nest = Child::in_role(ROLE, database)?;
     nest.ask::<()>(&Order::CreateBirds)?;
     let late: Vec<f64> = (0..rounds).map(|_| nest.ask(&Order::Remind)).collect::<Result<_>>()?;
-    figures.at_most("ms by which the latest reminder is late", median(&late, |delay| *delay), 1000.0);
+    figures.at_most(
+        "ms by which the latest reminder is late",
+        median(&late, |delay| *delay),
+        1000.0,
+    );
     let round = |_| {
         let mut victim = Child::in_role(ROLE, database)?;
         victim.ask::<()>(&Order::LetJobsHang)?;

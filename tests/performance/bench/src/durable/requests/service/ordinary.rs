@@ -37,7 +37,10 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
 async fn cost(service: &Rc<Service>, side: Side, scene: Scene) -> Result<Meters> {
     let before = Meters::read(&service.admin).await?;
     let seconds = service.arrivals(side, scene, &RATES).await;
-    ensure!(seconds.iter().all(|second| second.refused + second.failed == 0), "{side:?} has lost requests");
+    ensure!(
+        seconds.iter().all(|second| second.refused + second.failed == 0),
+        "{side:?} has lost requests"
+    );
     service.finish().await;
     // Includes what a bird costs until it sleeps.
     sleep(3 * SECOND).await;

@@ -109,7 +109,8 @@ impl Rush {
             let good: f64 = seconds[from..RUSH].iter().map(Second::good).sum();
             good / (RUSH - from) as f64 / capacity
         };
-        let last_bad = seconds[RUSH..].iter().rposition(|second| second.good() < 0.95 * f64::from(calm));
+        let last_bad =
+            seconds[RUSH..].iter().rposition(|second| second.good() < 0.95 * f64::from(calm));
         figures.show("capacity", capacity);
         figures.show("good answers ÷ capacity, with the onset", share(0));
         if side == Side::Sql {
@@ -117,7 +118,11 @@ impl Rush {
             return Ok(());
         }
         figures.at_least("good answers ÷ capacity", share(ONSET), least);
-        figures.at_most("seconds until all is normal", last_bad.map_or(0, |index| index + 1) as f64, 2.0);
+        figures.at_most(
+            "seconds until all is normal",
+            last_bad.map_or(0, |index| index + 1) as f64,
+            2.0,
+        );
         figures.at_most("times that a nest was suspected or missing", doubts as f64, 0.0);
         figures.show("failed calls", seconds.iter().map(|second| f64::from(second.failed)).sum());
         figures.show("jobs left at its end", unfinished as f64);

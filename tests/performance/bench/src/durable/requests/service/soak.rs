@@ -66,6 +66,8 @@ async fn run_minute(service: &Rc<Service>, rate: u32) -> Result<Minute> {
         ("MiB of memory", resident_mib()?),
     ];
     let mut minute = Minute::from(own.map(|(title, figure)| (title.to_owned(), figure)));
-    minute.extend(service.admin.query(TABLES, &[]).await?.iter().map(|second| (second.get(0), second.get(1))));
+    minute.extend(
+        service.admin.query(TABLES, &[]).await?.iter().map(|second| (second.get(0), second.get(1))),
+    );
     Ok(minute)
 }
