@@ -19,11 +19,11 @@ mod requests;
 mod trace;
 mod walk;
 
-pub use crate::wire::carried::{Carried, InstanceId, Moment, Saved, Snapshot};
+pub use crate::wire::carried::{CarriedSnapshots, InstanceId, SnapshotId, Saved, Snapshot};
 pub(crate) use crate::wire::control::is_replication;
 pub use crate::wire::control::{
     Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,
-    Header, Heartbeat, Held, InstanceKey, KeptOut, Knows, Listed, Listing, MAX_HOPS, Ops,
+    Header, Heartbeat, JoinAck, InstanceKey, KeptOut, SupportedFeatures, Listed, SealPart, MAX_HOPS, Ops,
     OpsWanted, Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock,
     WIRE_VERSION,
 };

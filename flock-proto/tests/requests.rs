@@ -381,7 +381,7 @@ fn a_stop_executed_by_a_nest_that_leaves_succeeds_though_its_answer_and_seals_ar
                 let is_its = Header::decode(frame).is_ok_and(|header| header.author == leaver);
                 let is_lost = matches!(
                     Frame::decode(frame),
-                    Ok(Frame::Responses(_) | Frame::Listing(_) | Frame::Seal(_))
+                    Ok(Frame::Responses(_) | Frame::SealPart(_) | Frame::Seal(_))
                 );
                 !(is_its && is_lost)
             });

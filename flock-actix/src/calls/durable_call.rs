@@ -27,7 +27,7 @@ use crate::documents::patches::Report;
 use crate::durable::calls::outcomes;
 use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{
-    IF_EXISTS, MAX_KEY, Terms, WRAPPED_CALL, Wrapped, is_in_repeated_job,
+    IF_EXISTS, MAX_KEY, CallMode, WRAPPED_CALL, Wrapped, is_in_repeated_job,
 };
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::patches::wire::PATCH;
@@ -256,7 +256,7 @@ impl Call {
         let _pass = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
         let Some(key) = &self.key else {
             let within = self.deadline.unwrap_or(plane.settings.call_deadline);
-            return self.attempt(plane, Terms::Fresh, plane.hlc(), within).await;
+            return self.attempt(plane, CallMode::Fresh, plane.hlc(), within).await;
         };
         let answer = self.call_with_retries(plane, key).await;
         #[cfg(feature = "testing")]
@@ -284,9 +284,9 @@ impl Call {
         let mut is_repeat = is_in_repeated_job();
         loop {
             let within = deadline.since(plane.now()).min(plane.settings.call_deadline);
-            let terms = Terms::Once { key, is_repeat };
+            let mode = CallMode::Once { key, is_repeat };
             is_repeat = true;
-            let error = match self.attempt(plane, terms, made, within).await {
+            let error = match self.attempt(plane, mode, made, within).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
@@ -303,7 +303,7 @@ impl Call {
                 | CallError::OldNests
                 | CallError::UnknownSpecies => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
-                    let message = || KeyedMessage::new(&self.wrapped(Terms::Fresh), self.handlers);
+                    let message = || KeyedMessage::new(&self.wrapped(CallMode::Fresh), self.handlers);
                     let stored =
                         outcomes::stored(&self.to, key, self.is_compared.then(message)).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
@@ -330,14 +330,14 @@ impl Call {
     fn attempt(
         &self,
         plane: &Arc<DataPlane>,
-        terms: Terms<'_>,
+        mode: CallMode<'_>,
         made: Hlc,
         within: Duration,
     ) -> Reply<AnyAnswer> {
         let Self { to, callee, wait, .. } = self;
         let wrapper = if self.must_exist { IF_EXISTS } else { WRAPPED_CALL };
         let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, wrapper) };
-        let body = &self.wrapped(terms).write();
+        let body = &self.wrapped(mode).write();
         Reply::of_attempt(
             plane,
             Attempt { to, callee, info, body, within, wait: *wait },
@@ -345,7 +345,7 @@ impl Call {
         )
     }
 
-    fn wrapped<'a>(&'a self, terms: Terms<'a>) -> Wrapped<'a> {
-        Wrapped { terms, message: self.message, payload: &self.payload }
+    fn wrapped<'a>(&'a self, mode: CallMode<'a>) -> Wrapped<'a> {
+        Wrapped { mode, message: self.message, payload: &self.payload }
     }
 }

@@ -20,7 +20,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
-use crate::durable::calls::terms::{Pending, Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{Pending, CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::calls::waiters::{OVERLAP, RENEW_EVERY};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
@@ -200,10 +200,10 @@ impl Waiting<'_> {
     /// Sends one call, at once.
     fn ask(
         &self,
-        terms: Terms<'_>,
+        mode: CallMode<'_>,
     ) -> impl Future<Output = Result<Option<AnyAnswer>, CallError>> + use<> {
         let Self { wait, plane, made, deadline } = *self;
-        let body = Wrapped { terms, message: wait.message, payload: &wait.payload }.write();
+        let body = Wrapped { mode, message: wait.message, payload: &wait.payload }.write();
         let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, WRAPPED_CALL) };
         let within = deadline.since(plane.now()).min(RENEW_EVERY + OVERLAP);
         plane.call_decoding(wait.to.name().as_str(), info, &body, within, wait.decode)
@@ -212,7 +212,7 @@ impl Waiting<'_> {
     /// Keeps a call open at the bird by sending a new one at intervals. Returns when the newest is answered, or when
     /// the one before it has an answer that ends the wait.
     async fn watch(&self) -> Result<Option<AnyAnswer>, CallError> {
-        let ask = || Box::pin(self.ask(Terms::Reading(self.wait.pending)));
+        let ask = || Box::pin(self.ask(CallMode::Reading(self.wait.pending)));
         let mut newest = ask();
         let mut previous = None;
         loop {
@@ -234,12 +234,12 @@ impl Waiting<'_> {
     /// that writes. Version 0.1.3 does neither.
     async fn ask_older_nest(&self) -> Result<Option<AnyAnswer>, CallError> {
         if self.wait.pending == Pending::OkNone {
-            match self.ask(Terms::Reading(Pending::None)).await {
+            match self.ask(CallMode::Reading(Pending::None)).await {
                 Err(CallError::NotHeard) => {}
                 answer => return answer,
             }
         }
-        self.ask(Terms::Fresh).await
+        self.ask(CallMode::Fresh).await
     }
 
     async fn wait_with_retries(&self) -> Result<AnyAnswer, CallError> {

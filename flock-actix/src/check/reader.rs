@@ -12,7 +12,7 @@ use crate::codec::Format;
 use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::format::record::{CreationId, Record, State};
 use crate::durable::jobs::stored::StoredJob;
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
@@ -101,7 +101,7 @@ impl Reader {
 
     /// Whether an id leads to this name. `None` unless a call has created the bird on demand.
     pub(super) fn has_id(&self, bird: &BirdName, record: &Record) -> Option<bool> {
-        (self.accepts_name)(bird).filter(|_| matches!(record.birth, Birth::Call(_)))
+        (self.accepts_name)(bird).filter(|_| matches!(record.creation_id, CreationId::Call(_)))
     }
 
     /// `None` if the arguments are unreadable, and the bird takes them from its name instead.

@@ -27,7 +27,7 @@ use crate::feeds::Feeds;
 use crate::feeds::follower::{Follower, Request, Start};
 use crate::feeds::replica::Cursor;
 use crate::feeds::wire::{
-    self, Accepted, Extras, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal,
+    self, Accepted, ExtraRecords, FOLLOW, FollowAnswer, FollowCall, PreviousPresence, Refusal,
 };
 use crate::runtime::lock;
 
@@ -66,7 +66,7 @@ struct Queue {
     is_answering: bool,
     failures: u32,
     /// The presence list of the lost feed, until a returning follower takes it to the bird.
-    inherited: Option<Inherited>,
+    previous_presence: Option<PreviousPresence>,
 }
 
 /// A follower that waits for its call. It ends if this is dropped, which a nest does at shutdown.
@@ -114,7 +114,7 @@ impl FollowCalls {
         &self,
         plane: &Arc<DataPlane>,
         followers: impl IntoIterator<Item = (Arc<Follower>, u64)>,
-        inherited: Option<Inherited>,
+        previous_presence: Option<PreviousPresence>,
     ) {
         let (mut bird, mut waiting) = (None, Vec::new());
         for (follower, _) in
@@ -129,8 +129,8 @@ impl FollowCalls {
         }
         let Some(bird) = bird else { return };
         self.change(plane, &bird, |queue| {
-            queue.is_answering &= inherited.is_none();
-            queue.inherited = inherited.or(queue.inherited.take());
+            queue.is_answering &= previous_presence.is_none();
+            queue.previous_presence = previous_presence.or(queue.previous_presence.take());
             queue.returning.extend(waiting);
         });
     }
@@ -152,7 +152,7 @@ impl FollowCalls {
     }
 
     /// Returns a task's next follower. After `None`, the task must end.
-    fn next(&self, key: &Key) -> Option<(QueuedFollower, Option<Inherited>)> {
+    fn next(&self, key: &Key) -> Option<(QueuedFollower, Option<PreviousPresence>)> {
         let mut queues = lock(&self.queues);
         let queue = queues.get_mut(key)?;
         if let Some(new) = queue.new.pop_front() {
@@ -161,7 +161,7 @@ impl FollowCalls {
         if (queue.is_answering || queue.tasks == 1)
             && let Some(returning) = queue.returning.pop_front()
         {
-            return Some((returning, queue.inherited.take()));
+            return Some((returning, queue.previous_presence.take()));
         }
         queue.tasks -= 1;
         if queue.tasks == 0 {
@@ -171,11 +171,11 @@ impl FollowCalls {
     }
 
     /// Keeps a presence list that hasn't reached the bird for the next call.
-    fn give_back(&self, key: &Key, inherited: Option<Inherited>) {
-        if let Some(inherited) = inherited
+    fn give_back(&self, key: &Key, previous_presence: Option<PreviousPresence>) {
+        if let Some(previous_presence) = previous_presence
             && let Some(queue) = lock(&self.queues).get_mut(key)
         {
-            queue.inherited.get_or_insert(inherited);
+            queue.previous_presence.get_or_insert(previous_presence);
         }
     }
 
@@ -221,19 +221,19 @@ fn key(request: &Request) -> Key {
 
 async fn work(plane: Arc<DataPlane>, key: Key) {
     let calls = &Feeds::of(&plane).calls;
-    while let Some((mut waiting, inherited)) = calls.next(&key) {
+    while let Some((mut waiting, previous_presence)) = calls.next(&key) {
         let permit = match waiting.until {
             None => calls.returns.acquire().await.ok(),
             Some(_) => None,
         };
         let Some(follower) = waiting.follower.upgrade().filter(|follower| !follower.has_ended())
         else {
-            calls.give_back(&key, inherited);
+            calls.give_back(&key, previous_presence);
             continue;
         };
-        let outcome = call(&plane, &follower, inherited.clone(), &mut waiting.crashes).await;
+        let outcome = call(&plane, &follower, previous_presence.clone(), &mut waiting.crashes).await;
         drop(permit);
-        calls.give_back(&key, inherited.filter(|_| outcome.is_err()));
+        calls.give_back(&key, previous_presence.filter(|_| outcome.is_err()));
         if let Err(FollowError::Call(error)) = &outcome
             && is_retryable(error)
             && waiting.crashes < ATTEMPTS_THAT_CRASH
@@ -285,7 +285,7 @@ fn pause(failures: u32, jitter: u64) -> Duration {
 async fn call(
     plane: &Arc<DataPlane>,
     follower: &Arc<Follower>,
-    inherited: Option<Inherited>,
+    previous_presence: Option<PreviousPresence>,
     crashes: &mut u32,
 ) -> Result<(Cursor, Start, Hlc), FollowError> {
     let Request { bird, species, why_not_started, message, body, presence, while_ok, user } =
@@ -300,10 +300,10 @@ async fn call(
         join_id: join.id,
         replaces,
         presence: presence.as_deref().cloned(),
-        inherited,
+        previous_presence,
         gives_up: replaces.is_some(),
         while_ok: Some(*while_ok),
-        extras: user.as_ref().map(|user| Extras { log: user.log.clone() }),
+        extra_records: user.as_ref().map(|user| ExtraRecords { log: user.log.clone() }),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
     let answer = plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await;
@@ -333,8 +333,8 @@ async fn call(
         Ok(cursor) = &mut join.cursor => cursor,
         () = client_ends => return Err(CallError::Interrupted.into()),
     };
-    let Accepted { snapshot, granted, made, .. } = accepted;
-    Ok((cursor, Start { snapshot, present, granted }, made))
+    let Accepted { snapshot, extra_records_ack, made, .. } = accepted;
+    Ok((cursor, Start { snapshot, present, extra_records_ack }, made))
 }
 
 fn refused(follower: &Follower, refusal: Refusal) -> FollowError {

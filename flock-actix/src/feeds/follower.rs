@@ -12,7 +12,7 @@ use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
 use crate::feeds::record::{Content, Record};
 use crate::feeds::replica::{Cursor, CursorEnd};
-use crate::feeds::wire::{Granted, Presence};
+use crate::feeds::wire::{ExtraRecordsAck, Presence};
 use crate::memory::{Charge, Usage};
 use crate::runtime::lock;
 
@@ -85,7 +85,7 @@ pub(crate) struct Start {
     pub(crate) snapshot: Bytes,
     pub(crate) present: Record,
     #[cfg_attr(not(feature = "ws"), expect(dead_code, reason = "only sockets read it"))]
-    pub(crate) granted: Option<Granted>,
+    pub(crate) extra_records_ack: Option<ExtraRecordsAck>,
 }
 
 /// A snapshot that waits for its reader.

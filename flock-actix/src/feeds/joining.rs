@@ -24,7 +24,7 @@ use crate::feeds::Feeds;
 use crate::feeds::joining::admission::Admission;
 use crate::feeds::publisher::Publisher;
 use crate::feeds::wire::{
-    self, FollowAnswer, FollowCall, Granted, LogExtent, MAX_SNAPSHOT, Refusal,
+    self, FollowAnswer, FollowCall, ExtraRecordsAck, LogExtent, MAX_SNAPSHOT, Refusal,
 };
 use crate::in_flight::LazyInFlight;
 use crate::in_flight::panic_watch::PanicWatch;
@@ -69,11 +69,11 @@ pub(crate) fn on_follow(
         early => early,
     };
     let nest = Some(info.origin).filter(|origin| !plane.members.is_me(*origin));
-    let granted = follow
-        .extras
+    let extra_records_ack = follow
+        .extra_records
         .as_ref()
-        .map(|extras| Granted { log: extras.log.as_deref().and_then(bird.log) });
-    let admission = Admission::begin(publisher, nest, follow, granted);
+        .map(|extra_records| ExtraRecordsAck { log: extra_records.log.as_deref().and_then(bird.log) });
+    let admission = Admission::begin(publisher, nest, follow, extra_records_ack);
     tasks::spawn_local(async move {
         let snapshot = match early {
             Poll::Ready(snapshot) => snapshot,

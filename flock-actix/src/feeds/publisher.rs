@@ -46,7 +46,7 @@ use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Change, Content, Record, Signal};
 use crate::feeds::replica::Replica;
 use crate::feeds::wire::{
-    Extras, FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
+    ExtraRecords, FeedId, PreviousPresence, Item, Presence, Refusal, Session, check_presence_size,
 };
 use crate::runtime::{lock, tasks};
 
@@ -121,8 +121,8 @@ pub(crate) struct Join {
     /// Whether the snapshot may still refuse the follower. It is then present only once it is
     /// [admitted](Publisher::admit).
     pub(super) is_provisional: bool,
-    pub(super) inherited: Option<Inherited>,
-    pub(super) extras: Option<Extras>,
+    pub(super) previous_presence: Option<PreviousPresence>,
+    pub(super) extra_records: Option<ExtraRecords>,
     pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
 }
 
@@ -319,7 +319,7 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, join_id, replaces, presence, is_provisional, inherited, extras, joined } =
+        let Join { nest, join_id, replaces, presence, is_provisional, previous_presence, extra_records, joined } =
             join;
         if joined.is_closed() {
             return;
@@ -328,7 +328,7 @@ impl Publisher {
         self.close_subscriptions(state, LeaveReason::Returns, |subscription| {
             subscription.server().is_some_and(PullServer::is_closed)
         });
-        if let Some((_, list)) = inherited.filter(|(feed, _)| *feed != self.id) {
+        if let Some((_, list)) = previous_presence.filter(|(feed, _)| *feed != self.id) {
             let is_valid = |name: &str, value: &[u8]| self.check_presence(name, value).is_ok();
             if let Some(change) = state.presence.inherit(&list, is_valid, now) {
                 if now.since(self.opened) > HANDOVER_WINDOW {
@@ -354,7 +354,7 @@ impl Publisher {
         let outcome = refusal.map_or(Ok(()), Err).map(|()| {
             let at = at.unwrap_or_else(|| self.open_subscription(state, nest));
             let subscription = &mut state.subscriptions[at];
-            extras.into_iter().for_each(|extras| subscription.grant(extras));
+            extra_records.into_iter().for_each(|extra_records| subscription.grant(extra_records));
             let is_return = replaces.is_some();
             let mut pending_presence =
                 presence.map(|presence| PendingPresence { join_id, presence, is_return, has_slot });

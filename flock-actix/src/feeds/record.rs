@@ -32,7 +32,7 @@ pub(crate) enum Content {
     Event(Bytes),
     #[serde(rename = "p")]
     Presence(Change),
-    // The others go only to nests that have asked for `Extras`.
+    // The others go only to nests that have asked for `ExtraRecords`.
     #[serde(rename = "u")]
     Private { user: String, event: Bytes },
     #[serde(rename = "i")]

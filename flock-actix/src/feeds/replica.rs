@@ -158,14 +158,14 @@ impl Replica {
         let wakers = if has_news { state.take_wakers() } else { Vec::new() };
         let is_stopped = state.is_stopped;
         drop(state);
-        if let Some((followers, inherited)) = lost {
+        if let Some((followers, previous_presence)) = lost {
             let followers = followers
                 .iter()
                 .filter_map(|(follower, join_id)| Some((follower.upgrade()?, *join_id)));
             if is_stopped {
                 followers.for_each(|(follower, join_id)| follower.stop(join_id));
             } else {
-                Feeds::of(plane).calls.repeat(plane, followers, inherited);
+                Feeds::of(plane).calls.repeat(plane, followers, previous_presence);
             }
         }
         wakers.into_iter().for_each(Waker::wake);

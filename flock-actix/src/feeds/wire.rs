@@ -47,7 +47,8 @@ pub(super) struct FollowCall {
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
     /// Who was present in the feed that the calling nest has lost.
-    pub(super) inherited: Option<Inherited>,
+    #[serde(rename = "inherited")]
+    pub(super) previous_presence: Option<PreviousPresence>,
     /// Whether the follower ends if this call keeps failing with `Crashed`. In 0.1.2 it doesn't.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) gives_up: bool,
@@ -57,7 +58,8 @@ pub(super) struct FollowCall {
     pub(super) while_ok: Option<bool>,
     /// Set if the follower has a user. Up to version 0.1.4, none has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) extras: Option<Extras>,
+    #[serde(rename = "extras")]
+    pub(super) extra_records: Option<ExtraRecords>,
 }
 
 /// The id and the payload of the user's message in a [`FOLLOW`].
@@ -67,13 +69,13 @@ pub(crate) fn message_of_follower(body: &[u8]) -> Option<(u64, Bytes)> {
 
 /// Asks for the records beyond events and presence: private events, signals, and the items of a log.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Extras {
+pub(crate) struct ExtraRecords {
     pub(crate) log: Option<String>,
 }
 
-/// The answer to [`Extras`].
+/// The answer to [`ExtraRecords`].
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Granted {
+pub(crate) struct ExtraRecordsAck {
     /// `None` if the follower wants no log, or the bird lacks it.
     pub(crate) log: Option<LogExtent>,
 }
@@ -87,7 +89,8 @@ pub(crate) struct LogExtent {
     pub(crate) end: u64,
 }
 
-pub(super) type Inherited = (FeedId, Record);
+/// A feed that the calling nest has lost, and the list of who was present in it.
+pub(super) type PreviousPresence = (FeedId, Record);
 
 /// The name and the value under which a follower is present.
 #[derive(Clone, Serialize, Deserialize)]
@@ -119,9 +122,10 @@ pub(super) struct Accepted {
     /// A stop of the bird after this time must not be undone by the follower's next call.
     pub(super) made: Hlc,
     pub(super) snapshot: Bytes,
-    /// `None` unless the call has `extras`, and the bird's nest knows them.
+    /// `None` unless the call has `extra_records`, and the bird's nest knows them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) granted: Option<Granted>,
+    #[serde(rename = "granted")]
+    pub(super) extra_records_ack: Option<ExtraRecordsAck>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -234,17 +238,17 @@ mod tests {
         let follow = FollowCall {
             gives_up: false,
             while_ok: None,
-            extras: None,
+            extra_records: None,
             bird: BirdName::new("room").unwrap(),
             message: 2,
             body: one.clone(),
             join_id: 4,
             replaces: Some(3),
             presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
-            inherited: Some((feed, list.clone())),
+            previous_presence: Some((feed, list.clone())),
         };
         let accepted =
-            Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), granted: None };
+            Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), extra_records_ack: None };
         let left = Change { left: ["ada".into()].into(), ..Change::default() };
         let records = [Content::Event(one), Content::Presence(left)];
         let [event, change] = records.map(|content| Item::Record(Record::new(content)));
@@ -279,8 +283,8 @@ mod tests {
         let signal = || Signal { from: (1, 4), json: one.clone() };
         let item = LogItem { log: "lines".into(), position: 5, value: Some(one.clone()) };
         let messages = [
-            shown(&Extras { log: Some("lines".into()) }),
-            shown(&Granted { log: Some(LogExtent { id: 9, first: 2, end: 5 }) }),
+            shown(&ExtraRecords { log: Some("lines".into()) }),
+            shown(&ExtraRecordsAck { log: Some(LogExtent { id: 9, first: 2, end: 5 }) }),
             shown(&Content::Private { user: "ada".into(), event: one.clone() }),
             shown(&Content::Item(item)),
             shown(&Content::Signal(signal())),

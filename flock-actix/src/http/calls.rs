@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::codec::as_json;
-use crate::durable::calls::terms::{MAX_KEY, Terms};
+use crate::durable::calls::terms::{MAX_KEY, CallMode};
 use crate::durable::inbox::{call, json};
 use crate::error::CallError;
 use crate::http::actions::{answer, log, refuse, run_to_completion};
@@ -59,7 +59,7 @@ pub(super) async fn respond(
             return answer(checked.map(|_| json!({ "done": false })));
         }
         let body =
-            json::wrap(Terms::Once { key: key.as_bytes(), is_repeat: false }, &method, &args);
+            json::wrap(CallMode::Once { key: key.as_bytes(), is_repeat: false }, &method, &args);
         let outcome = if if_exists {
             send_if_exists(&body).await
         } else {

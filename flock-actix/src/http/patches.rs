@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::documents::patches::Report;
-use crate::durable::calls::terms::{MAX_KEY, Terms, Wrapped};
+use crate::durable::calls::terms::{MAX_KEY, CallMode, Wrapped};
 use crate::durable::inbox::call;
 use crate::durable::patches::wire::{PATCH, Patch};
 use crate::error::CallError;
@@ -60,9 +60,9 @@ pub(super) async fn respond(
         Err(why) => return error(StatusCode::BAD_REQUEST, why),
     };
     run_to_completion(async move {
-        let keyed = Terms::Once { key: key.as_bytes(), is_repeat: false };
-        let terms = if apply { keyed } else { Terms::Fresh };
-        let body = Wrapped { terms, message: PATCH, payload: &payload }.write();
+        let keyed = CallMode::Once { key: key.as_bytes(), is_repeat: false };
+        let mode = if apply { keyed } else { CallMode::Fresh };
+        let body = Wrapped { mode, message: PATCH, payload: &payload }.write();
         let flock = &context.inspector.flock;
         let outcome = call::send_if_exists(flock.plane(), flock.storage(), &name, &body).await;
         let outcome = outcome.and_then(|report| codec::decode::<Report>(&report));

@@ -260,7 +260,7 @@ pub struct Config {
     /// much memory as the checkpoints.
     pub standby_bytes: usize,
     /// Maximum number of birds per frame when a nest lists the birds that it will hand over (frames
-    /// `Seal` and `Listing`). With the longest names, the default gives frames of two megabytes.
+    /// `Seal` and `SealPart`). With the longest names, the default gives frames of two megabytes.
     pub listed_at_once: usize,
     /// How many names this nest scans in one batch when it looks for birds to take over after a
     /// ring change. A joining nest may gain half a million names, and scanning them all at once

@@ -28,7 +28,7 @@ use crate::{BirdName, NestId, Segment};
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
     seals: NestMap<Sealed>,
-    /// The partly received list of birds from each peer. A long list arrives in several `Listing`
+    /// The partly received list of birds from each peer. A long list arrives in several `SealPart`
     /// messages, and ends with a `Seal` message.
     parts: NestMap<PartialListing>,
     /// The sequence number of the last `Seal` message that this nest sent.

@@ -55,7 +55,7 @@ use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
 use crate::nest::birds::diversions::Diversions;
 use crate::nest::birds::durable_records::AwaitedAcks;
-pub(super) use crate::nest::birds::pruning::Horizon;
+pub(super) use crate::nest::birds::pruning::WatermarkCheck;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
 use crate::nest::instances::Instances;

@@ -59,7 +59,7 @@ impl HeardEnds {
 pub(crate) struct Fences {
     /// The greatest known fencing token of each bird. The bird's next instance must get a greater
     /// one. Only tokens above [`passed`] need to be stored.
-    floors: NameMap<Fence>,
+    highest_fences: NameMap<Fence>,
     heard_ends: HeardEnds,
     /// Instances that ended here, kept because another instance of the same name may still be
     /// running elsewhere.
@@ -187,7 +187,7 @@ impl Fences {
 
         self.heard_ends.forget_older_than(io.config.aftermath * 2, now);
 
-        self.floors.retain(|_, fence| *fence > passed);
+        self.highest_fences.retain(|_, fence| *fence > passed);
     }
 
     /// Handles the end of an instance with this fencing token on nest `from`.
@@ -223,7 +223,7 @@ impl Fences {
         match instances.bird(name).filter(|bird| bird.is_alive()) {
             Some(bird) if bird.fence >= fence => {}
             Some(_) => self.raise(io, instances, name, fence),
-            None => self.note_floor(io, name, fence),
+            None => self.note_highest_fence(io, name, fence),
         }
     }
 
@@ -250,30 +250,30 @@ impl Fences {
     /// Issues a fencing token that is greater than `last` and than all tokens that were recorded
     /// for this name.
     pub(super) fn issue(&mut self, io: &mut Io, name: &BirdName, last: Fence) -> Fence {
-        let noted = self.floors.remove(name).unwrap_or_default();
+        let noted = self.highest_fences.remove(name).unwrap_or_default();
         // A new timestamp alone may not be greater, because one of these fencing tokens may come
         // from a clock that was far ahead.
         Fence(io.fence_stamp().0.max(last.max(noted).0.saturating_add(1)))
     }
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
-    pub(super) fn note_floor(&mut self, io: &Io, name: &BirdName, fence: Fence) {
-        let has_room = self.floors.len() < MAX_HANDED_ON || self.floors.contains_key(name);
+    pub(super) fn note_highest_fence(&mut self, io: &Io, name: &BirdName, fence: Fence) {
+        let has_room = self.highest_fences.len() < MAX_HANDED_ON || self.highest_fences.contains_key(name);
         if fence.0 > io.last_stamp().0 || (has_room && fence > passed(io)) {
-            let floor = self.floors.get_or_insert_with(name, Fence::default);
-            *floor = fence.max(*floor);
+            let highest = self.highest_fences.get_or_insert_with(name, Fence::default);
+            *highest = fence.max(*highest);
         }
     }
 
     /// The recorded tokens that may still be greater than a new timestamp. A name's next owner
     /// needs them, even if the bird is asleep or gone.
-    pub(super) fn floors(
+    pub(super) fn highest_fences(
         &self,
         io: &Io,
         is_wanted: impl Fn(&BirdName) -> bool,
     ) -> Vec<(BirdName, Fence)> {
         let passed = passed(io);
-        let ahead = self.floors.iter().filter(|(name, fence)| **fence > passed && is_wanted(name));
+        let ahead = self.highest_fences.iter().filter(|(name, fence)| **fence > passed && is_wanted(name));
         ahead.take(MAX_HANDED_ON).map(|(name, fence)| (name.clone(), *fence)).collect()
     }
 
@@ -307,7 +307,7 @@ mod tests {
     fn a_token_from_a_clock_that_was_ahead_raises_only_the_tokens_of_its_name() {
         let (mut io, mut fences) = (Io::with_peers(0, Config::default()), Fences::default());
         let ahead = Fence(io.stamp().0 + (1 << 50));
-        fences.note_floor(&io, &bird("a"), ahead);
+        fences.note_highest_fence(&io, &bird("a"), ahead);
         assert!(fences.issue(&mut io, &bird("b"), Fence(0)) < ahead);
         assert!(fences.issue(&mut io, &bird("a"), Fence(0)) > ahead);
     }
@@ -316,7 +316,7 @@ mod tests {
     fn the_tokens_for_a_next_owner_are_limited() {
         let (mut io, mut fences) = (Io::with_peers(0, Config::default()), Fences::default());
         let ahead = Fence(io.stamp().0 + (1 << 50));
-        (0..=MAX_HANDED_ON).for_each(|n| fences.note_floor(&io, &bird(&n.to_string()), ahead));
-        assert_eq!(fences.floors(&io, |_| true).len(), MAX_HANDED_ON);
+        (0..=MAX_HANDED_ON).for_each(|n| fences.note_highest_fence(&io, &bird(&n.to_string()), ahead));
+        assert_eq!(fences.highest_fences(&io, |_| true).len(), MAX_HANDED_ON);
     }
 }

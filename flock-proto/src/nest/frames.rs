@@ -21,15 +21,15 @@ impl Nest {
                 }
             }
             Frame::Goodbye(()) => self.on_goodbye(from),
-            Frame::Knows(knows) => self.io.peers_mut().on_knows(from, knows.features),
+            Frame::SupportedFeatures(supported) => self.io.peers_mut().on_supported_features(from, supported.features),
             Frame::Profile(profile) => self.on_profile(from, profile),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),
-            Frame::Held(held) => self.on_held(from, held),
+            Frame::JoinAck(ack) => self.on_join_ack(from, ack),
             Frame::KeptOut(kept_out) => self.joining.on_kept_out(&mut self.io, kept_out),
             Frame::Ranges(ranges) => {
-                self.birds.on_ranges(&mut self.io, from, &ranges, self.joining.held())
+                self.birds.on_ranges(&mut self.io, from, &ranges, self.joining.acks())
             }
             Frame::Seal(seal) => self.on_seal(from, seal),
             frame => self.birds.on_frame(&mut self.io, header, frame),

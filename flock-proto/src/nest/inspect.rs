@@ -290,7 +290,7 @@ impl Nest {
     pub fn sizes(&self) -> BTreeMap<&'static str, usize> {
         let own = [
             ("broken links", self.probes.count()),
-            ("nests that hold this one", self.joining.held().len()),
+            ("nests that hold this one", self.joining.acks().len()),
         ];
         own.into_iter().chain(self.birds.sizes()).collect()
     }

@@ -14,7 +14,7 @@ impl Nest {
         // Report displaced instances first, because the next steps may change the view.
         self.birds.forget_displaced(&mut self.io);
         // This nest's ID and state come next, because the view shows both.
-        self.follow_horizon();
+        self.follow_watermark();
         self.try_up();
         self.refresh_view();
         // A new view may end this nest's wait for its share, which changes the view again.

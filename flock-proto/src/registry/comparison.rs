@@ -32,7 +32,7 @@ use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Blob, Item, Items, MAX_SEQ, Writer};
 use crate::registry::digest::Sum;
 use crate::registry::ranges::{Opening, Ranges, RangesWanted, parts};
-use crate::registry::vector::FINALS;
+use crate::registry::vector::MAX_LAST_OPS;
 use crate::registry::{Change, DecodeError, Registry, Vector};
 use crate::{Dot, NestId};
 
@@ -319,8 +319,8 @@ impl Registry {
         self.revision += 1;
         self.dead.extend(&comparison.dead);
         let me = self.me;
-        let finals = comparison.vector.finals().iter().copied().filter(|last| last.origin != me);
-        self.adopt(comparison.vector.iter().chain(finals));
+        let last_ops = comparison.vector.last_ops().iter().copied().filter(|last| last.origin != me);
+        self.adopt(comparison.vector.iter().chain(last_ops));
     }
 
     /// Advances the version vector to include these operations, and drops the tombstones that
@@ -340,8 +340,8 @@ impl Registry {
             if vector.seq(self.me) > self.last_dot().seq {
                 return Err(DecodeError::Forged);
             }
-            let mut dots = vector.iter().chain(vector.finals().iter().copied());
-            if vector.finals().len() > FINALS || dots.any(|dot| dot.seq > MAX_SEQ) {
+            let mut dots = vector.iter().chain(vector.last_ops().iter().copied());
+            if vector.last_ops().len() > MAX_LAST_OPS || dots.any(|dot| dot.seq > MAX_SEQ) {
                 return Err(DecodeError::Number);
             }
         }

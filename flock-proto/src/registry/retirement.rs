@@ -6,7 +6,7 @@
 //! registry contains no record written by it. To meet the second condition, live nests copy those
 //! records under their own IDs. Each nest does this for the names that it owns.
 //!
-//! The *horizon* in a version vector is the latest retired incarnation. If a peer's horizon is
+//! The *watermark* in a version vector is the latest retired incarnation. If a peer's watermark is
 //! higher, a nest retires the same incarnations as the peer. If the nest still has records written
 //! by these incarnations, it first replaces them by copies. It drops such a record only if the
 //! peer has certainly seen it, because the record was then removed or replaced.
@@ -115,8 +115,8 @@ impl Registry {
     /// Remembers the last operations of nests that were just retired: see [`Vector::has_seen`].
     ///
     /// [`Vector::has_seen`]: crate::Vector::has_seen
-    pub(crate) fn note_finals(&mut self, finals: &[Dot]) {
-        self.vector.note_finals(finals);
+    pub(crate) fn note_last_ops(&mut self, last_ops: &[Dot]) {
+        self.vector.note_last_ops(last_ops);
     }
 
     /// Called when the records in `covers` are removed. Queues any other records of the same birds
@@ -195,15 +195,15 @@ impl Registry {
         }
     }
 
-    /// Removes the dead nests `gone` from the version vector, and raises the vector's horizon (its
-    /// greatest retired ID) to `horizon`. Returns `false` and changes nothing if one of these nests
-    /// wrote a live record, has an ID above `horizon`, or is this nest.
-    pub fn retire(&mut self, horizon: NestId, gone: &[NestId]) -> bool {
+    /// Removes the dead nests `gone` from the version vector, and raises the vector's watermark (its
+    /// greatest retired ID) to `watermark`. Returns `false` and changes nothing if one of these nests
+    /// wrote a live record, has an ID above `watermark`, or is this nest.
+    pub fn retire(&mut self, watermark: NestId, gone: &[NestId]) -> bool {
         let none = |id| self.live_of(id) == 0;
-        let may = gone.iter().all(|&id| none(id) && id <= horizon && id != self.me);
+        let may = gone.iter().all(|&id| none(id) && id <= watermark && id != self.me);
         if may {
             self.revision += 1;
-            self.vector.retire(horizon, gone);
+            self.vector.retire(watermark, gone);
             self.log.retain(|logged| !gone.contains(&logged.dot.origin));
             self.dead.retain(|dot| !self.vector.covers(*dot));
         }

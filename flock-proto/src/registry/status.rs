@@ -28,8 +28,8 @@ pub enum SyncState {
 /// A summary of a nest's registry.
 ///
 /// Every nest sends one each second, so the encoding is compact: a flags byte, the two digests, and
-/// the version vector if there is one (horizon, count, and for each nest its ID and sequence
-/// number). The vector's `finals` follow in the same form, if it has any. Decoding ignores trailing
+/// the version vector if there is one (watermark, count, and for each nest its ID and sequence
+/// number). The vector's `last_ops` follow in the same form, if it has any. Decoding ignores trailing
 /// bytes, so that later versions can add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Bytes", try_from = "Bytes")]
@@ -50,7 +50,7 @@ pub struct Status {
 const ANSWER: u8 = 1;
 const WANTS: u8 = 2;
 const VECTOR: u8 = 4;
-const FINALS: u8 = 8;
+const LAST_OPS: u8 = 8;
 
 impl Registry {
     /// Compares a peer's registry with this nest's. Returns `None` if that needs the peer's version
@@ -73,17 +73,17 @@ impl Status {
     fn encode(&self) -> Vec<u8> {
         let flag = |set, flag| if set { flag } else { 0 };
         let flags = flag(self.answer, ANSWER) | flag(self.wants, WANTS);
-        let finals = self.vector.as_ref().map(Vector::finals).filter(|finals| !finals.is_empty());
-        let parts = flag(self.vector.is_some(), VECTOR) | flag(finals.is_some(), FINALS);
+        let last_ops = self.vector.as_ref().map(Vector::last_ops).filter(|last_ops| !last_ops.is_empty());
+        let parts = flag(self.vector.is_some(), VECTOR) | flag(last_ops.is_some(), LAST_OPS);
         let mut bytes = vec![flags | parts];
         bytes.extend_from_slice(&self.known.to_le_bytes());
         bytes.extend_from_slice(&self.digest.to_le_bytes());
         if let Some(vector) = &self.vector {
-            bytes.extend_from_slice(&vector.horizon().0.to_le_bytes());
+            bytes.extend_from_slice(&vector.watermark().0.to_le_bytes());
             put_dots(&mut bytes, vector.len(), vector.iter());
         }
-        if let Some(finals) = finals {
-            put_dots(&mut bytes, finals.len(), finals.iter().copied());
+        if let Some(last_ops) = last_ops {
+            put_dots(&mut bytes, last_ops.len(), last_ops.iter().copied());
         }
         bytes
     }
@@ -95,11 +95,11 @@ impl Status {
         let vector = if flags & VECTOR == 0 {
             None
         } else {
-            let horizon = NestId(rest.u64()?);
+            let watermark = NestId(rest.u64()?);
             let mut vector: Vector = read_dots(&mut rest)?;
-            vector.retire(horizon, &[]);
-            if flags & FINALS != 0 {
-                vector.note_finals(&read_dots::<Vec<Dot>>(&mut rest)?);
+            vector.retire(watermark, &[]);
+            if flags & LAST_OPS != 0 {
+                vector.note_last_ops(&read_dots::<Vec<Dot>>(&mut rest)?);
             }
             Some(vector)
         };
@@ -160,10 +160,10 @@ mod tests {
     fn a_status_carries_the_last_operations_of_retired_nests() {
         let last = Dot { origin: NestId(3), seq: 9 };
         let mut vector = Vector::new();
-        vector.note_finals(&[last]);
+        vector.note_last_ops(&[last]);
         let status =
             Status { known: 1, digest: 2, vector: Some(vector), answer: true, wants: true };
         let vector = Status::decode(&status.encode()).ok().and_then(|status| status.vector);
-        assert_eq!(vector.as_ref().map(Vector::finals), Some(&[last][..]));
+        assert_eq!(vector.as_ref().map(Vector::last_ops), Some(&[last][..]));
     }
 }

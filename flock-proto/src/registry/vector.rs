@@ -11,7 +11,7 @@ use crate::{Dot, NestId};
 /// A version vector: for each incarnation of a nest, the sequence number up to which all its
 /// operations are known.
 ///
-/// An incarnation that isn't listed is *retired* if its ID is at or below the *horizon*. A retired
+/// An incarnation that isn't listed is *retired* if its ID is at or below the *watermark*. A retired
 /// incarnation is dead, all members know all its operations, and other nests have replaced the
 /// records that it wrote. Leaving retired incarnations out keeps the vector's size proportional to
 /// the number of live nests.
@@ -22,26 +22,28 @@ pub struct Vector {
     #[serde(with = "as_map")]
     seqs: NestMap<u64>,
     #[serde(default)]
-    horizon: NestId,
+    #[serde(rename = "horizon")]
+    watermark: NestId,
     /// The last operations of the incarnations that were most recently retired after an orderly
     /// end. They tell a peer that lags behind which of its records are gone rather than unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    finals: Vec<Dot>,
+    #[serde(rename = "finals")]
+    last_ops: Vec<Dot>,
 }
 
-pub(super) const FINALS: usize = 16;
+pub(super) const MAX_LAST_OPS: usize = 16;
 
-// Replicas with the same operations may remember different finals.
+// Replicas with the same operations may remember different `last_ops`.
 impl PartialEq for Vector {
     fn eq(&self, other: &Self) -> bool {
-        (&self.seqs, self.horizon) == (&other.seqs, other.horizon)
+        (&self.seqs, self.watermark) == (&other.seqs, other.watermark)
     }
 }
 
 impl Vector {
     /// Creates an empty vector.
     pub const fn new() -> Self {
-        Self { seqs: NestMap::new_vec(), horizon: NestId(0), finals: Vec::new() }
+        Self { seqs: NestMap::new_vec(), watermark: NestId(0), last_ops: Vec::new() }
     }
 
     /// Returns the sequence number up to which the operations of nest `origin` are known, or 0 if
@@ -60,7 +62,7 @@ impl Vector {
     pub fn covers(&self, dot: Dot) -> bool {
         match self.listed(dot.origin) {
             Some(seq) => seq >= dot.seq,
-            None => dot.seq == 0 || dot.origin <= self.horizon,
+            None => dot.seq == 0 || dot.origin <= self.watermark,
         }
     }
 
@@ -68,22 +70,22 @@ impl Vector {
     /// operations of a retired nest that never arrived.
     pub(crate) fn has_seen(&self, dot: Dot) -> bool {
         self.seq(dot.origin) >= dot.seq
-            || self.finals.iter().any(|last| last.origin == dot.origin && last.seq >= dot.seq)
+            || self.last_ops.iter().any(|last| last.origin == dot.origin && last.seq >= dot.seq)
     }
 
     /// The last operations of some retired nests: see [`has_seen`](Self::has_seen).
-    pub(crate) fn finals(&self) -> &[Dot] {
-        &self.finals
+    pub(crate) fn last_ops(&self) -> &[Dot] {
+        &self.last_ops
     }
 
     /// Remembers the last operations of retired nests, and forgets the oldest beyond the limit.
-    pub(super) fn note_finals(&mut self, finals: &[Dot]) {
-        for &last in finals.iter().rev().take(FINALS).rev() {
+    pub(super) fn note_last_ops(&mut self, last_ops: &[Dot]) {
+        for &last in last_ops.iter().rev().take(MAX_LAST_OPS).rev() {
             if !self.has_seen(last) {
-                self.finals.push(last);
+                self.last_ops.push(last);
             }
         }
-        self.finals.drain(..self.finals.len().saturating_sub(FINALS));
+        self.last_ops.drain(..self.last_ops.len().saturating_sub(MAX_LAST_OPS));
     }
 
     /// Whether this vector covers every operation that `other` covers.
@@ -91,20 +93,20 @@ impl Vector {
         other.iter().all(|dot| self.covers(dot))
     }
 
-    /// Returns the horizon: the greatest ID of a dead nest that was removed from the vector, or 0
+    /// Returns the watermark: the greatest ID of a dead nest that was removed from the vector, or 0
     /// if there is none. Nests with lower IDs that the vector doesn't list were removed too.
-    pub const fn horizon(&self) -> NestId {
-        self.horizon
+    pub const fn watermark(&self) -> NestId {
+        self.watermark
     }
 
     /// Whether the nest `origin` is dead and was removed from the vector.
     pub fn is_retired(&self, origin: NestId) -> bool {
-        origin <= self.horizon && self.listed(origin).is_none()
+        origin <= self.watermark && self.listed(origin).is_none()
     }
 
     /// Whether `other` still lists a dead nest that was removed from this vector.
     pub fn retires_of(&self, other: &Self) -> bool {
-        self.horizon > NestId(0) && other.iter().any(|dot| self.is_retired(dot.origin))
+        self.watermark > NestId(0) && other.iter().any(|dot| self.is_retired(dot.origin))
     }
 
     /// Marks the operation `to` and all earlier ones of the same nest as known. Does nothing if
@@ -115,27 +117,27 @@ impl Vector {
         }
     }
 
-    /// Removes the dead nests `gone`, and raises `self.horizon` to at least `horizon`. All IDs in
-    /// `gone` must be at most `horizon`.
-    pub(super) fn retire(&mut self, horizon: NestId, gone: &[NestId]) {
+    /// Removes the dead nests `gone`, and raises `self.watermark` to at least `watermark`. All IDs in
+    /// `gone` must be at most `watermark`.
+    pub(super) fn retire(&mut self, watermark: NestId, gone: &[NestId]) {
         self.seqs.retain(|origin, _| !gone.contains(origin));
-        self.horizon = self.horizon.max(horizon);
+        self.watermark = self.watermark.max(watermark);
     }
 
-    /// The horizon for pruning `last` and smaller IDs. Normally it is `last`.
+    /// The watermark for pruning `last` and smaller IDs. Normally it is `last`.
     ///
-    /// The digest hashes the horizon like a nest with one operation, and that can't change, because
+    /// The digest hashes the watermark like a nest with one operation, and that can't change, because
     /// older releases must compute the same digest. So if `last` has issued exactly one operation,
-    /// the horizon is `last + 1`. Otherwise the digest could stay the same, and no peer would
+    /// the watermark is `last + 1`. Otherwise the digest could stay the same, and no peer would
     /// notice the pruning.
-    pub(crate) fn horizon_for(&self, last: NestId) -> NestId {
+    pub(crate) fn watermark_for(&self, last: NestId) -> NestId {
         NestId(last.0.saturating_add(u64::from(self.seq(last) == 1)))
     }
 
     /// Returns a digest, for comparing vectors without sending them.
     pub(super) fn digest(&self) -> u64 {
-        let horizon = (self.horizon > NestId(0)).then_some(Dot { origin: self.horizon, seq: 1 });
-        let digests = self.iter().chain(horizon).map(|dot| mix(dot.origin.0 ^ mix(dot.seq)));
+        let watermark = (self.watermark > NestId(0)).then_some(Dot { origin: self.watermark, seq: 1 });
+        let digests = self.iter().chain(watermark).map(|dot| mix(dot.origin.0 ^ mix(dot.seq)));
         digests.fold(0, u64::wrapping_add)
     }
 
@@ -158,7 +160,7 @@ impl Vector {
 impl FromIterator<Dot> for Vector {
     fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
         let seqs = dots.into_iter().filter(|dot| dot.seq > 0).map(|dot| (dot.origin, dot.seq));
-        Self { seqs: sorted(seqs.collect()), horizon: NestId(0), finals: Vec::new() }
+        Self { seqs: sorted(seqs.collect()), watermark: NestId(0), last_ops: Vec::new() }
     }
 }
 
@@ -231,7 +233,7 @@ mod tests {
         for _ in 0..2_000 {
             let (a, b) = (random(&mut rng), random(&mut rng));
             assert_eq!(a.covers_all(&b), b.iter().all(|dot| a.covers(dot)), "{a:?} {b:?}");
-            let retires = a.horizon() > NestId(0) && b.iter().any(|dot| a.is_retired(dot.origin));
+            let retires = a.watermark() > NestId(0) && b.iter().any(|dot| a.is_retired(dot.origin));
             assert_eq!(a.retires_of(&b), retires, "{a:?} {b:?}");
             let of = |id: NestId| a.iter().find(|dot| dot.origin == id).map(|dot| dot.seq);
             let ids: Vec<NestId> = b.iter().map(|dot| dot.origin).collect();
@@ -246,7 +248,7 @@ mod tests {
         for seq in 1..=3 {
             let before: Vector = [Dot { origin: NestId(5), seq }].into_iter().collect();
             let mut after = before.clone();
-            after.retire(before.horizon_for(NestId(5)), &[NestId(5)]);
+            after.retire(before.watermark_for(NestId(5)), &[NestId(5)]);
             assert!(after.is_retired(NestId(5)));
             assert_ne!(after.digest(), before.digest(), "{seq} operations");
         }
@@ -278,12 +280,13 @@ mod tests {
         #[derive(Serialize)]
         struct Map {
             seqs: BTreeMap<NestId, u64>,
-            horizon: NestId,
+            #[serde(rename = "horizon")]
+            watermark: NestId,
         }
         let vector: Vector =
             [(7, 2), (3, 5)].map(|(id, seq)| Dot { origin: NestId(id), seq }).into_iter().collect();
         let seqs = BTreeMap::from([(NestId(3), 5), (NestId(7), 2)]);
-        let bytes = rmp_serde::to_vec_named(&Map { seqs, horizon: NestId(0) })?;
+        let bytes = rmp_serde::to_vec_named(&Map { seqs, watermark: NestId(0) })?;
         assert_eq!(rmp_serde::to_vec_named(&vector)?, bytes);
         assert_eq!(rmp_serde::from_slice::<Vector>(&bytes)?, vector);
         // MessagePack for {"seqs": {7: 1, 3: 5, 7: 2}}: unsorted, with a duplicate.

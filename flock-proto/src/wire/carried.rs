@@ -17,9 +17,9 @@ pub struct InstanceId(pub NestId, pub Fence);
 /// Identifies a snapshot by its instance and checkpoint number. The number is `None` for the
 /// instance's final state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment(pub InstanceId, pub Option<u64>);
+pub struct SnapshotId(pub InstanceId, pub Option<u64>);
 
-impl Moment {
+impl SnapshotId {
     /// Whether both states belong to the same instance, and `other` is no newer than `self`.
     pub fn covers(&self, other: &Self) -> bool {
         self.0 == other.0 && self.reach() >= other.reach()
@@ -51,7 +51,7 @@ pub struct Snapshot {
         skip_serializing_if = "Vec::is_empty",
         deserialize_with = "without_preallocation"
     )]
-    pub past: Vec<Moment>,
+    pub past: Vec<SnapshotId>,
     /// The state as the bird's code encoded it.
     pub state: Bytes,
     /// See [`BirdState::history`]. One of more than [`Snapshot::HISTORY_BYTES`] is read as empty.
@@ -79,14 +79,14 @@ impl Snapshot {
     }
 
     /// The identifier of this state.
-    pub const fn moment(&self) -> Moment {
-        Moment(self.instance, self.number)
+    pub const fn id(&self) -> SnapshotId {
+        SnapshotId(self.instance, self.number)
     }
 
-    /// Whether this snapshot already includes the state that `moment` identifies. If so, merging
+    /// Whether this snapshot already includes the state that `snapshot_id` identifies. If so, merging
     /// that state would count it twice.
-    pub fn has(&self, moment: &Moment) -> bool {
-        self.past.iter().chain([&self.moment()]).any(|known| known.covers(moment))
+    pub fn has(&self, snapshot_id: &SnapshotId) -> bool {
+        self.past.iter().chain([&self.id()]).any(|known| known.covers(snapshot_id))
     }
 }
 
@@ -97,14 +97,14 @@ pub struct Saved {
     pub name: BirdName,
     /// Identifies the states that are part of what the bird has saved.
     #[serde(deserialize_with = "without_preallocation")]
-    pub past: Vec<Moment>,
+    pub past: Vec<SnapshotId>,
     /// How much longer a nest may send one of these states.
     pub remaining: Duration,
 }
 
 /// The snapshots that are sent with a bird when it moves to another nest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Carried {
+pub struct CarriedSnapshots {
     /// The state from which the bird continues. `None` if the bird hatches without a state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<Snapshot>,
@@ -124,7 +124,7 @@ pub struct Carried {
     pub copy: bool,
 }
 
-impl Carried {
+impl CarriedSnapshots {
     /// Whether all fields have their default values, so that a frame can omit them.
     pub fn is_nothing(&self) -> bool {
         *self == Self::default()
@@ -142,7 +142,7 @@ impl Carried {
     /// didn't survive. Fencing tokens can't decide this, because the checkpoint may predate the
     /// last increase of the survivor's token.
     pub(crate) fn yields_to(&self, other: &Snapshot) -> bool {
-        let gave_way = |state: &Snapshot| state.number.is_none() && !state.has(&other.moment());
+        let gave_way = |state: &Snapshot| state.number.is_none() && !state.has(&other.id());
         self.copy && other.number.is_some() && self.snapshot.as_ref().is_some_and(gave_way)
     }
 
@@ -150,12 +150,12 @@ impl Carried {
     /// that is `snapshot`, the bird continues from the state that includes it.
     pub(crate) fn drop_included(&mut self) {
         for state in std::mem::take(&mut self.others) {
-            if self.snapshot.iter().chain(&self.others).any(|kept| kept.has(&state.moment())) {
+            if self.snapshot.iter().chain(&self.others).any(|kept| kept.has(&state.id())) {
                 continue;
             }
-            self.others.retain(|kept| !state.has(&kept.moment()));
+            self.others.retain(|kept| !state.has(&kept.id()));
             match &mut self.snapshot {
-                Some(kept) if state.has(&kept.moment()) => *kept = state,
+                Some(kept) if state.has(&kept.id()) => *kept = state,
                 _ => self.others.push(state),
             }
         }
@@ -173,9 +173,9 @@ mod tests {
 
     #[test]
     fn only_an_empty_value_is_left_out_of_a_frame() {
-        let nothing = Carried::default();
+        let nothing = CarriedSnapshots::default();
         assert!(nothing.is_nothing());
-        assert!(!Carried { standby: true, ..nothing.clone() }.is_nothing());
-        assert!(!Carried { copy: true, ..nothing }.is_nothing());
+        assert!(!CarriedSnapshots { standby: true, ..nothing.clone() }.is_nothing());
+        assert!(!CarriedSnapshots { copy: true, ..nothing }.is_nothing());
     }
 }

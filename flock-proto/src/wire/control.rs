@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::ids::shared_text;
 use crate::registry::{Delta, Ranges, RangesWanted, Status, Vector};
-use crate::wire::carried::{Carried, Snapshot};
+use crate::wire::carried::{CarriedSnapshots, Snapshot};
 use crate::wire::decode::Decoder;
 use crate::wire::walk::{check_body, without_preallocation};
 use crate::wire::{Claimed, Claims, Requests, Responses};
@@ -126,12 +126,12 @@ frames! {
     15 Goodbye(()),
     /// Confirms that a joining nest is in the sender's member list. Also tells the joining nest
     /// which registry operations and other confirmations it needs to become `Up`.
-    16 Held(Held),
+    16 JoinAck(JoinAck),
     /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
     17 Suspected(Suspected),
     /// Announces the sender's protocol features. Lists only features added after the first release.
-    18 Knows(Knows),
+    18 SupportedFeatures(SupportedFeatures),
     /// Tells a joining nest that it can't become `Up`, because the flock has no quorum.
     19 KeptOut(KeptOut),
     /// Digests of the sender's registry, to detect differences.
@@ -148,7 +148,7 @@ frames! {
     25 OpsWanted(OpsWanted),
     /// Part of a list of birds to hand over. Sent ahead of a `Seal` frame if the list is too long
     /// for that frame.
-    29 Listing(Listing),
+    29 SealPart(SealPart),
     /// A barrier after a membership change: confirms the sender's member list and version vector.
     /// Also lists the birds that the sender will hand over to the receiver.
     30 Seal(Seal),
@@ -371,9 +371,9 @@ pub struct Suspected {
     pub incarnation: u16,
 }
 
-/// The body of [`Frame::Knows`], which announces protocol features.
+/// The body of [`Frame::SupportedFeatures`], which announces protocol features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Knows {
+pub struct SupportedFeatures {
     /// The features that the sender supports. They don't change during an incarnation.
     pub features: Features,
 }
@@ -402,10 +402,10 @@ pub struct SystemClock {
     pub micros: u64,
 }
 
-/// The body of [`Frame::Held`], which confirms that a joining nest is in the sender's member list.
+/// The body of [`Frame::JoinAck`], which confirms that a joining nest is in the sender's member list.
 /// The joining nest needs this confirmation from every other nest to become `Up`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct JoinAck {
     /// The sender's version vector. The joining nest's registry must catch up with it before the
     /// nest becomes `Up`.
     pub vector: Vector,
@@ -480,7 +480,7 @@ pub struct Seal {
     /// birds that are already stopped but not yet handed over.
     #[serde(deserialize_with = "without_preallocation")]
     pub listing: Vec<Listed>,
-    /// How many [`Listing`] frames preceded this frame. They carry the overflow of `listing`.
+    /// How many [`SealPart`] frames preceded this frame. They carry the overflow of `listing`.
     #[serde(default)]
     pub parts: u32,
     /// The sender's placement [`Rule`](crate::Rule) as a number. 0 if the sender runs an old
@@ -490,10 +490,10 @@ pub struct Seal {
     pub rule: u8,
 }
 
-/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`,
+/// The body of [`Frame::SealPart`]: birds to hand over that didn't fit into `Seal::listing`,
 /// executed requests, or fencing tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listing {
+pub struct SealPart {
     /// The sequence number of the [`Seal`] frame that this part belongs to.
     pub seal: u64,
     /// The index of this part, from 0.
@@ -514,7 +514,8 @@ pub struct Listing {
         deserialize_with = "without_preallocation",
         skip_serializing_if = "Vec::is_empty"
     )]
-    pub floors: Vec<(BirdName, Fence)>,
+    #[serde(rename = "floors")]
+    pub highest_fences: Vec<(BirdName, Fence)>,
 }
 
 /// The body of [`Frame::Ready`], which asks the receiver to begin handing over birds.
@@ -537,8 +538,8 @@ pub struct Depart {
     #[serde(deserialize_with = "without_preallocation")]
     pub crashes: Vec<Duration>,
     /// The bird's state, and states of other instances to merge.
-    #[serde(default, skip_serializing_if = "Carried::is_nothing")]
-    pub carried: Carried,
+    #[serde(default, skip_serializing_if = "CarriedSnapshots::is_nothing")]
+    pub carried: CarriedSnapshots,
     /// Whether the bird is in the registry but has never run. If such a bird fails to hatch on the
     /// receiver, the user's start request fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -112,7 +112,8 @@ pub struct Claimed {
         deserialize_with = "without_preallocation",
         skip_serializing_if = "Vec::is_empty"
     )]
-    pub traced: Vec<u64>,
+    #[serde(rename = "traced")]
+    pub fully_tracked: Vec<u64>,
     /// The requests in `granted` that were granted before. Even their first copies count as
     /// retries.
     #[serde(
@@ -204,7 +205,7 @@ pub struct Delegated {
     pub claimed: bool,
 }
 
-/// A start or stop request that was executed. Sent in a [`Listing`](super::Listing), so that the
+/// A start or stop request that was executed. Sent in a [`SealPart`](super::SealPart), so that the
 /// name's next owner doesn't execute a retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Executed {
@@ -309,7 +310,7 @@ mod tests {
                 granted: vec![8],
                 closed: vec![9],
                 made,
-                traced: Vec::new(),
+                fully_tracked: Vec::new(),
                 regranted: Vec::new(),
             });
             let bytes = encode(&frame);

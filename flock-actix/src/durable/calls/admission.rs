@@ -23,7 +23,7 @@ use crate::collections::SortedSet;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::repeats;
-use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{CallMode, Wrapped};
 use crate::durable::format::receipts::ShortFormsReceipt;
 use crate::durable::signals::rewrite::{self, PAUSE};
 use crate::durable::signals::wake::CHECK;
@@ -204,22 +204,22 @@ impl Admission {
             return Some(RequiredRead::Row);
         }
         wrapped
-            .is_some_and(|wrapped| wrapped.terms == Terms::Fresh)
+            .is_some_and(|wrapped| wrapped.mode == CallMode::Fresh)
             .then_some(RequiredRead::FreshRow)
     }
 
     fn knows_receipts(&mut self, wrapped: &Wrapped<'_>, turns: &Turns) -> bool {
-        let terms = wrapped.terms;
+        let mode = wrapped.mode;
         // A round of transactions sends its keys after this message, and their receipts must be cleaned up, too.
-        self.has_receipts |= matches!(terms, Terms::Hold { .. });
-        let Some(key) = terms.receipt_key() else { return true };
+        self.has_receipts |= matches!(mode, CallMode::Hold { .. });
+        let Some(key) = mode.receipt_key() else { return true };
         self.has_receipts = true;
         if let Some(second) = second_receipt(wrapped, &key, turns) {
             return turns.parts().receipts.knows(&second);
         }
         let receipts = &mut turns.parts().receipts;
         receipts.knows(&key)
-            || (terms.runs_without_receipt() && receipts.rule_out(&key, turns.gate()))
+            || (mode.runs_without_receipt() && receipts.rule_out(&key, turns.gate()))
     }
 
     /// Forgets the receipts that the bird needs no longer.
@@ -316,7 +316,7 @@ impl Admission {
 /// The key of the call's second receipt, [`ShortFormsReceipt`]. That is needed only if the first receipt is known, and its
 /// digest differs from that of this message.
 fn second_receipt(wrapped: &Wrapped<'_>, key: &[u8], turns: &Turns) -> Option<Bytes> {
-    let Terms::Once { .. } = wrapped.terms else { return None };
+    let CallMode::Once { .. } = wrapped.mode else { return None };
     let receipt = turns.parts().receipts.value(key)?;
     (!repeats::is_exact(wrapped, &receipt)).then(|| ShortFormsReceipt::key(key))
 }
@@ -324,7 +324,7 @@ fn second_receipt(wrapped: &Wrapped<'_>, key: &[u8], turns: &Turns) -> Option<By
 fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
     let keys_of = |envelope: &Envelope| {
         let wrapped = Wrapped::of(envelope)?;
-        let key = wrapped.terms.receipt_key()?;
+        let key = wrapped.mode.receipt_key()?;
         Some(second_receipt(&wrapped, &key, turns).into_iter().chain([key]))
     };
     let keys: SortedSet<_> =

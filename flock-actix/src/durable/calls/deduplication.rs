@@ -24,7 +24,7 @@ use crate::codec::{self, Format};
 use crate::delivery::reply::ReplyTo;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::repeats::KeyedMessage;
-use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{CallMode, Wrapped};
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, ShortFormsReceipt};
 use crate::durable::storage::gate::{Release, Urgency};
 use crate::durable::turns::Turns;
@@ -86,23 +86,23 @@ pub(crate) fn decide(
     rules: KeyRules,
     turns: &Turns,
 ) -> Result<Decision, CallError> {
-    let Some(key) = wrapped.terms.receipt_key() else { return Ok(Decision::Handle(None)) };
+    let Some(key) = wrapped.mode.receipt_key() else { return Ok(Decision::Handle(None)) };
     let Some(KnownReceipt::Value(receipt)) = turns.parts().receipts.get(&key) else {
         return Err(Refusal::NotYet.into());
     };
     let counters = &turns.gate().storage().client.counters;
-    let (number, after) = match wrapped.terms {
-        Terms::Outbox { number, after, .. } => (number, Some(after)),
-        Terms::Withdrawal { number, .. } => (number, None),
-        Terms::Inbox(row) if receipt.is_none() || planted(Bug::ForgottenRows) => {
+    let (number, after) = match wrapped.mode {
+        CallMode::Outbox { number, after, .. } => (number, Some(after)),
+        CallMode::Withdrawal { number, .. } => (number, None),
+        CallMode::Inbox(row) if receipt.is_none() || planted(Bug::ForgottenRows) => {
             return Ok(Decision::Handle(Some(PendingReceipt::Inbox(row))));
         }
-        Terms::Inbox(row) => {
+        CallMode::Inbox(row) => {
             // The row is gone, unless somebody has put it back.
             turns.change(|parts, _| parts.receipts.take_row(row));
             return Ok(Decision::Answer(Ok(encode_is_handled(true))));
         }
-        Terms::Once { .. } | Terms::Fresh | Terms::Reading(_) | Terms::Hold { .. } => {
+        CallMode::Once { .. } | CallMode::Fresh | CallMode::Reading(_) | CallMode::Hold { .. } => {
             let message = KeyedMessage::new(wrapped, handlers);
             let Some(receipt) = receipt else {
                 let short_forms = message.short_forms().map(Box::new);

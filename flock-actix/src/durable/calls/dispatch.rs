@@ -14,7 +14,7 @@ use crate::delivery::call_info::{CHIRP, PING_EVEN_IF_HELD, TRY_HOLD, WAKE};
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::deduplication::{self, Decision, KeyRules};
-use crate::durable::calls::terms::{IF_EXISTS, Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{IF_EXISTS, CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::calls::waiters::{ONLY_READS, WaiterMethod};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json::{self, JSON};
@@ -72,12 +72,12 @@ impl Dispatch<'_> {
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
         };
-        if let Terms::Hold { .. } = wrapped.terms {
+        if let CallMode::Hold { .. } = wrapped.mode {
             let last_stop = self.loaded.recent_stop();
             if last_stop.is_some_and(|at| call.info.made <= at) {
                 return call.into_reply().fail(CallError::NoSuchBird);
             }
-            let key = wrapped.terms.receipt_key();
+            let key = wrapped.mode.receipt_key();
             self.was_taken.set(true);
             let bird = HoldRequest {
                 turns: turns.clone(),
@@ -91,7 +91,7 @@ impl Dispatch<'_> {
             return bird.take(call, key, actor);
         }
         let pending =
-            if let Terms::Reading(pending) = wrapped.terms { Some(pending) } else { None };
+            if let CallMode::Reading(pending) = wrapped.mode { Some(pending) } else { None };
         if pending.is_some()
             && handlers.with_id(wrapped.message).is_some_and(|handler| !handler.is_method)
         {
@@ -133,11 +133,11 @@ impl Dispatch<'_> {
             _ => {}
         }
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
-        let is_crash_exempt = match wrapped.terms {
-            Terms::Outbox { .. } | Terms::Inbox(_) => true,
+        let is_crash_exempt = match wrapped.mode {
+            CallMode::Outbox { .. } | CallMode::Inbox(_) => true,
             // A nest of version 0.1.3 doesn't set `is_repeat` on each retry of an `ask`.
-            Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
-            Terms::Fresh | Terms::Reading(_) | Terms::Withdrawal { .. } | Terms::Hold { .. } => {
+            CallMode::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
+            CallMode::Fresh | CallMode::Reading(_) | CallMode::Withdrawal { .. } | CallMode::Hold { .. } => {
                 false
             }
         };
@@ -159,7 +159,7 @@ impl Dispatch<'_> {
 pub(crate) fn payload_in(call: &EncodedCall) -> Option<(PayloadKind, &[u8])> {
     match call.info.message {
         WRAPPED_CALL | TRY_HOLD | IF_EXISTS => match Wrapped::read(&call.body)? {
-            Wrapped { terms: Terms::Hold { .. } | Terms::Withdrawal { .. }, .. } => None,
+            Wrapped { mode: CallMode::Hold { .. } | CallMode::Withdrawal { .. }, .. } => None,
             Wrapped { message: PATCH, .. } => None,
             Wrapped { message: JSON | json::DRY_RUN, payload, .. } => {
                 Some((PayloadKind::Json, payload))
@@ -176,5 +176,5 @@ pub(crate) fn payload_in(call: &EncodedCall) -> Option<(PayloadKind, &[u8])> {
 fn is_withdrawal(call: &BoxedCall) -> bool {
     call.info.message == WRAPPED_CALL
         && Wrapped::read(&call.body)
-            .is_some_and(|wrapped| matches!(wrapped.terms, Terms::Withdrawal { .. }))
+            .is_some_and(|wrapped| matches!(wrapped.mode, CallMode::Withdrawal { .. }))
 }

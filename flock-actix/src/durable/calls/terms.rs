@@ -1,6 +1,6 @@
-//! The message `flock.terms`, which wraps a message to a durable bird together with the conditions for handling it,
+//! The message `flock.terms`, which wraps a message to a durable bird together with the [`CallMode`] for handling it,
 //! such as "only once for this key". A nest that doesn't know this message answers `NotHeard`, so no nest can ignore
-//! the terms. `docs/internals/wire.md` specifies the format.
+//! the mode. `docs/internals/wire.md` specifies the format.
 
 use bytes::Bytes;
 use flock_proto::MessageId;
@@ -15,7 +15,7 @@ use crate::store::inbox::RowId;
 pub(crate) const MAX_KEY: usize = u8::MAX as usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Terms<'a> {
+pub(crate) enum CallMode<'a> {
     /// The bird checks its row first.
     Fresh,
     /// The bird handles the message unless it has seen this key. If Flock repeats the call, a
@@ -58,7 +58,7 @@ pub(crate) fn is_in_repeated_job() -> bool {
 /// The body of a message `flock.terms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wrapped<'a> {
-    pub(crate) terms: Terms<'a>,
+    pub(crate) mode: CallMode<'a>,
     pub(crate) message: MessageId,
     pub(crate) payload: &'a [u8],
 }
@@ -79,60 +79,60 @@ impl<'a> Wrapped<'a> {
 
     pub(crate) fn write(&self) -> Vec<u8> {
         let mut body = Vec::with_capacity(self.payload.len() + 64);
-        let (kind, numbers): (u8, &[u64]) = match self.terms {
-            Terms::Fresh => (0, &[]),
-            Terms::Once { is_repeat, .. } => (1 + u8::from(is_repeat), &[]),
-            Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
-            Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
-            Terms::Reading(Pending::None) => (5, &[]),
-            Terms::Reading(Pending::OkNone) => (7, &[]),
-            Terms::Inbox(row) => (6, &[row.number.cast_unsigned()]),
-            Terms::Hold { .. } => (HOLD_KIND, &[]),
+        let (kind, numbers): (u8, &[u64]) = match self.mode {
+            CallMode::Fresh => (0, &[]),
+            CallMode::Once { is_repeat, .. } => (1 + u8::from(is_repeat), &[]),
+            CallMode::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
+            CallMode::Withdrawal { outbox, number } => (4, &[outbox, number]),
+            CallMode::Reading(Pending::None) => (5, &[]),
+            CallMode::Reading(Pending::OkNone) => (7, &[]),
+            CallMode::Inbox(row) => (6, &[row.number.cast_unsigned()]),
+            CallMode::Hold { .. } => (HOLD_KIND, &[]),
         };
         body.push(kind);
         body.extend([self.message.0].iter().chain(numbers).flat_map(|number| number.to_le_bytes()));
-        if let Terms::Once { key, .. } | Terms::Hold { key } = self.terms {
+        if let CallMode::Once { key, .. } | CallMode::Hold { key } = self.mode {
             let length = u8::try_from(key.len()).unwrap_or(u8::MAX);
             body.push(length);
             body.extend_from_slice(&key[..length.into()]);
         }
-        if let Terms::Inbox(row) = self.terms {
+        if let CallMode::Inbox(row) = self.mode {
             body.extend(row.key);
         }
         body.extend_from_slice(self.payload);
         body
     }
 
-    /// Returns `None` if the body is cut short, or has terms that this build doesn't know.
+    /// Returns `None` if the body is cut short, or has a mode that this build doesn't know.
     pub(crate) fn read(body: &'a [u8]) -> Option<Self> {
         let (&kind, mut rest) = body.split_first()?;
         let mut next = || Some(u64::from_le_bytes(*rest.split_off(..8)?.as_array()?));
         let message = MessageId(next()?);
-        let terms = match kind {
-            0 => Terms::Fresh,
+        let mode = match kind {
+            0 => CallMode::Fresh,
             1 | 2 => {
                 let length = usize::from(*rest.split_off_first()?);
-                Terms::Once { key: rest.split_off(..length)?, is_repeat: kind == 2 }
+                CallMode::Once { key: rest.split_off(..length)?, is_repeat: kind == 2 }
             }
-            3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
-            4 => Terms::Withdrawal { outbox: next()?, number: next()? },
-            5 => Terms::Reading(Pending::None),
+            3 => CallMode::Outbox { outbox: next()?, number: next()?, after: next()? },
+            4 => CallMode::Withdrawal { outbox: next()?, number: next()? },
+            5 => CallMode::Reading(Pending::None),
             6 => {
                 let number = next()?.cast_signed();
-                Terms::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
+                CallMode::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
             }
-            7 => Terms::Reading(Pending::OkNone),
+            7 => CallMode::Reading(Pending::OkNone),
             HOLD_KIND => {
                 let length = usize::from(*rest.split_off_first()?);
-                Terms::Hold { key: rest.split_off(..length)? }
+                CallMode::Hold { key: rest.split_off(..length)? }
             }
             _ => return None,
         };
-        Some(Self { terms, message, payload: rest })
+        Some(Self { mode, message, payload: rest })
     }
 }
 
-impl Terms<'_> {
+impl CallMode<'_> {
     /// Whether the handler runs if there is no receipt. Only then does a commit follow, which the store refuses
     /// if there was one after all.
     pub(crate) const fn runs_without_receipt(&self) -> bool {
@@ -162,18 +162,18 @@ mod tests {
     #[test]
     fn each_kind_of_terms_has_its_layout_and_a_shorter_body_is_refused() {
         let number = |n: u64| n.to_le_bytes().to_vec();
-        for (terms, kind, fields) in [
-            (Terms::Fresh, 0, vec![]),
-            (Terms::Hold { key: b"ab" }, 8, b"\x02ab".to_vec()),
-            (Terms::Reading(Pending::None), 5, vec![]),
-            (Terms::Reading(Pending::OkNone), 7, vec![]),
-            (Terms::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
-            (Terms::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
-            (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
-            (Terms::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
-            (Terms::Inbox(RowId { number: 3, key: [7; 16] }), 6, [number(3), vec![7; 16]].concat()),
+        for (mode, kind, fields) in [
+            (CallMode::Fresh, 0, vec![]),
+            (CallMode::Hold { key: b"ab" }, 8, b"\x02ab".to_vec()),
+            (CallMode::Reading(Pending::None), 5, vec![]),
+            (CallMode::Reading(Pending::OkNone), 7, vec![]),
+            (CallMode::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
+            (CallMode::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
+            (CallMode::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
+            (CallMode::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
+            (CallMode::Inbox(RowId { number: 3, key: [7; 16] }), 6, [number(3), vec![7; 16]].concat()),
         ] {
-            let wrapped = Wrapped { terms, message: MessageId(9), payload: b"pay" };
+            let wrapped = Wrapped { mode, message: MessageId(9), payload: b"pay" };
             let body = [vec![kind], number(9), fields, b"pay".to_vec()].concat();
             assert_eq!(wrapped.write(), body);
             assert_eq!(Wrapped::read(&body), Some(wrapped));

@@ -9,14 +9,16 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 #[cfg(feature = "http")]
 use crate::documents::repairs::Since;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 
 /// What a record shows of its bird's effects. Kept copies store this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Effects {
-    birth: Birth,
-    /// See [`Record::effects`]. It covers what leaves no other trace in the record.
-    pub(crate) mark: Option<u64>,
+    #[serde(rename = "birth")]
+    creation_id: CreationId,
+    /// See [`Record::effects`], a random number. It covers what leaves no other trace in the record.
+    #[serde(rename = "mark")]
+    pub(crate) nonce: Option<u64>,
     /// A hash of the unfinished jobs, messages and returns. These can end without an instance.
     unfinished: u64,
     /// See [`Record::transaction`].
@@ -37,8 +39,8 @@ impl Effects {
         let unfinished =
             numbers.fold(jobs, |hash, number| xxh3_64_with_seed(&number.to_le_bytes(), hash));
         Self {
-            birth: record.birth,
-            mark: record.effects,
+            creation_id: record.creation_id,
+            nonce: record.effects,
             unfinished,
             transaction: record.transaction,
         }
@@ -48,14 +50,14 @@ impl Effects {
     pub(crate) fn since(self, earlier: Self) -> Since {
         match self {
             // Only `transaction` differs, so an older build has dropped that field. A real transaction would also have
-            // changed `mark`.
+            // changed `nonce`.
             _ if self == (Self { transaction: self.transaction, ..earlier }) => Since::None,
             Self { transaction: Some(last), .. } if earlier.transaction != Some(last) => {
                 Since::Transaction
             }
-            _ if self.birth != earlier.birth => Since::Unknown,
+            _ if self.creation_id != earlier.creation_id => Since::Unknown,
             // An older build has written the record.
-            Self { mark: None, .. } if self.unfinished == earlier.unfinished => Since::Unknown,
+            Self { nonce: None, .. } if self.unfinished == earlier.unfinished => Since::Unknown,
             _ => Since::Some,
         }
     }
@@ -67,9 +69,9 @@ mod tests {
 
     #[test]
     fn an_older_build_that_drops_the_transaction_neither_hides_nor_invents_an_effect() {
-        let effects = |mark, transaction| Effects {
-            birth: Birth::Call(1),
-            mark: Some(mark),
+        let effects = |nonce, transaction| Effects {
+            creation_id: CreationId::Call(1),
+            nonce: Some(nonce),
             unfinished: 0,
             transaction,
         };

@@ -46,7 +46,8 @@ pub(crate) const WITH_CLAIMS: u8 = 9;
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    pub(crate) birth: Birth,
+    #[serde(rename = "birth")]
+    pub(crate) creation_id: CreationId,
     /// The encoded arguments of `hatch`.
     pub(crate) args: Bytes,
     /// The nest labels that the start request asked for.
@@ -82,13 +83,14 @@ pub(crate) struct Record {
     pub(crate) transaction: Option<u64>,
     /// Set before retrying a wake-up that may have crashed a nest. The first commit of the instance removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) suspicion: Option<CrashMarker>,
+    #[serde(rename = "suspicion")]
+    pub(crate) crash_marker: Option<CrashMarker>,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Birth {
+pub(crate) enum CreationId {
     /// A start request with this idempotency key created the bird.
     Start(u64),
     /// A call created the bird on demand. The number is random.
@@ -109,10 +111,10 @@ impl State {
 }
 
 impl Record {
-    pub(crate) fn new(birth: Birth, args: Bytes, labels: Vec<String>) -> Self {
+    pub(crate) fn new(creation_id: CreationId, args: Bytes, labels: Vec<String>) -> Self {
         let reminders = ReminderList::default();
         Self {
-            birth,
+            creation_id,
             args,
             labels,
             reminders,
@@ -125,7 +127,7 @@ impl Record {
             claims: None,
             effects: None,
             transaction: None,
-            suspicion: None,
+            crash_marker: None,
         }
     }
 
@@ -146,7 +148,7 @@ impl Record {
     /// What the tombstone of a deleted bird keeps: the outbox messages that haven't been delivered yet.
     pub(crate) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|outbox| !outbox.is_empty())?.without_sender();
-        Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
+        Some(Self { outbox: Some(outbox), ..Self::new(self.creation_id, Bytes::new(), Vec::new()) })
     }
 
     /// The record of a bird that is recreated from an export. It takes over the undelivered messages of its tombstone,
@@ -244,7 +246,7 @@ mod tests {
         let state = Some(State { version: 3, value: Bytes::from_static(&[7]) });
         let args = Bytes::from_static(&[0xc0]);
         let labels = vec!["gpu".into()];
-        Record { state, ..Record::new(Birth::Start(9), args, labels) }
+        Record { state, ..Record::new(CreationId::Start(9), args, labels) }
     }
 
     #[test]

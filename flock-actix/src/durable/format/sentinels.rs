@@ -27,7 +27,7 @@ pub(crate) enum Cause {
     Error(Box<str>),
     /// The work was suspected of crashing a nest, so it was stored as failed just before it ran. Its success removes
     /// this marker, so whoever finds it knows that the work hasn't finished.
-    Mark,
+    CrashMarker,
 }
 
 impl Cause {
@@ -35,19 +35,19 @@ impl Cause {
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::Error(why) => why,
-            Self::Mark => DIED,
+            Self::CrashMarker => DIED,
         }
     }
 
     /// What they see for a job.
     pub(crate) fn text_for_job(&self) -> &str {
-        if *self == Self::Mark { DIED_IN_RESULT } else { self.text() }
+        if *self == Self::CrashMarker { DIED_IN_RESULT } else { self.text() }
     }
 }
 
 impl From<String> for Cause {
     fn from(stored: String) -> Self {
-        if stored == DIED { Self::Mark } else { Self::Error(stored.into()) }
+        if stored == DIED { Self::CrashMarker } else { Self::Error(stored.into()) }
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn write_job_error<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     match cause {
-        Some(Cause::Mark) => Some(DIED_IN_RESULT).serialize(serializer),
+        Some(Cause::CrashMarker) => Some(DIED_IN_RESULT).serialize(serializer),
         cause => cause.serialize(serializer),
     }
 }
@@ -74,7 +74,7 @@ pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Cause>, D::Error> {
     let stored = Option::<Box<str>>::deserialize(deserializer)?;
-    Ok(stored.map(|text| if *text == *DIED_IN_RESULT { Cause::Mark } else { Cause::Error(text) }))
+    Ok(stored.map(|text| if *text == *DIED_IN_RESULT { Cause::CrashMarker } else { Cause::Error(text) }))
 }
 
 /// The time that a parked job has in its record, and in its row's `wake_at`.
@@ -104,9 +104,9 @@ mod tests {
 
     #[test]
     fn marks_have_their_released_sentinels_and_no_error_passes_for_one() {
-        assert_eq!(json!(Cause::Mark), RELEASED);
-        assert_eq!(from_value::<Cause>(json!(RELEASED)).unwrap(), Cause::Mark);
-        assert_ne!(from_value::<Cause>(json!(Cause::Error(RELEASED.into()))).unwrap(), Cause::Mark);
+        assert_eq!(json!(Cause::CrashMarker), RELEASED);
+        assert_eq!(from_value::<Cause>(json!(RELEASED)).unwrap(), Cause::CrashMarker);
+        assert_ne!(from_value::<Cause>(json!(Cause::Error(RELEASED.into()))).unwrap(), Cause::CrashMarker);
 
         let error = format!("the method that takes its result has failed: {RELEASED}");
         let stage = json!({ "ended": { "result": { "Ok": [] }, "failures": 1, "until": 9 } });

@@ -7,7 +7,7 @@ use flock_proto::MessageId;
 use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::deduplication::Encode as _;
-use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{CallMode, Wrapped};
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -18,16 +18,16 @@ pub(crate) const JSON: MessageId = MessageId::of("flock.json");
 pub(crate) const DRY_RUN: MessageId = MessageId::of("flock.dry-run");
 
 /// The body of a message `flock.terms` that calls this method.
-pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
+pub(crate) fn wrap(mode: CallMode<'_>, method: &str, args: &str) -> Vec<u8> {
     let payload = [method, "\0", args].concat();
-    Wrapped { terms, message: JSON, payload: payload.as_bytes() }.write()
+    Wrapped { mode, message: JSON, payload: payload.as_bytes() }.write()
 }
 
 /// Like [`wrap`], for a [`DRY_RUN`].
 #[cfg(feature = "http")]
 pub(crate) fn wrap_dry_run(method: &str, args: &str) -> Vec<u8> {
     let payload = [method, "\0", args].concat();
-    Wrapped { terms: Terms::Fresh, message: DRY_RUN, payload: payload.as_bytes() }.write()
+    Wrapped { mode: CallMode::Fresh, message: DRY_RUN, payload: payload.as_bytes() }.write()
 }
 
 /// Returns the answer to a [`DRY_RUN`].

@@ -24,7 +24,7 @@ use tracing::Instrument;
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::calls::refusal::Refusal;
-use crate::durable::calls::terms::Terms;
+use crate::durable::calls::terms::CallMode;
 use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::micros;
 use crate::durable::inbox::in_flight::InFlightCalls;
@@ -191,12 +191,12 @@ impl Reader<'_> {
         for row in rows {
             let last = row.setback.as_ref();
             let cause = row.failure().map(|failure| Cause::from(failure.error.clone()));
-            let has_mark = last.is_some() && matches!(cause, None | Some(Cause::Mark));
+            let has_mark = last.is_some() && matches!(cause, None | Some(Cause::CrashMarker));
             let due = last.and_then(|setback| setback.retry_at).unwrap_or(row.inserted_at);
             if has_mark || self.storage.deaths.suspects(due) {
                 // Every row that waits through a restart is suspected once. So the first marker has no error, and
                 // doesn't count as a failure.
-                let cause = if has_mark { Some(Cause::Mark) } else { cause };
+                let cause = if has_mark { Some(Cause::CrashMarker) } else { cause };
                 self.setbacks.push((row.id, self.setback(row, cause)));
             }
         }
@@ -252,7 +252,7 @@ async fn deliver(
     row.check_encoding().map_err(Failure::Permanent)?;
     let bird = BirdName::new(&row.bird)
         .map_err(|why| Failure::Permanent(format!("no bird can have this name: {why}")))?;
-    let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);
+    let body = json::wrap(CallMode::Inbox(row.id), &row.method, &row.args);
     let span = spans::inbox_row(&row.bird, &row.method, row.id.number);
     let outcome = call::send(plane, Some(storage), &bird, &body).instrument(span.clone()).await;
     spans::finish(&span, outcome.as_ref().err().map(CallError::label));

@@ -56,7 +56,7 @@ impl Attempt {
             key: job.key.clone(),
             number: job.number().saturating_add(1),
             started_at: job.started_at,
-            first_wait: job.patience.first_wait,
+            first_wait: job.retry_budget.first_wait,
             bird,
             flock,
             checkpoint: job.checkpoint.clone(),

@@ -26,9 +26,11 @@ pub(crate) struct Interruptions {
     deaths: u32,
     /// How many attempts don't count towards the policy's limit. Besides those that a death has cut off, these are
     /// the ones that a leave has interrupted, or that their bird has blocked.
-    excused: u32,
+    #[serde(rename = "excused")]
+    exempt_attempts: u32,
     /// Set if the next attempt must run in isolation, until it has outlasted the [`Self::isolation_time`].
-    pub(super) on_probation: bool,
+    #[serde(rename = "on_probation")]
+    pub(super) needs_isolation: bool,
     /// Set from an interruption until the next attempt begins. The nest of that attempt counts the interruption for
     /// the metrics.
     pub(super) is_uncounted: bool,
@@ -42,24 +44,24 @@ impl Interruptions {
     /// How many of the job's attempts count towards the policy's limit. If the policy allows one attempt, all count,
     /// because such a job must never run twice.
     pub(super) const fn counted(self, attempts: u32, policy: &JobPolicy) -> u32 {
-        if policy.attempts == 1 { attempts } else { attempts.saturating_sub(self.excused) }
+        if policy.attempts == 1 { attempts } else { attempts.saturating_sub(self.exempt_attempts) }
     }
 
     pub(super) const fn after_leave(self) -> Self {
-        Self { on_probation: false, is_uncounted: true, ..self.with_exemption() }
+        Self { needs_isolation: false, is_uncounted: true, ..self.with_exemption() }
     }
 
     pub(super) const fn with_exemption(self) -> Self {
-        Self { excused: self.excused.saturating_add(1), ..self }
+        Self { exempt_attempts: self.exempt_attempts.saturating_add(1), ..self }
     }
 
     pub(super) fn after_death(self) -> Self {
-        let is_exempt = !self.on_probation && self.deaths < EXEMPT_DEATHS;
-        let excused = self.excused.saturating_add(is_exempt.into());
+        let is_exempt = !self.needs_isolation && self.deaths < EXEMPT_DEATHS;
+        let exempt_attempts = self.exempt_attempts.saturating_add(is_exempt.into());
         Self {
             deaths: self.deaths.saturating_add(1),
-            excused,
-            on_probation: false,
+            exempt_attempts,
+            needs_isolation: false,
             is_uncounted: true,
         }
     }
@@ -82,7 +84,7 @@ impl Interruptions {
     /// `earliest` without isolation.
     pub(super) fn reserve(&mut self, earliest: i64, now: i64, deaths: &Deaths) -> i64 {
         let reserved = deaths.isolation.reserve(earliest, now);
-        self.on_probation = reserved.is_some();
+        self.needs_isolation = reserved.is_some();
         reserved.unwrap_or(earliest)
     }
 }

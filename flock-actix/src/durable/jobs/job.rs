@@ -221,7 +221,7 @@ impl<T> Stored<T> {
             failed_at: 0,
             ends_as: None,
             stage: Stage::Ready { since: now },
-            cuts: Interruptions::default(),
+            interruptions: Interruptions::default(),
             waits_for_move: false,
             has_own_queue: limit_key.is_some() && storage.nest_before_format(WITH_LIMITS).is_none(),
             limit_key,
@@ -230,7 +230,7 @@ impl<T> Stored<T> {
             checkpoint: None,
             never_gives_up: role == Kind::EndlessAsk,
             is_restarting: false,
-            patience: RetryBudget::default(),
+            retry_budget: RetryBudget::default(),
         };
         let started = self.turns.change(|parts, turn| parts.jobs.start(turn, job));
         if started.is_err() && self.turns.parts().jobs.will_gain_room() {

@@ -19,11 +19,13 @@ pub(crate) struct RetryBudget {
     /// The hash of the checkpoint with which the last attempt has ended.
     checkpoint: Option<u64>,
     /// How many counted attempts came before the last one that made progress. They no longer use the budget.
-    pub(super) forgiven: u32,
+    #[serde(rename = "forgiven")]
+    pub(super) attempts_before_progress: u32,
     /// The sum of the pauses for which the job was put off since then.
     pub(super) put_off_for: i64,
     /// How many attempts have ended as `Outcome::Blocked` since then.
-    hold_ups: u32,
+    #[serde(rename = "hold_ups")]
+    blocked_attempts: u32,
     /// How long the job has waited for its first attempt, at least.
     pub(super) first_wait: i64,
 }
@@ -39,17 +41,17 @@ impl RetryBudget {
 
     /// Returns whether the attempt is exempt from the policy's limit.
     pub(super) const fn note_blocked_attempt(&mut self) -> bool {
-        self.hold_ups = self.hold_ups.saturating_add(1);
-        self.hold_ups <= EXEMPT_BLOCKED_ATTEMPTS
+        self.blocked_attempts = self.blocked_attempts.saturating_add(1);
+        self.blocked_attempts <= EXEMPT_BLOCKED_ATTEMPTS
     }
 
     /// Call this when an attempt has ended with this checkpoint. `counted` includes that attempt.
     pub(super) fn note_end(&mut self, checkpoint: Option<&[u8]>, counted: u32) {
         let checkpoint = checkpoint.map(xxh3_64);
         if std::mem::replace(&mut self.checkpoint, checkpoint) != checkpoint {
-            self.forgiven = counted.saturating_sub(1);
+            self.attempts_before_progress = counted.saturating_sub(1);
             self.put_off_for = 0;
-            self.hold_ups = 0;
+            self.blocked_attempts = 0;
         }
     }
 }

@@ -315,11 +315,11 @@ impl JobRunner {
             ..job
         };
         if job.number() == 1 {
-            job.patience.note_first_wait(
+            job.retry_budget.note_first_wait(
                 self.storage().clocks.earliest_time().saturating_sub(job.started_at),
             );
         }
-        let was_cut_off = std::mem::take(&mut job.cuts.is_uncounted);
+        let was_cut_off = std::mem::take(&mut job.interruptions.is_uncounted);
         slot.of.counts.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.number());
         let attempt = SupervisedAttempt {

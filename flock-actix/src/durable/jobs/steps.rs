@@ -73,16 +73,16 @@ impl StepContext<'_> {
                 Ok(Step::Interrupt)
             }
             (Stage::Running { since, .. }, Some(LocalAttempt::Running { .. }))
-                if job.cuts.on_probation =>
+                if job.interruptions.needs_isolation =>
             {
-                match since.saturating_add(job.cuts.isolation_time()) {
+                match since.saturating_add(job.interruptions.isolation_time()) {
                     end if end > self.now => Err(end),
                     _ => Ok(Step::Update(without_isolation(job).into())),
                 }
             }
             (_, Some(LocalAttempt::Running { .. })) => Err(i64::MAX),
             (_, Some(LocalAttempt::Finished(outcome))) => {
-                if job.cuts.on_probation {
+                if job.interruptions.needs_isolation {
                     self.storage.deaths.isolation.end_early(self.now);
                 }
                 Ok(self.after_attempt(&self.with_progress_noted(without_isolation(job)), outcome))
@@ -101,8 +101,8 @@ impl StepContext<'_> {
 
     /// The job with its retry budget reset, if the attempt that has ended has changed the checkpoint.
     fn with_progress_noted(&self, mut job: StoredJob) -> StoredJob {
-        let counted = job.cuts.counted(job.attempts, &self.policy.unwrap_or_default());
-        job.patience.note_end(job.checkpoint.as_deref(), counted);
+        let counted = job.interruptions.counted(job.attempts, &self.policy.unwrap_or_default());
+        job.retry_budget.note_end(job.checkpoint.as_deref(), counted);
         job
     }
 
@@ -113,8 +113,8 @@ impl StepContext<'_> {
             Outcome::Failed(error) => self.after_error(job, error),
             Outcome::Blocked(error) => {
                 let mut job = job.clone();
-                if job.patience.note_blocked_attempt() {
-                    job.cuts = job.cuts.with_exemption();
+                if job.retry_budget.note_blocked_attempt() {
+                    job.interruptions = job.interruptions.with_exemption();
                 }
                 self.after_error(&job, error)
             }
@@ -125,8 +125,8 @@ impl StepContext<'_> {
                 let stage = at.map_or(Stage::Ready { since: self.now }, |time| Stage::Pausing {
                     until: time.first_time(self.now),
                 });
-                let mut again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
-                again.cuts.is_uncounted = !job.is_restarting;
+                let mut again = StoredJob { interruptions: job.interruptions.after_leave(), stage, ..job.clone() };
+                again.interruptions.is_uncounted = !job.is_restarting;
                 let interrupted =
                     StoredJob { error: Some(Cause::Error(INTERRUPTED.into())), ..again.clone() };
                 self.reason_to_end(&interrupted)
@@ -139,7 +139,7 @@ impl StepContext<'_> {
     fn after_death(&self, job: &StoredJob, nest: &str) -> Step {
         let why = format!("{INTERRUPTED} on the nest {nest}");
         let mut job = StoredJob {
-            cuts: job.cuts.after_death(),
+            interruptions: job.interruptions.after_death(),
             error: Some(Cause::Error(why.as_str().into())),
             ..job.clone()
         };
@@ -147,7 +147,7 @@ impl StepContext<'_> {
             return Step::DeliverResult(Err(failure));
         }
         let earliest = self.end_of_pause(&job);
-        let until = job.cuts.plan(earliest, self.now, &self.storage.deaths);
+        let until = job.interruptions.plan(earliest, self.now, &self.storage.deaths);
         Step::Update(failed(&job, why, Stage::Pausing { until }, self.now).into())
     }
 
@@ -181,7 +181,7 @@ impl StepContext<'_> {
             let failures = failed_deliveries(job).saturating_add(1);
             let until = deaths.end_of_pause(failures);
             let stage = Stage::Ended { result: result.clone(), failures, until };
-            StoredJob { error: Some(Cause::Mark), failed_at: self.now, stage, ..job.clone() }
+            StoredJob { error: Some(Cause::CrashMarker), failed_at: self.now, stage, ..job.clone() }
         })
     }
 
@@ -215,7 +215,7 @@ impl StepContext<'_> {
         let mut job = StoredJob { attempts: job.attempts.saturating_sub(1), ..job.clone() };
         let asked = micros(after.max(SHORTEST_PUT_OFF));
         let longest = self.policy.unwrap_or_default().put_off_for;
-        if job.patience.put_off_for.saturating_add(asked) > micros(longest) {
+        if job.retry_budget.put_off_for.saturating_add(asked) > micros(longest) {
             let why = format!("it can't be put off for more than {longest:?} in all: {why}");
             return Step::DeliverResult(Err(JobFailure {
                 kind: FailureKind::OutOfAttempts,
@@ -225,7 +225,7 @@ impl StepContext<'_> {
         }
         let jitter = asked / 4096 * (self.storage.random() % 1024).cast_signed();
         let pause = asked.saturating_add(jitter);
-        job.patience.put_off_for = job.patience.put_off_for.saturating_add(pause);
+        job.retry_budget.put_off_for = job.retry_budget.put_off_for.saturating_add(pause);
         let put_off = StoredJob {
             put_offs: Some(job.put_offs.unwrap_or(0).saturating_add(1)),
             put_off_because: Some(why),
@@ -256,10 +256,10 @@ pub(super) fn postponed_for_isolation(
     now: i64,
     deaths: &Deaths,
 ) -> Option<StoredJob> {
-    let begin = || deaths.isolation.begin(job.cuts.isolation_time(), now);
-    let free_at = job.cuts.on_probation.then(begin)?.err()?;
+    let begin = || deaths.isolation.begin(job.interruptions.isolation_time(), now);
+    let free_at = job.interruptions.needs_isolation.then(begin)?.err()?;
     let mut job = job.clone();
-    job.stage = Stage::Pausing { until: job.cuts.reserve(free_at, now, deaths) };
+    job.stage = Stage::Pausing { until: job.interruptions.reserve(free_at, now, deaths) };
     Some(job)
 }
 
@@ -322,7 +322,7 @@ const fn failed_deliveries(job: &StoredJob) -> u32 {
 
 fn without_isolation(job: &StoredJob) -> StoredJob {
     let mut job = job.clone();
-    job.cuts.on_probation = false;
+    job.interruptions.needs_isolation = false;
     job
 }
 

@@ -71,7 +71,8 @@ pub(crate) struct StoredJob {
     pub(crate) stage: Stage,
     /// The attempts that a death or a leave has cut off.
     #[serde(default, skip_serializing_if = "Interruptions::is_empty")]
-    pub(crate) cuts: Interruptions,
+    #[serde(rename = "cuts")]
+    pub(crate) interruptions: Interruptions,
     /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. Health shows
     /// that. An older build drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -98,7 +99,8 @@ pub(crate) struct StoredJob {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restarting: bool,
     #[serde(default, skip_serializing_if = "RetryBudget::is_empty")]
-    pub(crate) patience: RetryBudget,
+    #[serde(rename = "patience")]
+    pub(crate) retry_budget: RetryBudget,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,7 +208,7 @@ impl StoredJob {
     /// Whether the policy allows no attempt beyond those that have begun.
     pub(crate) fn is_out_of_attempts(&self, policy: &JobPolicy) -> bool {
         let used = if policy.counts_all_attempts {
-            self.cuts.counted(self.attempts, policy)
+            self.interruptions.counted(self.attempts, policy)
         } else {
             self.attempts_without_progress(policy)
         };
@@ -215,7 +217,7 @@ impl StoredJob {
 
     /// How many attempts count against the job since its checkpoint last changed.
     pub(super) const fn attempts_without_progress(&self, policy: &JobPolicy) -> u32 {
-        self.cuts.counted(self.attempts, policy).saturating_sub(self.patience.forgiven)
+        self.interruptions.counted(self.attempts, policy).saturating_sub(self.retry_budget.attempts_before_progress)
     }
 
     /// Attempts that were put off aren't in `attempts`. But one that has stored a checkpoint may have had effects.
@@ -230,7 +232,7 @@ impl StoredJob {
 
     /// Whether the job's result is stored with a [crash marker](crate::durable::deaths).
     pub(crate) fn has_crash_marker(&self) -> bool {
-        self.error == Some(Cause::Mark)
+        self.error == Some(Cause::CrashMarker)
     }
 
     /// Whether operators should see the job as failing.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use flock_proto::{BirdName, Time};
 
 use crate::durable::format::receipts::RequestReceipt;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::logs::orphans;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
@@ -30,9 +30,9 @@ use crate::store::{Changes, Row, Status, StoreError, StoreErrorKind};
 /// What must become of a row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Goal {
-    /// Marks the row as stopped, but only if it belongs to the bird with this `Birth`. With `None`,
+    /// Marks the row as stopped, but only if it belongs to the bird with this `CreationId`. With `None`,
     /// the first read of the row decides which bird is meant.
-    Stop(Option<Birth>),
+    Stop(Option<CreationId>),
     /// The request with this id erases the row. Its receipt tells that it has done so, even
     /// after a new bird has replaced the marker.
     Erase(u64),
@@ -90,11 +90,11 @@ impl<'a> RowEnd<'a> {
         let Some(row) = storage.reads.load_with_retries(name).await? else { return Ok(None) };
         let version = match &mut self.goal {
             Goal::Stop(_) if row.status != Status::Live => None,
-            Goal::Stop(birth) => {
+            Goal::Stop(creation_id) => {
                 let corrupt =
                     |why| StoreError::new(StoreErrorKind::Corrupt, format!("{name}: {why}"));
                 let record = Record::decode(&row.record).map_err(corrupt)?;
-                let is_meant = *birth.get_or_insert(record.birth) == record.birth;
+                let is_meant = *creation_id.get_or_insert(record.creation_id) == record.creation_id;
                 is_meant.then(|| Version::new(1, Status::Stopped, record))
             }
             Goal::Erase(request) => {

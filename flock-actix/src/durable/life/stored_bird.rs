@@ -37,7 +37,7 @@ use crate::durable::calls::admission::{RequiredRead, fail_calls};
 use crate::durable::deaths::PAUSE_REASON;
 use crate::durable::engine::Engine;
 use crate::durable::format::receipts::RequestReceipt;
-use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::format::record::{CreationId, Record, State};
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::life::loaded::LoadedInstance;
 use crate::durable::life::row_end::{Goal, RowEnd};
@@ -73,7 +73,7 @@ pub(crate) struct StoredBird {
     snapshot: Option<Bytes>,
     /// Identifies the bird that the last instance has loaded or was about to create, among all that have had this
     /// name.
-    birth: Option<Birth>,
+    creation_id: Option<CreationId>,
     /// The instance that is hatching or running, or whose last commit is still to come.
     instance: Option<Rc<LoadedInstance>>,
     /// Whether an earlier instance on this nest has read or written a live row.
@@ -117,7 +117,7 @@ impl StoredBird {
             handlers,
             origin,
             snapshot,
-            birth: None,
+            creation_id: None,
             instance: None,
             had_row: false,
             was_superseded: false,
@@ -226,15 +226,15 @@ impl StoredBird {
         } else if let Some(value) = self.snapshot.clone() {
             record.state = Some(State { version: State::MIGRATED, value });
         }
-        record.suspicion = None;
+        record.crash_marker = None;
         if plane.builds.differ() {
             unread_work::note(&self.entry, species, self.handlers, &record);
         }
-        self.birth = Some(record.birth);
+        self.creation_id = Some(record.creation_id);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let args = record.args.clone();
-        let is_on_demand = matches!(record.birth, Birth::Call(_));
+        let is_on_demand = matches!(record.creation_id, CreationId::Call(_));
         let views = self.storage.views.of(species.name);
         if record.jobs.is_some() || !self.storage.jobs.kinds_of(species.name).is_empty() {
             self.attempts.get_or_insert_default();
@@ -322,7 +322,7 @@ impl StoredBird {
 
     /// Checks that the stored bird is the one that the registry means.
     fn check_stored(&self, record: Record, species: &Species) -> Result<Record, InstanceEnd> {
-        let is_same = self.origin.request.is_none_or(|key| record.birth == Birth::Start(key));
+        let is_same = self.origin.request.is_none_or(|key| record.creation_id == CreationId::Start(key));
         if is_same && record.labels == self.origin.labels {
             Ok(record)
         } else {
@@ -378,22 +378,22 @@ impl StoredBird {
         is_first_hatch: bool,
     ) -> Result<Record, InstanceEnd> {
         let gone = || gone(is_first_hatch);
-        let (birth, args) = match self.origin.request.map(Birth::Start) {
-            Some(birth) if stopped.as_ref().is_some_and(|stopped| stopped.birth == birth) => {
+        let (creation_id, args) = match self.origin.request.map(CreationId::Start) {
+            Some(creation_id) if stopped.as_ref().is_some_and(|stopped| stopped.creation_id == creation_id) => {
                 return Err(gone());
             }
-            Some(birth) => (birth, args.clone()),
+            Some(creation_id) => (creation_id, args.clone()),
             None => {
                 let args_of_name = species.args_of_name.ok_or_else(gone)?;
                 let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
                 let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
-                (Birth::Call(self.storage.random()), args.map_err(InstanceEnd::NotHatched)?)
+                (CreationId::Call(self.storage.random()), args.map_err(InstanceEnd::NotHatched)?)
             }
         };
         let labels = self.origin.labels.clone();
         Ok(match stopped {
-            Some(stopped) => Record { birth, args, labels, ..stopped },
-            None => Record::new(birth, args, labels),
+            Some(stopped) => Record { creation_id, args, labels, ..stopped },
+            None => Record::new(creation_id, args, labels),
         })
     }
 
@@ -518,14 +518,14 @@ impl StoredBird {
         if !ends || is_done || plane.is_closed() {
             return;
         }
-        let birth = self.birth.or(self.origin.request.map(Birth::Start));
+        let creation_id = self.creation_id.or(self.origin.request.map(CreationId::Start));
         let mark = async {
-            for (goal, deadline) in deletion.into_iter().chain([(Goal::Stop(birth), Time::NEVER)]) {
+            for (goal, deadline) in deletion.into_iter().chain([(Goal::Stop(creation_id), Time::NEVER)]) {
                 if self.end_row(goal, deadline).await {
                     break;
                 }
             }
-            self.spare_calls_for_successor(birth).await;
+            self.spare_calls_for_successor(creation_id).await;
         };
         tokio::select! {
             biased;
@@ -536,14 +536,14 @@ impl StoredBird {
 
     /// Fails the waiting calls with a temporary error if the name already has a new bird. The other side of a
     /// partition can start one as soon as the row has ended, and `NoSuchBird` would then be wrong.
-    async fn spare_calls_for_successor(&self, own: Option<Birth>) {
+    async fn spare_calls_for_successor(&self, own: Option<CreationId>) {
         let Self { entry, storage, .. } = self;
         if entry.with(|state| state.inbox.is_empty()) {
             return;
         }
         if let Ok(Some(row)) = storage.reads.load(&entry.name).await
             && row.status == Status::Live
-            && Record::decode(&row.record).is_ok_and(|record| Some(record.birth) != own)
+            && Record::decode(&row.record).is_ok_and(|record| Some(record.creation_id) != own)
         {
             fail_calls(
                 entry,

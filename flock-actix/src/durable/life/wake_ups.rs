@@ -33,14 +33,14 @@ pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &R
     let ready = record.jobs.iter().flat_map(|jobs| jobs.ready()).map(|(_, since)| since);
     let due = ready.fold(WakeAt::decode(wake_at).time, i64::min);
     loop {
-        match storage.deaths.decide(due, record.suspicion) {
+        match storage.deaths.decide(due, record.crash_marker) {
             RunDecision::Run => return true,
             RunDecision::Pause { .. } if !is_only_woken() => return true,
             RunDecision::Pause { until } => {
                 storage.deaths.pause_ends.note(&row.name, until);
                 return false;
             }
-            RunDecision::Mark(mark) => record.suspicion = Some(mark),
+            RunDecision::Mark(mark) => record.crash_marker = Some(mark),
         }
         // The row keeps its stamp, so the instance can build on the row as it was read.
         let gate = Gate::in_place(storage.clone(), row);

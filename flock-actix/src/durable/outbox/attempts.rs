@@ -23,7 +23,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
 use crate::durable::calls::refusal::Refusal;
-use crate::durable::calls::terms::{Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::deaths::{PAUSE_REASON, RunDecision};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
@@ -84,12 +84,12 @@ impl Route<'_> {
         let test = TestAttempt::begin(self);
         let Batch { first, others, .. } = batch;
         // After a second death, each message is sent alone, so that only the one that kills its process is paused.
-        let goes_alone = first.suspicion.is_some_and(|suspicion| suspicion.deaths > 1);
+        let goes_alone = first.crash_marker.is_some_and(|crash_marker| crash_marker.deaths > 1);
         let others = if goes_alone { &[] } else { &others[..] };
-        let early = match self.storage.deaths.decide(first.sent_at, first.suspicion) {
-            RunDecision::Mark(suspicion) => {
-                let last = others.last().filter(|_| suspicion.deaths == 1).unwrap_or(first);
-                return DeliveryOutcome::Suspected(MarkerRange { through: last.number, suspicion });
+        let early = match self.storage.deaths.decide(first.sent_at, first.crash_marker) {
+            RunDecision::Mark(crash_marker) => {
+                let last = others.last().filter(|_| crash_marker.deaths == 1).unwrap_or(first);
+                return DeliveryOutcome::Suspected(MarkerRange { through: last.number, crash_marker });
             }
             RunDecision::Pause { .. } => {
                 Some(DeliveryOutcome::Failed(StallReason::Error(PAUSE_REASON.into())))
@@ -274,13 +274,13 @@ impl Route<'_> {
     }
 
     fn send(&self, message: &OutboxMessage, after: u64) -> Answer {
-        let terms = Terms::Outbox { outbox: self.outbox, number: message.number, after };
-        self.call(message, terms, &message.body)
+        let mode = CallMode::Outbox { outbox: self.outbox, number: message.number, after };
+        self.call(message, mode, &message.body)
     }
 
     /// Sends at once, so that messages leave in the order of these calls.
-    fn call(&self, message: &OutboxMessage, terms: Terms<'_>, payload: &[u8]) -> Answer {
-        let wrapped = Wrapped { terms, message: MessageId::of(&message.name), payload };
+    fn call(&self, message: &OutboxMessage, mode: CallMode<'_>, payload: &[u8]) -> Answer {
+        let wrapped = Wrapped { mode, message: MessageId::of(&message.name), payload };
         let plane = self.plane;
         let species = SpeciesId::of(&message.species);
         // The build that has stored the message may have had another wire name for its receiver.
@@ -343,8 +343,8 @@ impl Route<'_> {
         number: u64,
         may_run: bool,
     ) -> Option<bool> {
-        let terms = Terms::Withdrawal { outbox: self.outbox, number };
-        let answer = if may_run { Some(self.call(message, terms, &[]).await) } else { None };
+        let mode = CallMode::Withdrawal { outbox: self.outbox, number };
+        let answer = if may_run { Some(self.call(message, mode, &[]).await) } else { None };
         match answer {
             Some(Ok(is_handled)) => Some(is_handled),
             // The receiver runs on a nest of an older version, and may not be durable there.

@@ -117,7 +117,7 @@ impl<T> Stored<T> {
             sent_at: self.turns.gate().storage().clocks.system_time(),
             returns_as: returns_as.map(Into::into),
             never_gives_up: returns_as.is_none(),
-            suspicion: None,
+            crash_marker: None,
             version: 0,
         };
         let sent = self.turns.change(|parts, turn| {

@@ -56,7 +56,8 @@ pub(crate) struct OutboxMessage {
     pub(crate) never_gives_up: bool,
     /// Set if the message has waited while a nest died, and so may have caused that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) suspicion: Option<CrashMarker>,
+    #[serde(rename = "suspicion")]
+    pub(crate) crash_marker: Option<CrashMarker>,
     /// The instance's version that commits the message. 0 if it was loaded.
     #[serde(skip)]
     pub(crate) version: u64,
@@ -76,7 +77,7 @@ pub(crate) struct Batch {
 #[derive(Clone, Copy)]
 pub(crate) struct MarkerRange {
     pub(super) through: u64,
-    pub(super) suspicion: CrashMarker,
+    pub(super) crash_marker: CrashMarker,
 }
 
 /// Why a message is given up.
@@ -171,12 +172,12 @@ impl Outbox {
     pub(super) fn mark(
         &mut self,
         to: &BirdName,
-        MarkerRange { through, suspicion }: MarkerRange,
+        MarkerRange { through, crash_marker }: MarkerRange,
     ) -> bool {
         let messages = self.messages.get_mut(to).into_iter().flat_map(|queue| &mut queue.0);
         let mut has_changed = false;
         for message in messages.take_while(|message| message.number <= through) {
-            has_changed |= Arc::make_mut(message).suspicion.replace(suspicion) != Some(suspicion);
+            has_changed |= Arc::make_mut(message).crash_marker.replace(crash_marker) != Some(crash_marker);
         }
         has_changed
     }

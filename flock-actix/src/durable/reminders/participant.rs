@@ -243,7 +243,7 @@ impl Reminders {
             storage.report(Event::ReminderFailed {
                 bird,
                 reminder,
-                why: Cause::Mark.text().into(),
+                why: Cause::CrashMarker.text().into(),
             });
         }
         let mark = suspect.marked(&storage.deaths);

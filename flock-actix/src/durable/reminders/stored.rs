@@ -220,18 +220,18 @@ impl StoredReminder {
     pub(super) fn marked(&self, deaths: &Deaths) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = deaths.end_of_pause(failures);
-        Self { retry: Some(Backoff { failures, at }), error: Some(Cause::Mark), ..self.clone() }
+        Self { retry: Some(Backoff { failures, at }), error: Some(Cause::CrashMarker), ..self.clone() }
     }
 
     /// This reminder with a crash marker, for when `hatch` replaces one that may have killed a nest. It keeps the old
     /// one's count of deaths and its pause, so that setting it again doesn't escape the backoff.
     pub(super) fn with_crash_marker_of(self, old: &Self) -> Self {
         let retry = old.retry.filter(|_| old.has_crash_marker());
-        Self { retry, error: Some(Cause::Mark), ..self }
+        Self { retry, error: Some(Cause::CrashMarker), ..self }
     }
 
     pub(crate) fn has_crash_marker(&self) -> bool {
-        self.error == Some(Cause::Mark)
+        self.error == Some(Cause::CrashMarker)
     }
 
     /// Whether this is the other reminder, with or without a crash marker.

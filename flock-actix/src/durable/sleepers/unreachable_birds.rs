@@ -12,7 +12,7 @@ use crate::codec::Format;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::format::wake_at::Rows;
 use crate::durable::outbox::sleeping;
 use crate::durable::storage::Storage;
@@ -119,7 +119,7 @@ impl Finder<'_> {
         for example in names {
             let record =
                 self.storage.reads.load(&example).await?.map(|row| Record::decode(&row.record));
-            if let Some(Ok(Record { birth: Birth::Call(_), .. })) = record {
+            if let Some(Ok(Record { creation_id: CreationId::Call(_), .. })) = record {
                 return Ok(Some(UnreachableBirds {
                     species: species.shown_as.into(),
                     example,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::durable::format::receipts::{RequestReceipt, is_part_of_copy};
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::format::wake_at::WakeAt;
 use crate::store::views::Kept;
 use crate::store::{Changes, Row, Status};
@@ -32,8 +32,8 @@ impl Version {
     /// such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
-        let mut changes = match record.birth {
-            Birth::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
+        let mut changes = match record.creation_id {
+            CreationId::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
             _ => Changes::default(),
         };
         let content = match status {

@@ -19,7 +19,7 @@ use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::hold_state::{HoldGuard, HoldState};
 use crate::delivery::reply::ReplyTo;
 use crate::durable::calls::deduplication::Encode;
-use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{CallMode, Wrapped};
 use crate::durable::transactions::held_birds::{StepReceiver, StepRequest};
 use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
@@ -126,7 +126,7 @@ impl HeldBird {
         turns.gate().storage().transactions.stats.note_expired_hold();
         tracing::debug!(bird = %entry.name, "the bird frees itself from a silent transaction");
         let asks_for_hold = |envelope: &Envelope| {
-            Wrapped::of(envelope).is_some_and(|call| matches!(call.terms, Terms::Hold { .. }))
+            Wrapped::of(envelope).is_some_and(|call| matches!(call.mode, CallMode::Hold { .. }))
         };
         let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(asks_for_hold)));
         entry.home.losses.fail_all(requests, &STEP_REFUSED);

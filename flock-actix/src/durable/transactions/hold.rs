@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD, TRY_HOLD};
 use crate::delivery::pending_calls::DecodeAnswer;
-use crate::durable::calls::terms::{Terms, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
     ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
@@ -88,7 +88,7 @@ fn ask(
     let plane = &plan.plane;
     let name = bird.name();
     let wrap = |key: &[u8], payload: &[u8]| {
-        Wrapped { terms: Terms::Hold { key }, message: HOLD, payload }.write()
+        Wrapped { mode: CallMode::Hold { key }, message: HOLD, payload }.write()
     };
     let body = match purpose {
         Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |key| &key.bytes), Dialect::OWN),

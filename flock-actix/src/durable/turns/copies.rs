@@ -94,7 +94,7 @@ impl Copies {
         let Some(patch) = self.patch.take() else { return };
         let BeforePatch { id, old, reason } = *patch;
         let storage = turn.gate.storage();
-        effects.mark = Some(*self.mark.get_or_insert(turn.gate.id().cast_unsigned()));
+        effects.nonce = Some(*self.mark.get_or_insert(turn.gate.id().cast_unsigned()));
         let left = old.digest_of_successor(state, |key| changes.entries.get(key)?.as_ref());
         let head = Head {
             made_at: storage.clocks.system_time(),
@@ -215,7 +215,7 @@ impl Watched {
                 // The record and the copy get the same mark. Older builds drop it from the record, so a restore can
                 // tell whether one of them has written the record since.
                 mark.get_or_insert(
-                    *self.effects.mark.get_or_insert(turn.gate.id().cast_unsigned()),
+                    *self.effects.nonce.get_or_insert(turn.gate.id().cast_unsigned()),
                 );
                 self.write(turn, reason, parts, changes);
             }

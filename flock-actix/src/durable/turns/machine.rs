@@ -15,7 +15,7 @@ use std::mem::take;
 use bytes::Bytes;
 
 use crate::durable::format::effects::Effects;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::storage::gate::{Gate, HeldAnswer, MAX_WEIGHT};
 use crate::durable::storage::version::Version;
 use crate::durable::turns::discards::Discards;
@@ -43,14 +43,14 @@ pub(crate) struct Machine {
 /// The fields of the record that never change. The participants write all others.
 #[derive(Clone)]
 struct Identity {
-    birth: Birth,
+    creation_id: CreationId,
     args: Bytes,
     labels: Vec<String>,
 }
 
 impl Identity {
-    fn of(Record { birth, args, labels, .. }: Record) -> Self {
-        Self { birth, args, labels }
+    fn of(Record { creation_id, args, labels, .. }: Record) -> Self {
+        Self { creation_id, args, labels }
     }
 }
 
@@ -388,8 +388,8 @@ impl Machine {
     }
 
     fn sealed_record(&mut self) -> Record {
-        let Identity { birth, args, labels } = self.identity.clone();
-        let mut record = Record::new(birth, args, labels);
+        let Identity { creation_id, args, labels } = self.identity.clone();
+        let mut record = Record::new(creation_id, args, labels);
         self.parts.each().for_each(|part| part.record(&mut record));
         record
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::durable::format::receipts::RequestReceipt;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::storage::version::Version;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
@@ -20,7 +20,7 @@ pub(crate) struct RowPart {
 
 #[derive(Default)]
 struct BeforeCreation {
-    birth: Option<Birth>,
+    creation_id: Option<CreationId>,
     previous_row: Option<Row>,
     /// Set if `hatch` has learnt that the name has never had a bird: when it asked.
     took_over_at: Option<Time>,
@@ -88,9 +88,9 @@ impl RowPart {
 
 impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
-        let birth = Some(bird.record.birth);
+        let creation_id = Some(bird.record.creation_id);
         let before_creation = || {
-            BeforeCreation { birth, previous_row: bird.previous_row.take(), took_over_at: None }
+            BeforeCreation { creation_id, previous_row: bird.previous_row.take(), took_over_at: None }
                 .into()
         };
         let before_creation = (!bird.has_row).then(before_creation);
@@ -103,7 +103,7 @@ impl Participant for RowPart {
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
         if let Some(before_creation) = self.before_creation.take_if(|_| turn.has_changes) {
-            if let Some(Birth::Start(key)) = before_creation.birth {
+            if let Some(CreationId::Start(key)) = before_creation.creation_id {
                 changes.absorb(RequestReceipt::Start(key).changes());
             }
             if let Some(asked_at) = before_creation.took_over_at {

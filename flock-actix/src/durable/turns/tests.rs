@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
@@ -130,7 +130,7 @@ impl<'a> Instance<'a> {
         let mut machine = Machine::new(Committed {
             items: Vec::new(),
             keys: None,
-            record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
+            record: record.unwrap_or(Record::new(CreationId::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),
             previous_row,

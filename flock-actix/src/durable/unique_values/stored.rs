@@ -40,7 +40,7 @@ impl OwnedClaims {
             sent_at: now,
             returns_as: None,
             never_gives_up: true,
-            suspicion: None,
+            crash_marker: None,
             version: 0,
         };
         // A new outbox needs a random id. The owner's text has a random part, so its hash serves.

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::error::CallError;
 use crate::feeds::publisher::held::Precondition;
 use crate::feeds::publisher::{Join, Joined, Publisher, Step};
-use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, Granted, Refusal, is_err};
+use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, ExtraRecordsAck, Refusal, is_err};
 
 /// How long the feed waits for the snapshot of a follower on a nest of version 0.1.2 or 0.1.3.
 ///
@@ -30,7 +30,7 @@ pub(super) struct Admission {
     nest: Option<NestId>,
     join_id: u64,
     made: Hlc,
-    granted: Option<Granted>,
+    extra_records_ack: Option<ExtraRecordsAck>,
     is_provisional: bool,
     /// The name under which a returning follower was present.
     former_name: Option<String>,
@@ -45,9 +45,9 @@ impl Admission {
         publisher: Arc<Publisher>,
         nest: Option<NestId>,
         call: FollowCall,
-        granted: Option<Granted>,
+        extra_records_ack: Option<ExtraRecordsAck>,
     ) -> Self {
-        let FollowCall { join_id, replaces, presence, inherited, while_ok, extras, .. } = call;
+        let FollowCall { join_id, replaces, presence, previous_presence, while_ok, extra_records, .. } = call;
         let is_provisional = publisher.checks_followers() || while_ok == Some(true);
         let former_name = replaces.and(presence.as_ref()).map(|presence| presence.name.clone());
         let (decision, precondition) =
@@ -59,8 +59,8 @@ impl Admission {
             replaces,
             presence,
             is_provisional,
-            inherited,
-            extras,
+            previous_presence,
+            extra_records,
             joined: to,
         };
         publisher.take(Step::Join(Box::new(join)), || precondition);
@@ -70,7 +70,7 @@ impl Admission {
             nest,
             join_id,
             made,
-            granted,
+            extra_records_ack,
             is_provisional,
             former_name,
             decision,
@@ -83,7 +83,7 @@ impl Admission {
         self,
         snapshot: Result<Bytes, CallError>,
     ) -> Result<FollowAnswer, CallError> {
-        let Self { publisher, nest, join_id, made, granted, .. } = self;
+        let Self { publisher, nest, join_id, made, extra_records_ack, .. } = self;
         let is_refused = self.is_provisional && snapshot.as_deref().is_ok_and(is_err);
         let is_old_nest = self.decision.is_some();
         if let Some(decision) = self.decision {
@@ -98,12 +98,12 @@ impl Admission {
         let answer = snapshot.and_then(|snapshot| match (joined, nest) {
             (None, Some(nest)) if is_refused && is_old_nest => {
                 let session = Some(publisher.refuse_old_nest(nest, join_id));
-                Ok(Ok(Accepted { session, made, snapshot, granted }))
+                Ok(Ok(Accepted { session, made, snapshot, extra_records_ack }))
             }
             _ if is_refused => Ok(Err(Refusal::Refused(snapshot))),
             (Some(joined), _) => Ok(joined.and_then(|mut joined| {
                 publisher.admit(&mut joined)?;
-                Ok(Accepted { session: joined.session, made, snapshot, granted })
+                Ok(Accepted { session: joined.session, made, snapshot, extra_records_ack })
             })),
             (None, _) => Err(CallError::Interrupted),
         });

@@ -11,14 +11,14 @@ use crate::feeds::presence::Connection;
 use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Content, Record};
 use crate::feeds::replica::Replica;
-use crate::feeds::wire::{Extras, Item};
+use crate::feeds::wire::{ExtraRecords, Item};
 
 pub(super) struct Subscription {
     pub(super) id: u64,
     sink: Sink,
     /// By join id.
     pub(super) followers: SortedMap<u64, Option<Box<Connection>>>,
-    /// Whether a follower has asked for [`Extras`]. A nest of version 0.1.4 never does, and can't decode them.
+    /// Whether a follower has asked for [`ExtraRecords`]. A nest of version 0.1.4 never does, and can't decode them.
     has_extras: bool,
     /// The logs that followers have asked for.
     logs: BTreeSet<String>,
@@ -49,9 +49,9 @@ impl Subscription {
         self.records
     }
 
-    pub(super) fn grant(&mut self, extras: Extras) {
+    pub(super) fn grant(&mut self, extra_records: ExtraRecords) {
         self.has_extras = true;
-        self.logs.extend(extras.log);
+        self.logs.extend(extra_records.log);
     }
 
     pub(super) fn wants(&self, record: &Record) -> bool {

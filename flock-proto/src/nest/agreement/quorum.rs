@@ -69,7 +69,7 @@ impl Quorum {
     fn count_nests(&mut self, peers: &Peers, registry: &Registry) {
         let (vector, view) = (registry.vector(), &peers.view);
         // Don't count again if nothing has changed, because this function runs after every input.
-        let by = (peers.roster.digest(), view.fingerprint().0, vector.horizon());
+        let by = (peers.roster.digest(), view.fingerprint().0, vector.watermark());
         if self.computed_from.replace(by) == Some(by) {
             return;
         }

@@ -25,10 +25,10 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
-use crate::wire::{Executed, Frame, Listed, Listing, Ready, Seal};
+use crate::wire::{Executed, Frame, Listed, SealPart, Ready, Seal};
 use crate::{BirdName, Config, Fence, NestId, NestState, View};
 
-/// Maximum number of `Listing` messages that may precede one `Seal` message. That is enough for 16
+/// Maximum number of `SealPart` messages that may precede one `Seal` message. That is enough for 16
 /// million bird names. Further messages are ignored, to limit memory.
 const MAX_PARTS: u32 = 4096;
 
@@ -45,7 +45,7 @@ pub(crate) struct PartialListing {
 #[derive(Debug)]
 pub(crate) struct OwnershipHistory {
     pub(crate) executed: Vec<Executed>,
-    pub(crate) floors: Vec<(BirdName, Fence)>,
+    pub(crate) highest_fences: Vec<(BirdName, Fence)>,
 }
 
 /// What this nest remembers of a peer's last `Seal` message (the message that confirms a view).
@@ -175,7 +175,7 @@ impl Agreement {
         self.seals.get(&from).is_some_and(|last| last.seq >= seq)
     }
 
-    pub(crate) fn on_listing(&mut self, peers: &Peers, from: NestId, part: Listing) {
+    pub(crate) fn on_seal_part(&mut self, peers: &Peers, from: NestId, part: SealPart) {
         // Ignore lists of birds from unknown nests. If the sender is gone, its list would stay in
         // memory forever. If the sender is new, it will send the list again.
         let is_known = peers.is_present(from);
@@ -193,7 +193,7 @@ impl Agreement {
         }
     }
 
-    /// Reassembles the list of birds from a `Seal` message and the `Listing` messages before it.
+    /// Reassembles the list of birds from a `Seal` message and the `SealPart` messages before it.
     /// Returns `None` if a part was lost.
     fn whole_listing(&mut self, from: NestId, seal: &mut Seal) -> Option<Vec<Listed>> {
         let parts = self.parts.remove(&from).filter(|parts| parts.seal == seal.seq);
@@ -389,18 +389,18 @@ impl Agreement {
         // joined, it may own the names of half a million birds that run here.
         let most = io.config.listed_at_once.max(1);
         let (mut rest, mut parts) = (listing.into_iter(), 0);
-        let mut send = |part: Listing| {
-            io.send(to, &Frame::Listing(Listing { seal: self.seal_seq, part: parts, ..part }));
+        let mut send = |part: SealPart| {
+            io.send(to, &Frame::SealPart(SealPart { seal: self.seal_seq, part: parts, ..part }));
             parts += 1;
         };
         for executed in past.executed.chunks(most).map(<[_]>::to_vec) {
-            send(Listing { executed, ..Listing::default() });
+            send(SealPart { executed, ..SealPart::default() });
         }
-        for floors in past.floors.chunks(most).map(<[_]>::to_vec) {
-            send(Listing { floors, ..Listing::default() });
+        for highest_fences in past.highest_fences.chunks(most).map(<[_]>::to_vec) {
+            send(SealPart { highest_fences, ..SealPart::default() });
         }
         while rest.len() > most {
-            send(Listing { listing: rest.by_ref().take(most).collect(), ..Listing::default() });
+            send(SealPart { listing: rest.by_ref().take(most).collect(), ..SealPart::default() });
         }
         let view_rule = io.view().ring().rule() as u8;
         let seal = Seal {

@@ -16,7 +16,7 @@
 //! regains its quorum, and if the missing nest hadn't finished handing birds over.
 //!
 //! A new nest needn't start the wait from the beginning. Each member with a quorum says in its
-//! `Held` message how much longer it waits. If all have said so, the new nest waits only for the
+//! `JoinAck` message how much longer it waits. If all have said so, the new nest waits only for the
 //! longest of these times.
 
 use std::sync::Arc;

@@ -162,7 +162,7 @@ impl Birds {
     pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Instance> {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
-        self.fences.note_floor(io, name, bird.fence);
+        self.fences.note_highest_fence(io, name, bird.fence);
         if !self.diversions.asked.is_empty() {
             self.diversions.asked.remove(name);
         }

@@ -122,7 +122,7 @@ impl Birds {
             Action::Start { .. } => self.decide_start(io, name, key),
             Action::Stop => {
                 // A retry counts as the first attempt if no earlier one can have been executed.
-                let is_untouched = grant.is_some_and(|grant| grant.is_traced)
+                let is_untouched = grant.is_some_and(|grant| grant.is_fully_tracked)
                     && self.requests.executed.get(name, key).is_none();
                 let again = again && !is_untouched;
                 let spares =
@@ -149,8 +149,8 @@ impl Birds {
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.
             if self.owns(io, &name, hash) && self.may_execute(io, &name, hash, key) {
-                let is_traced = claimed.traced.contains(&id);
-                let grant = made.filter(|_| !is_behind).map(|made| Grant { made, is_traced });
+                let is_fully_tracked = claimed.fully_tracked.contains(&id);
+                let grant = made.filter(|_| !is_behind).map(|made| Grant { made, is_fully_tracked });
                 self.decide(io, &name, key, grant);
                 // Other requests may have waited for this one.
                 self.dirty.insert(name);

@@ -31,7 +31,7 @@ impl Birds {
             Frame::OpsWanted(wanted) => {
                 self.replication.on_ops_wanted(io, &self.registry, from, &wanted)
             }
-            Frame::Listing(part) => self.on_listing(io, from, part),
+            Frame::SealPart(part) => self.on_seal_part(io, from, part),
             Frame::Ready(ready) => self.on_ready(io, from, ready),
             Frame::Depart(depart) => self.on_depart(io, from, depart),
             Frame::Hatched(instance) => self.on_taken_over(io, from, instance),
@@ -60,12 +60,12 @@ impl Birds {
             | Frame::Probe(_)
             | Frame::Probed(_)
             | Frame::Goodbye(())
-            | Frame::Knows(_)
+            | Frame::SupportedFeatures(_)
             | Frame::Profile(_)
             | Frame::Suspected(_)
             | Frame::SystemClock(_)
             | Frame::Post(_)
-            | Frame::Held(_)
+            | Frame::JoinAck(_)
             | Frame::KeptOut(_)
             | Frame::Ranges(_)
             | Frame::Seal(_) => {}

@@ -38,7 +38,7 @@ use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
-use crate::wire::{Carried, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
+use crate::wire::{CarriedSnapshots, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
 use crate::{BirdName, BirdState, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, Route};
 
 impl Birds {
@@ -205,7 +205,7 @@ impl Birds {
             && !self.registry.is_alive(name, handover.birth)
             && self.registry.winner_birth(name).is_some();
         let carried = has_lost_conflict.then(|| handover.carried.clone());
-        let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
+        let left: Vec<_> = carried.into_iter().flat_map(CarriedSnapshots::into_all).collect();
         self.drop_handover(io, name, route, left.clone());
         if !left.is_empty() {
             self.merge_if_owner(io, name, &left);
@@ -304,7 +304,7 @@ impl Birds {
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
         if let Some(last) = offers.iter().map(|(_, offer)| offer.fence).max() {
-            self.fences.note_floor(io, name, last);
+            self.fences.note_highest_fence(io, name, last);
         }
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
         let backup_holders = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
@@ -439,7 +439,7 @@ mod tests {
         let mut io = Io::with_peers(1, Config::default());
         let (mut birds, name) = (Birds::new(io.registry(), Requests::new(1)), bird("a"));
         birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
-        let loser = Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), Carried::default());
+        let loser = Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), CarriedSnapshots::default());
         let key = loser.key(&name);
         birds.instances.suspended.insert(name.clone(), loser);
         birds.abandon_handover(&mut io, &name, Route::Outdated);
@@ -457,7 +457,7 @@ mod tests {
             let name = names.find(|name| io.view().owner(name.hash64()) == Some(owner));
             let name = name.expect("a name");
             birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
-            let offer = Handover::new(birds.registry.last_dot(), Fence(7), Carried::default());
+            let offer = Handover::new(birds.registry.last_dot(), Fence(7), CarriedSnapshots::default());
             let repeat = offer.depart(&name);
             birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(sender, offer);
             let refuses =

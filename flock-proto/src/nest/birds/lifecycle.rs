@@ -13,7 +13,7 @@ use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
 use crate::older::Capability;
 use crate::registry::{Halt, Record};
-use crate::wire::{Carried, InstanceKey};
+use crate::wire::{CarriedSnapshots, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
 
 impl Birds {
@@ -90,7 +90,7 @@ impl Birds {
         };
         let Some(why) = self.reason_to_hatch(io, &winner, handover.as_ref()) else { return };
         let handover =
-            handover.unwrap_or_else(|| Handover::new(winner.birth, Fence(0), Carried::default()));
+            handover.unwrap_or_else(|| Handover::new(winner.birth, Fence(0), CarriedSnapshots::default()));
         let handover = self.copies.with_copy(&winner, why, handover);
         let why = if handover.carried.copy { Why::NestLost } else { why };
         self.hatch(io, winner, why, handover);
@@ -277,7 +277,7 @@ impl Birds {
     fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut handover: Option<Handover>) {
         let name = &record.name;
         for state in self.merges.take_leftovers(name) {
-            let empty = || Handover::new(record.birth, Fence(0), Carried::default());
+            let empty = || Handover::new(record.birth, Fence(0), CarriedSnapshots::default());
             handover.get_or_insert_with(empty).carried.others.push(state);
         }
         if let Some(handover) = handover {
@@ -320,7 +320,7 @@ mod tests {
             birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
             let record = birds.registry.winner(&name).expect("a record");
             let offer =
-                Handover::new(record.birth, Fence(1), Carried { copy, ..Carried::default() });
+                Handover::new(record.birth, Fence(1), CarriedSnapshots { copy, ..CarriedSnapshots::default() });
             birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(NestId(1), offer);
             assert!(!birds.may_run_elsewhere(&io, &record));
             io.see(1);

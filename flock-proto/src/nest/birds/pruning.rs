@@ -8,7 +8,7 @@ use crate::{Dot, NestId, NestState};
 
 /// How far the peers are in pruning dead nests.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Horizon {
+pub(crate) enum WatermarkCheck {
     /// No peer has pruned more than this nest.
     Reached,
     /// A peer has pruned nests that this nest still lists.
@@ -39,24 +39,24 @@ impl Birds {
         if !self.agreement.is_complete() {
             return false;
         }
-        let finals = self.replication.finals_of(io.peers(), &self.registry, &retired);
-        let horizon = retired.iter().max().map(|&last| self.registry.vector().horizon_for(last));
-        horizon.is_some_and(|horizon| self.retire(io, horizon, &retired, &finals))
+        let last_ops = self.replication.last_ops_of(io.peers(), &self.registry, &retired);
+        let watermark = retired.iter().max().map(|&last| self.registry.vector().watermark_for(last));
+        watermark.is_some_and(|watermark| self.retire(io, watermark, &retired, &last_ops))
     }
 
     #[inline]
-    pub(crate) fn check_horizon(&mut self, io: &Io) -> Horizon {
+    pub(crate) fn check_watermark(&mut self, io: &Io) -> WatermarkCheck {
         let Some(theirs) = self.replication.vector_ahead(io.peers()) else {
-            return Horizon::Reached;
+            return WatermarkCheck::Reached;
         };
         let mine = self.registry.vector();
         if theirs.is_retired(io.id()) {
-            Horizon::BeyondThisNest(theirs.horizon().max(mine.horizon()))
-        } else if theirs.horizon() > mine.horizon() || theirs.retires_of(mine) {
-            Horizon::Ahead
+            WatermarkCheck::BeyondThisNest(theirs.watermark().max(mine.watermark()))
+        } else if theirs.watermark() > mine.watermark() || theirs.retires_of(mine) {
+            WatermarkCheck::Ahead
         } else {
             self.replication.note_caught_up();
-            Horizon::Reached
+            WatermarkCheck::Reached
         }
     }
 
@@ -77,17 +77,17 @@ impl Birds {
         }
         let theirs = theirs.clone();
         self.adopt_records(io, &theirs);
-        self.retire(io, theirs.horizon(), &retired, theirs.finals());
+        self.retire(io, theirs.watermark(), &retired, theirs.last_ops());
         self.replication.note_caught_up();
         true
     }
 
-    fn retire(&mut self, io: &mut Io, horizon: NestId, gone: &[NestId], finals: &[Dot]) -> bool {
+    fn retire(&mut self, io: &mut Io, watermark: NestId, gone: &[NestId], last_ops: &[Dot]) -> bool {
         self.registry.reissue_removals(gone);
-        if !self.registry.retire(horizon, gone) {
+        if !self.registry.retire(watermark, gone) {
             return false;
         }
-        self.registry.note_finals(finals);
+        self.registry.note_last_ops(last_ops);
         io.counters.retired += gone.len() as u64;
         self.replication.note_retired(gone);
         self.retry_hand_overs(io);

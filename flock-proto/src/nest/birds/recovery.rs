@@ -37,7 +37,7 @@ impl Birds {
         } else if let Some(waiting) = self.instances.handover(name) {
             let state = waiting.carried.snapshot.as_ref();
             let is_new =
-                |held: &HeldCopy| state.is_none_or(|state| !state.has(&held.snapshot.moment()));
+                |held: &HeldCopy| state.is_none_or(|state| !state.has(&held.snapshot.id()));
             copies.retain(|held| held.birth == waiting.birth && is_new(held));
             self.add_to_handover(io, name, copies);
         } else if let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop() {

@@ -6,7 +6,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::replication::anti_entropy::Difference;
 use crate::registry::{Change, Delta, Ranges};
-use crate::wire::{Held, Ops, Responses};
+use crate::wire::{JoinAck, Ops, Responses};
 
 impl Birds {
     pub(super) fn on_ops(&mut self, io: &mut Io, from: NestId, ops: &Ops) {
@@ -28,13 +28,13 @@ impl Birds {
         true
     }
 
-    /// Handles a part of a peer's registry. `held` are the confirmations of this nest's join.
+    /// Handles a part of a peer's registry. `acks` are the confirmations of this nest's join.
     pub(crate) fn on_ranges(
         &mut self,
         io: &mut Io,
         from: NestId,
         ranges: &Ranges,
-        held: &NestMap<Held>,
+        acks: &NestMap<JoinAck>,
     ) {
         let Some(Difference { changes, is_repair, next }) =
             self.replication.compare(io, &mut self.registry, from, ranges)
@@ -46,13 +46,13 @@ impl Birds {
                 self.on_compared(io, change, is_repair);
             }
         }
-        let held = held.iter().map(|(id, held)| (*id, &held.vector));
+        let acked = acks.iter().map(|(id, ack)| (*id, &ack.vector));
         self.replication.continue_comparison(
             io,
             &self.registry,
             from,
             next,
-            self.agreement.sealed_vectors().chain(held),
+            self.agreement.sealed_vectors().chain(acked),
         );
         self.remove_racing_rewrites(io);
         self.finish_early_ends(io);

@@ -4,7 +4,7 @@ use crate::nest::agreement::seals::{OwnershipHistory, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
-use crate::wire::{Listing, Ready, Seal};
+use crate::wire::{SealPart, Ready, Seal};
 use crate::{BirdName, NestId, NestState};
 
 impl Birds {
@@ -21,13 +21,13 @@ impl Birds {
                 .all_executed()
                 .filter(|executed| is_theirs(&executed.name))
                 .collect(),
-            floors: self.fences.floors(io, is_theirs),
+            highest_fences: self.fences.highest_fences(io, is_theirs),
         };
         self.agreement.write_seal(io, &self.registry, to, wanted, listing, &past);
     }
 
-    pub(super) fn on_listing(&mut self, io: &mut Io, from: NestId, mut part: Listing) {
-        for (name, fence) in std::mem::take(&mut part.floors) {
+    pub(super) fn on_seal_part(&mut self, io: &mut Io, from: NestId, mut part: SealPart) {
+        for (name, fence) in std::mem::take(&mut part.highest_fences) {
             self.fences.ensure_fence_above(io, &mut self.instances, &name, fence);
         }
         // Birds from the other side of a partition may already have lost their conflicts.
@@ -38,7 +38,7 @@ impl Birds {
                 self.requests.executed.insert(request, io.now() + io.config.aftermath);
             }
         }
-        self.agreement.on_listing(io.peers(), from, part);
+        self.agreement.on_seal_part(io.peers(), from, part);
     }
 
     pub(crate) fn receive_seal(&mut self, io: &Io, from: NestId, seal: Seal) -> Received {

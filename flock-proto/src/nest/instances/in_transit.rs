@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
-use crate::wire::{Carried, Depart, InstanceKey, Snapshot};
+use crate::wire::{CarriedSnapshots, Depart, InstanceKey, Snapshot};
 use crate::{BirdName, Dot, Fence, NestId};
 
 /// The hand-over data of an ended instance, from which the bird continues on another nest. Both the
@@ -16,7 +16,7 @@ pub(crate) struct Handover {
     pub(crate) birth: Dot,
     pub(crate) fence: Fence,
     pub(crate) crashes: Vec<Duration>,
-    pub(crate) carried: Carried,
+    pub(crate) carried: CarriedSnapshots,
     /// True if the bird was started but has never hatched.
     pub(crate) unhatched: bool,
     /// True if the bird is gone for good, because it was stopped or ended itself. If its name is
@@ -28,7 +28,7 @@ pub(crate) struct Handover {
 
 impl Handover {
     /// Creates hand-over data that hasn't been offered to any nest.
-    pub(crate) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
+    pub(crate) fn new(birth: Dot, fence: Fence, carried: CarriedSnapshots) -> Self {
         let (crashes, unhatched, has_ended_for_good, sent_to) = (Vec::new(), false, false, None);
         Self { birth, fence, crashes, carried, unhatched, has_ended_for_good, sent_to }
     }
@@ -36,7 +36,7 @@ impl Handover {
     /// Creates hand-over data from the checkpoint of a bird whose nest is gone.
     pub(crate) fn of_copy(birth: Dot, fence: Fence, copy: Snapshot) -> Self {
         let (standby, others) = (true, Vec::new());
-        Self::new(birth, fence, Carried { snapshot: Some(copy), others, standby, copy: true })
+        Self::new(birth, fence, CarriedSnapshots { snapshot: Some(copy), others, standby, copy: true })
     }
 
     /// Splits a received `Depart` message into the bird's name and its hand-over data.
@@ -60,7 +60,7 @@ impl Handover {
     /// The sort key for several instances of one bird. The latest instance has the greatest key.
     pub(crate) fn rank(&self) -> (Fence, u64) {
         let snapshot = self.carried.snapshot.as_ref();
-        (self.fence, snapshot.map_or(0, |snapshot| snapshot.moment().reach()))
+        (self.fence, snapshot.map_or(0, |snapshot| snapshot.id().reach()))
     }
 
     pub(crate) fn is_sent_to(&self, nest: NestId) -> bool {

@@ -1,6 +1,6 @@
 //! Records which snapshots an instance has restored or merged, so that none is merged twice.
 
-use crate::wire::{Carried, InstanceId, Moment, Snapshot};
+use crate::wire::{CarriedSnapshots, InstanceId, SnapshotId, Snapshot};
 
 /// Identifies an instance, and lists the snapshots that it has restored or merged.
 #[derive(Debug)]
@@ -16,10 +16,10 @@ pub(crate) struct Lineage {
 #[derive(Debug, Default)]
 struct Inherited {
     /// Identifies the snapshots that were restored or merged into this instance's state.
-    past: Vec<Moment>,
+    past: Vec<SnapshotId>,
     /// The snapshots that this instance will restore or merge when it hatches. They are kept until
     /// then, in case the bird has to move first.
-    hatch_states: Carried,
+    hatch_states: CarriedSnapshots,
     /// Snapshots that were passed to the driver, and that the instance hasn't received yet. The
     /// oldest comes first.
     queued: Vec<Snapshot>,
@@ -30,12 +30,12 @@ impl Lineage {
         Self { own, inherited: None }
     }
 
-    pub(crate) fn past(&self) -> &[Moment] {
+    pub(crate) fn past(&self) -> &[SnapshotId] {
         self.inherited.as_deref().map_or(&[], |inherited| &inherited.past)
     }
 
     /// The snapshots that this instance will restore or merge when it hatches. Empty afterwards.
-    pub(crate) fn hatch_states(&mut self) -> &mut Carried {
+    pub(crate) fn hatch_states(&mut self) -> &mut CarriedSnapshots {
         &mut self.inherited.get_or_insert_default().hatch_states
     }
 
@@ -51,14 +51,14 @@ impl Lineage {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn to_hatch_from(&self) -> Option<&Carried> {
+    pub(crate) fn to_hatch_from(&self) -> Option<&CarriedSnapshots> {
         self.inherited.as_deref().map(|inherited| &inherited.hatch_states)
     }
 
     /// Drops the snapshots that were kept for hatching, once the instance has hatched.
     pub(crate) fn forget_hatch_states(&mut self) {
         if let Some(inherited) = &mut self.inherited {
-            inherited.hatch_states = Carried::default();
+            inherited.hatch_states = CarriedSnapshots::default();
         }
         self.inherited.take_if(|inherited| inherited.past.is_empty());
     }
@@ -66,8 +66,8 @@ impl Lineage {
     /// Whether this instance's state already includes `snapshot`, or a later snapshot from the same
     /// source instance.
     pub(crate) fn has(&self, snapshot: &Snapshot) -> bool {
-        let moment = snapshot.moment();
-        let covers = |known: &Moment| known.covers(&moment);
+        let snapshot_id = snapshot.id();
+        let covers = |known: &SnapshotId| known.covers(&snapshot_id);
         snapshot.instance == self.own || self.past().iter().any(covers)
     }
 
@@ -76,10 +76,10 @@ impl Lineage {
         let all = &mut self.inherited.get_or_insert_default().past;
         // Keep one entry per source instance, for its newest snapshot. Move that entry to the end,
         // because entries are evicted from the front.
-        for moment in snapshot.past.iter().copied().chain([snapshot.moment()]) {
-            let at = all.iter().position(|known| known.0 == moment.0);
-            let known = at.map(|at| all.remove(at)).filter(|known| known.covers(&moment));
-            all.push(known.unwrap_or(moment));
+        for snapshot_id in snapshot.past.iter().copied().chain([snapshot.id()]) {
+            let at = all.iter().position(|known| known.0 == snapshot_id.0);
+            let known = at.map(|at| all.remove(at)).filter(|known| known.covers(&snapshot_id));
+            all.push(known.unwrap_or(snapshot_id));
         }
         all.drain(..all.len().saturating_sub(Snapshot::PAST));
     }

@@ -12,7 +12,7 @@ use crate::bugs::{Bug, planted};
 use crate::membership::{Ping, ping_in};
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
-use crate::wire::{Card, Frame, Heartbeat, Knows, Roster, Suspected};
+use crate::wire::{Card, Frame, Heartbeat, SupportedFeatures, Roster, Suspected};
 use crate::{Features, NestId, NestName, NestState, Peer, Time, wire};
 
 /// An open control link.
@@ -108,7 +108,7 @@ impl Io {
     pub(crate) fn send_features(&mut self, to: NestId) {
         if self.config.features != Features::NONE {
             let features = self.config.features;
-            self.send(to, &Frame::Knows(Knows { features }));
+            self.send(to, &Frame::SupportedFeatures(SupportedFeatures { features }));
             self.send_profile(to);
         }
     }

@@ -205,7 +205,7 @@ impl Peers {
         known.fold(own, Features::common)
     }
 
-    pub(crate) fn on_knows(&mut self, from: NestId, features: Features) {
+    pub(crate) fn on_supported_features(&mut self, from: NestId, features: Features) {
         if self.is_present(from) {
             let before = self.features.insert(from, features);
             self.changed |= before != Some(features);

@@ -2,7 +2,7 @@
 //!
 //! The driver opens no link between such nests. But a nest without a store has links to both, and
 //! so may one of version 0.1.2. So a peer counts as unproven until it is known to use the same
-//! store as this nest, or no store. An unproven nest has no route: it gets no `Held`, no seal and
+//! store as this nest, or no store. An unproven nest has no route: it gets no `JoinAck`, no seal and
 //! no call, so it can't come up or take over birds.
 //!
 //! A frame over a direct link proves a nest. So does the renewal of a row with its name and address
@@ -49,7 +49,7 @@ impl Peers {
             self.note_proof(header.author);
             return true;
         }
-        matches!(frame, Frame::Knows(_) | Frame::Profile(_) | Frame::Swim(_))
+        matches!(frame, Frame::SupportedFeatures(_) | Frame::Profile(_) | Frame::Swim(_))
             || !self.is_unproven(header.author)
     }
 }

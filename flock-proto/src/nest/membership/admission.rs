@@ -2,7 +2,7 @@
 //! `placement/non_durable_hosts.rs` has the rule.
 //!
 //! A peer is judged once, when it introduces itself. If the flock has durable species, only a peer
-//! that was admitted gets `Held`, without which it can't come up.
+//! that was admitted gets `JoinAck`, without which it can't come up.
 
 use std::time::Duration;
 

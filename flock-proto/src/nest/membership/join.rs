@@ -2,14 +2,14 @@
 //!
 //! 1. The joining nest dials every address of every seed. Other nests list it as a member, but it
 //!    runs no birds.
-//! 2. Each `Up` nest acknowledges that with `Held`, which has its version vector and names all
+//! 2. Each `Up` nest acknowledges that with `JoinAck`, which has its version vector and names all
 //!    nests that are up.
-//! 3. The joining nest becomes `Up` once it has `Held` from all of them, and the registry
+//! 3. The joining nest becomes `Up` once it has `JoinAck` from all of them, and the registry
 //!    operations that their vectors cover.
 //! 4. About 250 ms later, the others add it to their hash rings, and hand birds over.
 //!
 //! If several nests start together, the one whose name sorts first forms the flock, 200 ms after
-//! its first link to another of them. No nest does so while a peer's `Held` names a nest that is
+//! its first link to another of them. No nest does so while a peer's `JoinAck` names a nest that is
 //! up. If a link closes before its peer has become a member, the nest waits for `form_after` again,
 //! and for at least 2 s.
 
@@ -21,7 +21,7 @@ use crate::nest::connections::Seeds;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::registry::Registry;
-use crate::wire::{Card, Held, KeptOut};
+use crate::wire::{Card, JoinAck, KeptOut};
 use crate::{Config, Effect, Event, NestId, NestName, NestState, Time};
 
 /// What a nest remembers while it joins.
@@ -29,9 +29,9 @@ use crate::{Config, Effect, Event, NestId, NestName, NestState, Time};
 pub(crate) struct Joining {
     /// When this nest last checked whether it may become `Up`.
     checked_at: Time,
-    /// The `Held` messages received so far. A peer sends `Held` to acknowledge that it has added
+    /// The `JoinAck` messages received so far. A peer sends `JoinAck` to acknowledge that it has added
     /// this joining nest to its view.
-    held: NestMap<Held>,
+    acks: NestMap<JoinAck>,
     /// The previous result of `may_form`: whether this nest may form a new flock with other joining
     /// nests.
     may_form_before: bool,
@@ -43,17 +43,17 @@ pub(crate) struct Joining {
 
 impl Joining {
     /// The confirmations of this nest's join that it has received so far.
-    pub(crate) const fn held(&self) -> &NestMap<Held> {
-        &self.held
+    pub(crate) const fn acks(&self) -> &NestMap<JoinAck> {
+        &self.acks
     }
 
     /// Drops the confirmations, because this nest has come up or has a new ID.
     pub(crate) fn forget_held(&mut self) {
-        self.held.clear();
+        self.acks.clear();
     }
 
     pub(crate) fn forget_member(&mut self, id: NestId) {
-        self.held.remove(&id);
+        self.acks.remove(&id);
     }
 
     /// Restarts the join, for a nest that was already up and still runs birds.
@@ -73,30 +73,30 @@ impl Joining {
         (waited || seeds.have_seeds_answered(io)) && without(links, alive).next().is_none()
     }
 
-    pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
+    pub(crate) fn on_join_ack(&mut self, from: NestId, ack: JoinAck) {
         self.kept_out_since = None;
-        self.held.insert(from, held);
+        self.acks.insert(from, ack);
     }
 
     /// How much longer the members wait for a missing nest. `None` unless all that are up have said
     /// so.
     pub(crate) fn remaining_wait(&self, missing: &NestName) -> Option<Duration> {
-        let of_up_nests = self.held.iter().filter(|(id, held)| held.up.contains(id));
-        let waits = of_up_nests.map(|(_, held)| held.waits.iter().find(|wait| wait.0 == *missing));
+        let of_up_nests = self.acks.iter().filter(|(id, ack)| ack.up.contains(id));
+        let waits = of_up_nests.map(|(_, ack)| ack.waits.iter().find(|wait| wait.0 == *missing));
         waits.map(|wait| Some(wait?.1)).reduce(|a, b| Some(a?.max(b?)))?
     }
 
     /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
     /// version vector in that ack.
     fn is_held_by(&self, registry: &Registry, id: NestId) -> bool {
-        let held = self.held.get(&id);
-        held.is_some_and(|held| registry.vector().covers_all(&held.vector))
+        let ack = self.acks.get(&id);
+        ack.is_some_and(|ack| registry.vector().covers_all(&ack.vector))
     }
 
     /// Whether nest `id` was `Up` when it acknowledged this nest's join. An ack from a joining nest
     /// may list only some of the `Up` nests.
     fn is_held_by_up_nest(&self, registry: &Registry, id: NestId) -> bool {
-        self.held.get(&id).is_some_and(|held| held.up.contains(&id))
+        self.acks.get(&id).is_some_and(|ack| ack.up.contains(&id))
             && self.is_held_by(registry, id)
     }
 
@@ -112,9 +112,9 @@ impl Joining {
             cards.iter().filter(|card| card.state == NestState::Up).map(|card| card.id).collect();
         if !ups.is_empty() {
             // Every nest that is up must confirm the join, but this nest may not know all of them
-            // yet. So also wait for the nests listed in the `Held` messages received so far.
-            let held = ups.iter().filter_map(|id| self.held.get(id));
-            let needed = ups.iter().chain(held.flat_map(|held| &held.up));
+            // yet. So also wait for the nests listed in the `JoinAck` messages received so far.
+            let acks = ups.iter().filter_map(|id| self.acks.get(id));
+            let needed = ups.iter().chain(acks.flat_map(|ack| &ack.up));
             let is_held = planted(Bug::UnheldJoiner)
                 || needed
                     .filter(|id| **id != io.id())
@@ -124,8 +124,8 @@ impl Joining {
                 && Self::may_bring_species(io, seeds, &ups);
         }
         // A joining or leaving peer may know of `Up` nests that this nest hasn't met yet.
-        let held = cards.iter().filter_map(|card| self.held.get(&card.id));
-        if held.flat_map(|held| &held.up).any(|id| *id != io.id()) {
+        let acks = cards.iter().filter_map(|card| self.acks.get(&card.id));
+        if acks.flat_map(|ack| &ack.up).any(|id| *id != io.id()) {
             return false;
         }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(registry, card.id));
@@ -158,7 +158,7 @@ impl Joining {
     }
 
     /// Fails the join if this nest's durable birds could run without their store among these
-    /// members. Call it after they have sent `Held`, which follows their profiles.
+    /// members. Call it after they have sent `JoinAck`, which follows their profiles.
     fn may_bring_species(io: &mut Io, seeds: &mut Seeds, members: &[NestId]) -> bool {
         // The profile of a member without a link may still be on its way.
         let is_old = |id| io.peers().is_linked(id) && io.peers().profile_of(id).is_none();
@@ -269,11 +269,11 @@ mod tests {
             Self { registry: io.registry(), io, seeds, joining: Joining::default() }
         }
 
-        /// Receives `Held` from a peer that has this registry, and lists these nests as up.
-        fn on_held(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
+        /// Receives `JoinAck` from a peer that has this registry, and lists these nests as up.
+        fn on_join_ack(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
-            let held = Held { vector: theirs.vector().clone(), up, waits: Vec::new() };
-            self.joining.on_held(NestId(from), held);
+            let ack = JoinAck { vector: theirs.vector().clone(), up, waits: Vec::new() };
+            self.joining.on_join_ack(NestId(from), ack);
         }
 
         fn may_be_up(&mut self) -> bool {
@@ -286,13 +286,13 @@ mod tests {
         let mut joiner = Joiner::among(2, NestState::Up);
         let (empty, mut ahead) = (joiner.io.registry(), joiner.io.registry());
         ahead.add_self_to_vector();
-        joiner.on_held(1, &empty, &[1, 2]);
+        joiner.on_join_ack(1, &empty, &[1, 2]);
         assert!(!joiner.may_be_up(), "peer 2 hasn't answered");
-        joiner.on_held(2, &empty, &[1]);
+        joiner.on_join_ack(2, &empty, &[1]);
         assert!(!joiner.may_be_up(), "peer 2 answered while it was joining");
-        joiner.on_held(2, &empty, &[1, 2, 3]);
+        joiner.on_join_ack(2, &empty, &[1, 2, 3]);
         assert!(!joiner.may_be_up(), "peer 2 knows of a further nest");
-        joiner.on_held(3, &ahead, &[1, 2, 3]);
+        joiner.on_join_ack(3, &ahead, &[1, 2, 3]);
         assert!(!joiner.may_be_up(), "that nest has an operation which this one lacks");
         joiner.registry = ahead;
         assert!(joiner.may_be_up());
@@ -305,7 +305,7 @@ mod tests {
         let mut after = |from, is_up: bool, rest: Option<u64>| {
             let up = Vec::from_iter(is_up.then_some(NestId(from)));
             let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
-            joining.on_held(NestId(from), Held { vector: Vector::new(), up, waits });
+            joining.on_join_ack(NestId(from), JoinAck { vector: Vector::new(), up, waits });
             joining.remaining_wait(&nest(9))
         };
         assert_eq!(after(1, true, Some(3)), Some(secs(3)));
@@ -319,9 +319,9 @@ mod tests {
         for state in [NestState::Leaving, NestState::Joining] {
             let mut joiner = Joiner::among(1, state);
             joiner.io.pass(joiner.io.config.gather_for);
-            joiner.on_held(1, &joiner.io.registry(), &[2]);
+            joiner.on_join_ack(1, &joiner.io.registry(), &[2]);
             assert!(!joiner.may_be_up(), "{state:?}");
-            joiner.on_held(1, &joiner.io.registry(), &[]);
+            joiner.on_join_ack(1, &joiner.io.registry(), &[]);
             assert!(joiner.may_be_up(), "{state:?}");
         }
     }
@@ -331,7 +331,7 @@ mod tests {
         for (name, forms) in [(nest(0), true), (nest(2), false)] {
             let mut joiner = Joiner::among(1, NestState::Joining);
             joiner.io.me.name = name;
-            joiner.on_held(1, &joiner.io.registry(), &[]);
+            joiner.on_join_ack(1, &joiner.io.registry(), &[]);
             assert!(!joiner.may_be_up());
             joiner.io.pass(joiner.io.config.gather_for);
             assert_eq!(joiner.io.timers.get(Timer::Join) == joiner.io.now(), forms);

@@ -1,8 +1,8 @@
-//! Confirms the joins of other nests, with the `Held` message.
+//! Confirms the joins of other nests, with the `JoinAck` message.
 
 use crate::nest::Nest;
 use crate::nest::membership::join::Joining;
-use crate::wire::{Frame, Held};
+use crate::wire::{Frame, JoinAck};
 use crate::{NestId, NestState};
 
 impl Nest {
@@ -12,7 +12,7 @@ impl Nest {
         }
     }
 
-    /// Sends `Held` to a joining nest, to confirm that this nest has added it to the view. The
+    /// Sends `JoinAck` to a joining nest, to confirm that this nest has added it to the view. The
     /// message carries this nest's version vector and the list of nests that are up. The joining
     /// nest needs both to become `Up`.
     pub(super) fn send_held(&mut self, to: NestId) {
@@ -39,10 +39,10 @@ impl Nest {
         let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
         let waits = self.birds.remaining_waits(&self.io);
-        self.io.send(to, &Frame::Held(Held { vector, up, waits }));
+        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits }));
     }
 
-    /// Whether this joining nest must wait for `Held` until it has been admitted.
+    /// Whether this joining nest must wait for `JoinAck` until it has been admitted.
     fn awaits_admission(&self, peer: NestId) -> bool {
         !self.io.peers().admitted.contains(&peer) && self.io.peers().has_durable_species()
     }

@@ -1,15 +1,15 @@
 //! Takes this nest from `Joining` to `Up`.
 
 use crate::nest::Nest;
-use crate::wire::Held;
+use crate::wire::JoinAck;
 use crate::{NestId, NestState};
 
 impl Nest {
     /// Handles a member's confirmation of this nest's join.
-    pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
+    pub(crate) fn on_join_ack(&mut self, from: NestId, ack: JoinAck) {
         if self.io.state() == NestState::Joining {
-            self.birds.catch_up_with(&mut self.io, from, &held.vector);
-            self.joining.on_held(from, held);
+            self.birds.catch_up_with(&mut self.io, from, &ack.vector);
+            self.joining.on_join_ack(from, ack);
         }
     }
 

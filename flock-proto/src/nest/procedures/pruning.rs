@@ -2,7 +2,7 @@
 
 use crate::NestState;
 use crate::nest::Nest;
-use crate::nest::birds::Horizon;
+use crate::nest::birds::WatermarkCheck;
 use crate::nest::membership::card_gossip::Gossip;
 
 impl Nest {
@@ -15,14 +15,14 @@ impl Nest {
 
     /// Catches up with a peer that has pruned dead nests from its version vector. If the peer has
     /// pruned this nest's own ID, this nest rejoins under a new ID.
-    pub(crate) fn follow_horizon(&mut self) {
-        match self.birds.check_horizon(&self.io) {
-            Horizon::Reached => {}
-            Horizon::BeyondThisNest(horizon) => self.renew(horizon),
+    pub(crate) fn follow_watermark(&mut self) {
+        match self.birds.check_watermark(&self.io) {
+            WatermarkCheck::Reached => {}
+            WatermarkCheck::BeyondThisNest(watermark) => self.renew(watermark),
             // A joining nest postpones this until it becomes `Up`. That is also when it rewrites
             // its birds' records under its new ID.
-            Horizon::Ahead if self.io.state() == NestState::Joining => {}
-            Horizon::Ahead => _ = self.try_follow(),
+            WatermarkCheck::Ahead if self.io.state() == NestState::Joining => {}
+            WatermarkCheck::Ahead => _ = self.try_follow(),
         }
     }
 

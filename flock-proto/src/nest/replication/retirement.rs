@@ -10,8 +10,8 @@
 //! members have all its operations. Second, none of its records remain: the owner of each name has
 //! rewritten them under the owner's ID.
 //!
-//! The vector's *horizon* is the greatest retired incarnation. A smaller incarnation without an
-//! entry in the vector counts as retired too. A nest adopts a peer's horizon once it has all
+//! The vector's *watermark* is the greatest retired incarnation. A smaller incarnation without an
+//! entry in the vector counts as retired too. A nest adopts a peer's watermark once it has all
 //! operations that the peer has.
 //!
 //! **Known limit:** After a partition of more than an hour, a bird that was stopped on one side may
@@ -73,7 +73,7 @@ impl Replication {
     ) {
         let mine = registry.vector();
         let theirs = vector.unwrap_or(mine).clone();
-        if theirs.horizon() > mine.horizon() || theirs.retires_of(mine) {
+        if theirs.watermark() > mine.watermark() || theirs.retires_of(mine) {
             self.retirement.ahead = Some(nest);
         }
         self.note_acked(nest, theirs.seq(peers.id));
@@ -178,7 +178,7 @@ impl Replication {
     /// Those of the `due` nests whose records are gone, and whose operations all members have.
     ///
     /// If a missing nest may come back, all members must have dropped these records, too. In that
-    /// case the version vector doesn't keep the [last operations](Self::finals_of) of the retired
+    /// case the version vector doesn't keep the [last operations](Self::last_ops_of) of the retired
     /// nests. A member that still held one of their records would copy it, even if its bird has
     /// been stopped.
     pub(crate) fn ready_to_retire(
@@ -188,7 +188,7 @@ impl Replication {
         mut due: Vec<NestId>,
     ) -> Vec<NestId> {
         let vector = registry.vector();
-        let has_finals = !self.may_any_come_back(peers);
+        let has_last_ops = !self.may_any_come_back(peers);
         due.retain(|&id| {
             self.retirement.gone.get_mut(&id).is_some_and(|gone| gone.check_cleared(id, registry))
         });
@@ -201,7 +201,7 @@ impl Replication {
             let cleared_at =
                 self.retirement.gone.get(&id).and_then(|gone| gone.cleared_at.as_ref());
             let knows = |theirs: &Vector| {
-                let is_clear = has_finals
+                let is_clear = has_last_ops
                     || cleared_at.is_some_and(|cleared_at| theirs.covers_all(cleared_at));
                 (theirs.seq(id) == vector.seq(id) && is_clear) || theirs.is_retired(id)
             };
@@ -212,7 +212,7 @@ impl Replication {
     }
 
     /// The last operations of the `retired` nests, unless a missing nest may come back.
-    pub(crate) fn finals_of(
+    pub(crate) fn last_ops_of(
         &self,
         peers: &Peers,
         registry: &Registry,

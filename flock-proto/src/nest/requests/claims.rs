@@ -32,7 +32,7 @@ pub(crate) struct Grant {
     /// When the user made the request.
     pub(crate) made: Hlc,
     /// Whether an earlier execution would have been listed: see `executed.rs`.
-    pub(crate) is_traced: bool,
+    pub(crate) is_fully_tracked: bool,
 }
 
 impl Requests {
@@ -60,7 +60,7 @@ impl Requests {
         claims: Claims,
     ) {
         let (mut granted, mut closed, mut made) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut traced, mut regranted) = (Vec::new(), Vec::new());
+        let (mut fully_tracked, mut regranted) = (Vec::new(), Vec::new());
         for id in claims.ids {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
@@ -77,7 +77,7 @@ impl Requests {
                 Some(grant) => {
                     granted.push(id);
                     made.push(grant.made);
-                    traced.extend(grant.is_traced.then_some(id));
+                    fully_tracked.extend(grant.is_fully_tracked.then_some(id));
                     regranted.extend(self.is_regranted(id).then_some(id));
                 }
                 None => closed.push(id),
@@ -86,7 +86,7 @@ impl Requests {
         let number = claims.number;
         io.send(
             from,
-            &Frame::Claimed(Claimed { granted, closed, made, traced, regranted, number }),
+            &Frame::Claimed(Claimed { granted, closed, made, fully_tracked, regranted, number }),
         );
     }
 
@@ -96,10 +96,10 @@ impl Requests {
         let outgoing = self.outgoing.get_mut(id).filter(|outgoing| !outgoing.is_held)?;
         outgoing.decider = Some(to);
         outgoing.grants = outgoing.grants.saturating_add(1);
-        outgoing.is_traced &= lists(io, to);
+        outgoing.is_fully_tracked &= lists(io, to);
         Some(Grant {
             made: outgoing.made,
-            is_traced: outgoing.is_traced && lists_all(io, io.view()),
+            is_fully_tracked: outgoing.is_fully_tracked && lists_all(io, io.view()),
         })
     }
 

@@ -115,7 +115,7 @@ impl Requests {
     /// Notes that the open requests of local users may have been executed without the next owner
     /// learning of it.
     pub(crate) fn lose_trace(&mut self) {
-        self.outgoing.values_mut().for_each(|outgoing| outgoing.is_traced = false);
+        self.outgoing.values_mut().for_each(|outgoing| outgoing.is_fully_tracked = false);
     }
 }
 

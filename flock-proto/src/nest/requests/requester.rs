@@ -52,7 +52,7 @@ pub(crate) struct OutgoingRequest {
     /// holds the registry operation.
     pub(crate) is_held: bool,
     /// False once a nest may have executed the request without telling the next owner.
-    pub(super) is_traced: bool,
+    pub(super) is_fully_tracked: bool,
 }
 
 impl OutgoingRequest {
@@ -91,7 +91,7 @@ impl Requests {
             decider: None,
             grants: 0,
             is_held: false,
-            is_traced: true,
+            is_fully_tracked: true,
         };
         self.outgoing.push(req.0, outgoing);
         cx.replication.want_ack(true);
@@ -180,7 +180,7 @@ impl Requests {
         for outgoing in self.outgoing.values_mut() {
             (outgoing.to, outgoing.decider, outgoing.has_room, outgoing.is_held) =
                 (None, None, false, false);
-            outgoing.is_traced = false;
+            outgoing.is_fully_tracked = false;
         }
         let (outgoing, outgoing_deadlines) =
             (std::mem::take(&mut self.outgoing), std::mem::take(&mut self.outgoing_deadlines));

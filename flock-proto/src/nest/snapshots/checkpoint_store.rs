@@ -47,8 +47,8 @@ impl HeldCopy {
         let carried = &mut handover.carried;
         carried.standby = true;
         match &carried.snapshot {
-            Some(present) if present.has(&snapshot.moment()) => {}
-            Some(present) if !snapshot.has(&present.moment()) => {
+            Some(present) if present.has(&snapshot.id()) => {}
+            Some(present) if !snapshot.has(&present.id()) => {
                 let merged = if carried.yields_to(&snapshot) {
                     carried.snapshot.replace(snapshot)
                 } else {
@@ -84,7 +84,7 @@ impl Copies {
     pub(crate) fn put(&mut self, name: &BirdName, held: HeldCopy) {
         let new = &held.snapshot;
         self.take(name, |old| {
-            new.has(&old.snapshot.moment()) || old.snapshot.instance == new.instance
+            new.has(&old.snapshot.id()) || old.snapshot.instance == new.instance
         });
         self.bytes += held.snapshot.state.len();
         let runner = held.runner;
@@ -139,9 +139,9 @@ impl Copies {
     /// Stores a copy, unless the same or a newer one is stored already. Returns `false` if there is
     /// no room for it.
     fn store_copy(&mut self, config: &Config, name: &BirdName, held: HeldCopy) -> bool {
-        let moment = held.snapshot.moment();
+        let snapshot_id = held.snapshot.id();
         let mut known = self.held.get(name).into_iter().flatten();
-        if known.any(|known| known.snapshot.has(&moment)) {
+        if known.any(|known| known.snapshot.has(&snapshot_id)) {
             return true;
         }
         let has_room = self.bytes + held.snapshot.state.len() <= config.standby_bytes;
@@ -170,7 +170,7 @@ impl Copies {
             return;
         };
         let Some(snapshot) = handover.carried.snapshot.clone() else { return };
-        let (birth, fence, number) = (handover.birth, handover.fence, snapshot.moment().reach());
+        let (birth, fence, number) = (handover.birth, handover.fence, snapshot.id().reach());
         if self.store_copy(config, name, HeldCopy { birth, fence, number, runner, snapshot }) {
             let until = now + config.aftermath;
             self.backup_expiry.insert(name.clone(), until);

@@ -17,7 +17,7 @@ use crate::nest::snapshots::saved::SavedStates;
 use crate::registry::Record;
 #[cfg(feature = "sim")]
 use crate::registry::Registry;
-use crate::wire::{Carried, InstanceId, Saved, Snapshot};
+use crate::wire::{CarriedSnapshots, InstanceId, Saved, Snapshot};
 use crate::{BirdName, BirdState, Config, Effect, Event, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
@@ -45,13 +45,13 @@ impl Merges {
         name: &BirdName,
         bird: &mut Instance,
         state: Option<BirdState>,
-    ) -> Carried {
+    ) -> CarriedSnapshots {
         let mut carried = if !bird.has_hatched {
             std::mem::take(bird.lineage.hatch_states())
         } else if planted(Bug::ForgottenStates) {
-            Carried::default()
+            CarriedSnapshots::default()
         } else {
-            Carried { snapshot: bird.snapshot(None, state), ..Carried::default() }
+            CarriedSnapshots { snapshot: bird.snapshot(None, state), ..CarriedSnapshots::default() }
         };
         carried.others.extend(self.take_leftovers(name));
         carried.standby |= standby.is_kept(name);
@@ -61,7 +61,7 @@ impl Merges {
 
     /// Drops redundant snapshots, and then others until `carried` fits into `Config::carried_bytes`.
     /// Unmerged snapshots of other instances are dropped before the bird's own.
-    pub(crate) fn cap(io: &mut Io, name: &BirdName, carried: &mut Carried) {
+    pub(crate) fn cap(io: &mut Io, name: &BirdName, carried: &mut CarriedSnapshots) {
         carried.drop_included();
         let mut lost = 0;
         while carried.size() > io.config.carried_bytes {
@@ -86,7 +86,7 @@ impl Merges {
         peers: &Peers,
         record: &Record,
         fence: Fence,
-        mut carried: Carried,
+        mut carried: CarriedSnapshots,
     ) -> (Lineage, Option<BirdState>, Vec<BirdState>) {
         let mut lineage = Lineage::new(InstanceId(peers.id, fence));
         carried.others.extend(self.take_leftovers(&record.name));
@@ -193,7 +193,7 @@ impl Merges {
         // These states were queued for merging after the instance had saved its own state. Store
         // them, which wakes the bird again to merge them.
         while let Some(state) = lineage.dequeue() {
-            past.retain(|moment| *moment != state.moment());
+            past.retain(|snapshot_id| *snapshot_id != state.id());
             self.add_leftover(io.now(), &io.config, name, state);
         }
         self.saved.on_idle(io, name, &past);
@@ -242,7 +242,7 @@ mod tests {
         let early = state(1, Some(1), "early");
         let last = state(1, None, "last");
         let rival = state(2, None, "rival");
-        let both = Snapshot { past: vec![last.moment(), rival.moment()], ..state(3, None, "both") };
+        let both = Snapshot { past: vec![last.id(), rival.id()], ..state(3, None, "both") };
         for (first, others, expected) in [
             (&early, [&rival, &last], &["last", "rival"][..]),
             (&rival, [&early, &last], &["rival", "last"]),
@@ -250,7 +250,7 @@ mod tests {
             (&early, [&rival, &both], &["both"]),
         ] {
             let others = others.map(Snapshot::clone).into();
-            let carried = Carried { snapshot: Some(first.clone()), others, ..Carried::default() };
+            let carried = CarriedSnapshots { snapshot: Some(first.clone()), others, ..CarriedSnapshots::default() };
             let (_, restored, merged) =
                 Merges::default().inherit(io.peers(), &record, Fence(9), carried);
             assert_eq!(restored.expect("a state").bytes, expected[0]);

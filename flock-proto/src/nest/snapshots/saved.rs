@@ -8,7 +8,7 @@
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
 use crate::older::Capability;
-use crate::wire::{Frame, Moment, Saved, Snapshot};
+use crate::wire::{Frame, SnapshotId, Saved, Snapshot};
 use crate::{BirdName, NestId, Time};
 
 /// How many states are remembered for one bird. The oldest are dropped first.
@@ -16,7 +16,7 @@ const MAX_STATES: usize = 8 * Snapshot::PAST;
 
 #[derive(Debug, Default)]
 struct SavedByBird {
-    past: Vec<Moment>,
+    past: Vec<SnapshotId>,
     until: Time,
     /// Whether this nest has received the state of a losing instance, which that instance's nest
     /// keeps resending.
@@ -31,7 +31,7 @@ impl SavedStates {
     pub(crate) fn contains(&self, name: &BirdName, state: &Snapshot) -> bool {
         self.0
             .get(name)
-            .is_some_and(|saved| saved.past.iter().any(|moment| moment.covers(&state.moment())))
+            .is_some_and(|saved| saved.past.iter().any(|snapshot_id| snapshot_id.covers(&state.id())))
     }
 
     /// Notes that a losing instance of this bird has left a state, which its nest will keep
@@ -46,7 +46,7 @@ impl SavedStates {
     }
 
     /// Records the states that a local bird has saved.
-    pub(super) fn on_idle(&mut self, io: &mut Io, name: &BirdName, past: &[Moment]) {
+    pub(super) fn on_idle(&mut self, io: &mut Io, name: &BirdName, past: &[SnapshotId]) {
         if !past.is_empty() {
             self.add(name, past, io.now() + io.config.aftermath);
             let view = io.view().clone();
@@ -73,11 +73,11 @@ impl SavedStates {
         self.0.retain(|_, saved| now < saved.until);
     }
 
-    fn add(&mut self, name: &BirdName, past: &[Moment], until: Time) -> &mut SavedByBird {
+    fn add(&mut self, name: &BirdName, past: &[SnapshotId], until: Time) -> &mut SavedByBird {
         let saved = self.0.get_or_insert_with(name, SavedByBird::default);
-        for moment in past.iter().take(MAX_STATES) {
-            if !saved.past.contains(moment) {
-                saved.past.push(*moment);
+        for snapshot_id in past.iter().take(MAX_STATES) {
+            if !saved.past.contains(snapshot_id) {
+                saved.past.push(*snapshot_id);
             }
         }
         saved.past.drain(..saved.past.len().saturating_sub(MAX_STATES));

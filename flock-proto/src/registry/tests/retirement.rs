@@ -182,11 +182,11 @@ fn a_removal_also_removes_a_record_that_settles_a_conflict_concurrently() {
 
 #[test]
 fn a_comparison_removes_a_record_whose_writer_the_peer_has_retired_after_seeing_it() {
-    for (finals, stays) in [(vec![Dot { origin: NestId(2), seq: 1 }], false), (vec![], true)] {
+    for (last_ops, stays) in [(vec![Dot { origin: NestId(2), seq: 1 }], false), (vec![], true)] {
         let [mut one, mut three, _] = after_a_death();
         assert!(one.remove(&name("robin"), Cause::Stopped).is_some());
         assert!(one.retire(NestId(2), &[NestId(2)]));
-        one.note_finals(&finals);
+        one.note_last_ops(&last_ops);
         copy(&one, &mut three);
         assert_eq!(three.winner(&name("robin")).is_some(), stays);
     }
@@ -197,7 +197,7 @@ fn a_replaced_record_of_a_retired_nest_does_not_return_after_a_comparison() {
     let [mut one, lagging, _] = after_a_death();
     let copied = write_anew(&mut one);
     assert!(one.retire(NestId(2), &[NestId(2)]));
-    one.note_finals(&[copied.birth]);
+    one.note_last_ops(&[copied.birth]);
     let mut joiner = registry(5);
     copy(&one, &mut joiner);
     copy(&lagging, &mut joiner);
@@ -207,7 +207,7 @@ fn a_replaced_record_of_a_retired_nest_does_not_return_after_a_comparison() {
 #[test]
 fn a_comparison_refuses_an_impossible_last_operation_of_a_retired_nest() {
     let mut peer = registry(1);
-    peer.note_finals(&[Dot { origin: NestId(2), seq: u64::MAX }]);
+    peer.note_last_ops(&[Dot { origin: NestId(2), seq: u64::MAX }]);
     let compared = registry(3).compare(NestId(1), &peer.opening(false, false));
     assert_eq!(compared, Compared::Bad(DecodeError::Number));
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::FirstCall;
 use flock_proto::wire::{
-    Acked, Action, Card, Carried, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget,
-    Frame, Heartbeat, Held, InstanceId, InstanceKey, KeptOut, Knows, Listed, Listing, Moment, Ops,
+    Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget,
+    Frame, Heartbeat, JoinAck, InstanceId, InstanceKey, KeptOut, SupportedFeatures, Listed, SealPart, SnapshotId, Ops,
     OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
     Roster, Seal, Snapshot, Suspected, Swim, SystemClock,
 };
@@ -54,7 +54,7 @@ fn snapshot() -> Snapshot {
         species: TALLY,
         instance: of,
         number: Some(2),
-        past: vec![Moment(of, Some(1)), Moment(InstanceId(NestId(6), Fence(7)), None)],
+        past: vec![SnapshotId(of, Some(1)), SnapshotId(InstanceId(NestId(6), Fence(7)), None)],
         state: Bytes::from_static(b"what it had in mind"),
         history: Bytes::new(),
     }
@@ -86,7 +86,7 @@ pub fn control_frames() -> Vec<Frame> {
     vector.raise(dot(7));
     let listing = vec![Listed { name: bird(), birth: dot(3), fence: Fence(9) }];
     let carried =
-        Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
+        CarriedSnapshots { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
     let start =
         Action::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
     let request = |(id, action)| Request {
@@ -131,13 +131,13 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::Probe(Probe { target: NestId(7) }),
         Frame::Probed(Probed { target: NestId(7), refused: true }),
         Frame::Goodbye(()),
-        Frame::Held(Held {
+        Frame::JoinAck(JoinAck {
             vector: vector.clone(),
             up: vec![NestId(7)],
             waits: vec![(lost.clone(), Duration::from_secs(3))],
         }),
         Frame::Suspected(Suspected { incarnation: 300 }),
-        Frame::Knows(Knows { features: Features::PAYLOADS_2 }),
+        Frame::SupportedFeatures(SupportedFeatures { features: Features::PAYLOADS_2 }),
         Frame::KeptOut(KeptOut { up: 1, missing: vec![lost] }),
         Frame::Status(status(None)),
         Frame::Status(status(Some(vector.clone()))),
@@ -149,12 +149,12 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::OpsWanted(OpsWanted {
             after: BTreeMap::from([(NestId(7), 1), (NestId(9), 70_000)]),
         }),
-        Frame::Listing(Listing {
+        Frame::SealPart(SealPart {
             seal: 5,
             part: 1,
             listing: listing.clone(),
-            floors: vec![(bird(), Fence(9))],
-            ..Listing::default()
+            highest_fences: vec![(bird(), Fence(9))],
+            ..SealPart::default()
         }),
         Frame::Seal(Seal {
             rule: 0,
@@ -203,7 +203,7 @@ pub fn control_frames() -> Vec<Frame> {
             granted: vec![8],
             closed: vec![9],
             made: vec![Hlc(7)],
-            traced: vec![8],
+            fully_tracked: vec![8],
             regranted: vec![8],
             number: Some(3),
         }),
@@ -233,7 +233,7 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::RemindersStored(1),
         Frame::Saved(flock_proto::wire::Saved {
             name: bird(),
-            past: vec![snapshot().moment()],
+            past: vec![snapshot().id()],
             remaining: Duration::from_secs(9),
         }),
         Frame::RemindersDigest(RemindersDigest { digest: 7, with_values: Some(8), urgent: true }),

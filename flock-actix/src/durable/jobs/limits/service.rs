@@ -96,7 +96,7 @@ fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> A
             &members(&plane.view()),
             storage.clocks.system_time(),
         ),
-        Request::Nudge { job_type } => match named(&job_type) {
+        Request::ReportWanted { job_type } => match named(&job_type) {
             Some(slots) if slots.kind.limits.has_any() => {
                 slots.must_report.store(true, SeqCst);
                 slots.notify.notify_one();
@@ -168,7 +168,7 @@ async fn request_report(
     nest: NestId,
 ) {
     let status =
-        match ask(&plane, &storage, nest, Request::Nudge { job_type: job_type.clone() }).await {
+        match ask(&plane, &storage, nest, Request::ReportWanted { job_type: job_type.clone() }).await {
             Ok(Answer::Ignores) | Err(CallError::NotHeard) => ReportStatus::Ignores,
             Ok(Answer::Done) => ReportStatus::Uninvolved,
             _ => return,

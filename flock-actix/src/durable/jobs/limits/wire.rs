@@ -13,7 +13,8 @@ pub(crate) const MAX_SHARES: usize = 4096;
 pub(crate) enum Request {
     Report(Report),
     /// The allocator asks for a report, because it lacks one, or has slots for the nest.
-    Nudge {
+    #[serde(rename = "nudge")]
+    ReportWanted {
         job_type: String,
     },
     /// No job of these keys begins before their times.
