@@ -48,7 +48,7 @@ pub(crate) struct InFlight {
     /// Which messages the instance still takes while it ends.
     pub(crate) admits: Cell<Admits>,
     /// How often the process had been frozen when the instance began to hatch. Set only if its species rehatches.
-    pub(crate) thaw: Cell<FreezeCount>,
+    pub(crate) freezes: Cell<FreezeCount>,
     on_interrupt: Notify,
     /// The task to wake when an asynchronous answer is ready.
     pub(crate) on_answer: Cell<Option<Waker>>,
@@ -115,7 +115,7 @@ impl InFlight {
 
     /// Whether the process was frozen since the instance began to hatch.
     pub(crate) fn was_frozen(&self, entry: &BirdEntry) -> bool {
-        entry.home.freeze_detector.freeze_count(entry.home.now()) != self.thaw.get()
+        entry.home.freeze_detector.freeze_count(entry.home.now()) != self.freezes.get()
     }
 
     /// Whether an ending instance takes this message. `is_firing` says if it is a fired reminder.

@@ -2,7 +2,7 @@
 //!
 //! # Outages
 //!
-//! **If the store is away or full,** the nest repeats its commits, and answers the waiting calls when it is
+//! **If the store is unavailable or full,** the nest repeats its commits, and answers the waiting calls when it is
 //! back. Further calls that write can fail. Awake birds with nothing to commit still answer reads.
 //!
 //! **If one nest alone loses the store,** its durable birds and its share of the reminders go to the other

@@ -113,7 +113,7 @@
 ///
 /// Keep the original name and prefix for good, as in
 /// `#[species("purchase", id = u64, prefix = "order-", formerly = "order")]`. Metrics, traces and health
-/// show the new name. If you have deployed without one of them, you can mend that:
+/// show the new name. If you have deployed without one of them, you can fix that:
 ///
 /// **The build lacks `formerly`.** Health reports the stored birds as `Problem::UnknownStoredSpecies`, as
 /// it does for a removed species, and their work waits. Add `formerly = "order"`. If the faulty build has

@@ -211,12 +211,12 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
         Some(handler) => (handler.run)(bird, ctx, shared, call),
         None if call.info.message == FOLLOW => follow(call, bird, ctx, shared),
         None if call.info.message == LOCATE => on_locate(call.into_inner()),
-        None => refuse_unheard(call, B::SPECIES),
+        None => refuse_unknown_message(call, B::SPECIES),
     }
 }
 
 #[cold]
-fn refuse_unheard(call: BoxedCall, species: &'static str) {
+fn refuse_unknown_message(call: BoxedCall, species: &'static str) {
     call.reply.plane.note_unknown_message(species, call.info.message, call.info.origin);
     call.into_reply().fail(CallError::NotHeard);
 }

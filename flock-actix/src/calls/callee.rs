@@ -81,8 +81,8 @@ impl Callee {
         to: &Target,
     ) -> Result<Option<CallPermit>, CallError> {
         let Some(shedder) = &plane.shedder else { return Ok(None) };
-        let pass = shedder.admit(&plane.view(), self.id, to.hash(), plane.now());
-        pass.inspect_err(|error| {
+        let permit = shedder.admit(&plane.view(), self.id, to.hash(), plane.now());
+        permit.inspect_err(|error| {
             measurement::failed(to, &self.kind, CallId::default(), error.label(), None)
         })
     }

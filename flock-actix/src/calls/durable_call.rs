@@ -253,7 +253,7 @@ impl Call {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
         // One permit of the load shedder covers all attempts, so that no call is shed after an attempt with an
         // unknown outcome.
-        let _pass = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
+        let _permit = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
         let Some(key) = &self.key else {
             let within = self.deadline.unwrap_or(plane.settings.call_deadline);
             return self.attempt(plane, CallMode::Fresh, plane.hlc(), within).await;

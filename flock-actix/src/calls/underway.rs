@@ -65,7 +65,7 @@ pub(super) struct Underway {
 #[derive(Default)]
 struct Extras {
     room: Option<Room>,
-    _pass: Option<CallPermit>,
+    _permit: Option<CallPermit>,
     measurement: Option<Box<Measurement>>,
 }
 
@@ -119,12 +119,12 @@ impl Underway {
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         if callee.is_durable {
             scope::refuse_plain_call(to.name())?;
-            if !wait && let Some(pass) = callee.admit(plane, &to)? {
-                self.extras()._pass = Some(pass);
+            if !wait && let Some(permit) = callee.admit(plane, &to)? {
+                self.extras()._permit = Some(permit);
             }
         }
         let mut info = callee.info(plane, plane.hlc());
-        let way = if callee.is_durable && deferred_casts::applies() {
+        let path = if callee.is_durable && deferred_casts::applies() {
             DeliveryPath::AfterCommit
         } else if TRACED {
             // Only an `Envelope` can carry the call's span.
@@ -132,7 +132,7 @@ impl Underway {
         } else {
             to.delivery_path(plane, info.species)
         };
-        if plane.pending_calls().insert(&mut info, within.into(), way.link(), caller).is_none() {
+        if plane.pending_calls().insert(&mut info, within.into(), path.link(), caller).is_none() {
             measurement::rejected(&to, &callee.kind);
             return Err(CallError::Overloaded);
         }
@@ -143,12 +143,12 @@ impl Underway {
             parent = span.clone().map(Parent::Local);
             self.extras().measurement = Some(Measurement::begin(plane, info.weight, span));
         }
-        let sender = MessageSender { plane, to: &to, way: &way, callee };
+        let sender = MessageSender { plane, to: &to, path: &path, callee };
         let sent = match sender.over_link(unsent, &info, within) {
             Some(sent) => sent,
             None => sender.in_envelope(unsent, &info, parent),
         };
-        drop(way);
+        drop(path);
         match sent {
             Sent::Accepted => {}
             Sent::NoRoom(no_room) => self.extras().room = wait_or_lose(plane, &to, no_room, wait),
@@ -195,7 +195,7 @@ impl Underway {
         });
         let room = no_room.and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
         let extras = (room.is_some() || measurement.is_some())
-            .then(|| Box::new(Extras { room, _pass: None, measurement }));
+            .then(|| Box::new(Extras { room, _permit: None, measurement }));
         let route = measurement::route_of(plane, to);
         Ok(Self { to: Some(to.clone()), callee, id: info.id, route, extras })
     }
@@ -297,7 +297,7 @@ pub(super) fn cast(
     let parent = spans::are_on()
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
         .flatten();
-    let way = match parent {
+    let path = match parent {
         _ if callee.is_durable && deferred_casts::applies() => {
             within = within.saturating_add(deferred_casts::EXTRA_TIME);
             DeliveryPath::AfterCommit
@@ -305,7 +305,7 @@ pub(super) fn cast(
         Some(_) => DeliveryPath::Unknown,
         None => to.delivery_path(plane, info.species),
     };
-    let sender = MessageSender { plane, to, way: &way, callee };
+    let sender = MessageSender { plane, to, path: &path, callee };
     let sent = sender.over_link(unsent, &info, within).unwrap_or_else(|| {
         info.deadline = plane.now() + within;
         sender.in_envelope(unsent, &info, parent)
@@ -321,7 +321,7 @@ pub(super) fn cast(
 struct MessageSender<'a> {
     plane: &'a Arc<DataPlane>,
     to: &'a Target,
-    way: &'a DeliveryPath<'a>,
+    path: &'a DeliveryPath<'a>,
     callee: &'a Callee,
 }
 
@@ -334,7 +334,7 @@ impl MessageSender<'_> {
         info: &CallInfo,
         within: Duration,
     ) -> Option<Sent> {
-        let Self { plane, to, way: DeliveryPath::Link(route), callee } = *self else { return None };
+        let Self { plane, to, path: DeliveryPath::Link(route), callee } = *self else { return None };
         callee.note_name();
         let message = filled(unsent.slot().value());
         match plane.encode(callee.kind.species, plane.members.format(), message) {
@@ -361,11 +361,11 @@ impl MessageSender<'_> {
             Some(parent) => unsent.make_envelope(info).traced(parent),
             None => unsent.make_envelope(info),
         };
-        if matches!(self.way, DeliveryPath::AfterCommit) {
+        if matches!(self.path, DeliveryPath::AfterCommit) {
             deferred_casts::keep(self.to, envelope);
             return Sent::Accepted;
         }
-        match self.to.dispatch(self.plane, self.way, envelope) {
+        match self.to.dispatch(self.plane, self.path, envelope) {
             Ok(()) => Sent::Accepted,
             Err(no_room) => Sent::NoRoom(no_room),
         }

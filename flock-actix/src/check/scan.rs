@@ -116,8 +116,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Checks the tombstones that still have messages to deliver. The store doesn't list deleted birds, so this finds
-    /// them by their `wake_at`.
+    /// Checks the deletion markers that still have messages to deliver. The store doesn't list deleted birds, so this
+    /// finds them by their `wake_at`.
     async fn deleted(
         &mut self,
         species: &str,

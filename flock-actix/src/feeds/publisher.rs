@@ -484,8 +484,8 @@ impl Publisher {
         let state = &mut *lock(&self.state);
         let change = state.presence.flush(now);
         state.watcher.wake();
-        if let Some(news) = state.presence.change_for_bird(change.as_ref(), now) {
-            state.listener.iter().for_each(|tell| tell(&news));
+        if let Some(for_bird) = state.presence.change_for_bird(change.as_ref(), now) {
+            state.listener.iter().for_each(|tell| tell(&for_bird));
         }
         if let Some(change) = change {
             self.broadcast(state, &Record::new(Content::Presence(change)));

@@ -95,7 +95,7 @@ impl PullClient {
 
     async fn report_ended_followers(&self, plane: &Arc<DataPlane>) -> Option<()> {
         loop {
-            self.ended_followers.news.notified().await;
+            self.ended_followers.notify.notified().await;
             sleep(PAUSE).await;
             for followers in self.ended_followers.take().chunks(UNFOLLOWS_AT_ONCE) {
                 let unfollow = Unfollow(self.session, followers.to_vec());

@@ -127,7 +127,7 @@ impl Replica {
         items: impl IntoIterator<Item = Item>,
     ) {
         let mut state = lock(&self.state);
-        let (mut has_news, mut lost) = (false, None);
+        let (mut has_updates, mut lost) = (false, None);
         for item in items {
             match item {
                 Item::Opened(feed, list) => {
@@ -136,7 +136,7 @@ impl Replica {
                 }
                 Item::Record(record) => {
                     state.push(record);
-                    has_news = true;
+                    has_updates = true;
                 }
                 Item::Joined(join_id) => {
                     drop(state);
@@ -145,7 +145,7 @@ impl Replica {
                 }
                 Item::Closed | Item::Stopped if !state.is_closed => {
                     state.is_stopped = matches!(item, Item::Stopped);
-                    (state.is_closed, has_news) = (true, true);
+                    (state.is_closed, has_updates) = (true, true);
                     let slots = state.slots.iter();
                     let followers: Vec<_> =
                         slots.map(|(_, slot)| (slot.follower.clone(), slot.join_id)).collect();
@@ -155,7 +155,7 @@ impl Replica {
                 Item::Closed | Item::Stopped => {}
             }
         }
-        let wakers = if has_news { state.take_wakers() } else { Vec::new() };
+        let wakers = if has_updates { state.take_wakers() } else { Vec::new() };
         let is_stopped = state.is_stopped;
         drop(state);
         if let Some((followers, previous_presence)) = lost {
@@ -303,13 +303,13 @@ impl Drop for Cursor {
 #[derive(Default)]
 pub(super) struct EndedFollowers {
     list: Mutex<Vec<(u64, u64)>>,
-    pub(super) news: Notify,
+    pub(super) notify: Notify,
 }
 
 impl EndedFollowers {
     fn add(&self, subscription: u64, join_id: u64) {
         lock(&self.list).push((subscription, join_id));
-        self.news.notify_one();
+        self.notify.notify_one();
     }
 
     pub(super) fn take(&self) -> Vec<(u64, u64)> {

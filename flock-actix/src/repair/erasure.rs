@@ -154,11 +154,11 @@ async fn commit(
     rewrite.commit(gate, species, Version::unchanged(row).after(changes)).await
 }
 
-/// The species of the tombstone that is written for a name whose row has expired.
+/// The species of the deletion marker that is written for a name whose row has expired.
 const NO_SPECIES: &str = "flock.erased";
 
-/// Waits until the deleted bird's outbox is empty. Its messages are still delivered, and its tombstone stores them
-/// until then.
+/// Waits until the deleted bird's outbox is empty. Its messages are still delivered, and its deletion marker stores
+/// them until then.
 async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     let mut has_begun = false;

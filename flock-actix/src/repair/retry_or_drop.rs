@@ -80,7 +80,7 @@ impl Inspector {
         };
         let species =
             selection.species.clone().map_or(birds.into_keys().collect(), |name| vec![name]);
-        let unwoken = work
+        let failed_to_wake = work
             .into_iter()
             .filter(FailingWork::waits_for_its_bird)
             .map(|work| work.bird)
@@ -92,7 +92,7 @@ impl Inspector {
         let task = RetryOrDrop { plane: plane.clone(), storage, remedy, selection, began, changed };
         plane.spawn(async move {
             let task = Arc::new(task);
-            let Err(outcome) = done.send(task.run(species, unwoken).await) else { return };
+            let Err(outcome) = done.send(task.run(species, failed_to_wake).await) else { return };
             let count = *task.changed.borrow();
             let outcome = outcome.map_err(|error| error.to_string());
             let why = outcome.err().unwrap_or("it is complete".into());
@@ -129,12 +129,12 @@ impl Selection {
 impl RetryOrDrop {
     /// Goes on if one bird fails, and returns the first such error at the end.
     ///
-    /// `unwoken` has the birds that nests have failed to wake. They must be passed in, because their rows don't show
-    /// that failure.
+    /// `failed_to_wake` has the birds that nests have failed to wake. They must be passed in, because their rows don't
+    /// show that failure.
     pub(super) async fn run(
         self: &Arc<Self>,
         species: Vec<String>,
-        unwoken: SortedSet<BirdName>,
+        failed_to_wake: SortedSet<BirdName>,
     ) -> Result<(), RequestError> {
         self.apply_to_inbox().await.map_err(RequestError::Store)?;
         if self.selection.kind == Some(WorkKind::Inbox) {
@@ -153,7 +153,7 @@ impl RetryOrDrop {
             let mut scan = sleepers::scan(&self.storage, &species);
             while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
                 let may_have_failing_work = |row: &WakeUp| {
-                    sleepers::may_fail(row, self.began) || unwoken.contains(&row.name)
+                    sleepers::may_fail(row, self.began) || failed_to_wake.contains(&row.name)
                 };
                 for row in page.into_iter().filter(may_have_failing_work) {
                     if birds.len() >= AT_ONCE {

@@ -171,12 +171,12 @@ pub(super) struct Rare {
     /// Whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
     /// For a species that rehatches: how often the process had been frozen when the last hatch began.
-    pub(super) thaw: FreezeCount,
+    pub(super) freezes: FreezeCount,
 }
 
 impl Rare {
     #[inline]
-    fn has_news(&self) -> bool {
+    fn has_updates(&self) -> bool {
         !self.merges.is_empty() || self.stored.as_ref().is_some_and(|stored| stored.delays_move())
     }
 }
@@ -426,7 +426,7 @@ impl Restarter {
             rare.failures = None;
             rare.is_superseded = false;
             if self.blueprint.rehatches {
-                instance.shared.in_flight().thaw.set(rare.thaw);
+                instance.shared.in_flight().freezes.set(rare.freezes);
             }
         }
         self.merge_into(&instance);
@@ -470,7 +470,7 @@ impl Restarter {
     /// it to end.
     #[inline]
     fn poll(&mut self, instance: &mut Instance, cx: &mut Context<'_>) -> Poll<InstanceEnd> {
-        if self.commands.needs_poll() || self.rare.as_deref().is_some_and(Rare::has_news) {
+        if self.commands.needs_poll() || self.rare.as_deref().is_some_and(Rare::has_updates) {
             let end = self.poll_commands(cx);
             self.merge_into(instance);
             if end.is_ready() {

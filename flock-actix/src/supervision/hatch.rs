@@ -97,7 +97,7 @@ fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
     }
     let mut fence = bird.commands.fence.clone();
     if bird.blueprint.rehatches {
-        bird.rare().thaw = bird.plane().freeze_detector.freeze_count(bird.plane().now());
+        bird.rare().freezes = bird.plane().freeze_detector.freeze_count(bird.plane().now());
         // This instance keeps the fencing token with which it hatches. A token that is raised later belongs to the
         // next instance. With it, this one could overwrite the changes of its rival.
         fence = Arc::new(AtomicU64::new(bird.commands.fence().0));

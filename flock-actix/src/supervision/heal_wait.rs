@@ -31,7 +31,7 @@ pub(super) struct HealWait {
     core: Arc<Core>,
     fence: Arc<AtomicU64>,
     known_fence: u64,
-    known_thaw: FreezeCount,
+    known_freezes: FreezeCount,
     wait: Option<BoxFuture<'static, ()>>,
     /// Whether a wait has just ended.
     is_cleared: bool,
@@ -40,17 +40,17 @@ pub(super) struct HealWait {
 impl HealWait {
     pub(super) fn new(core: Arc<Core>, entry: &BirdEntry, fence: Arc<AtomicU64>) -> Self {
         let known_fence = fence.load(Ordering::Acquire);
-        let known_thaw = entry.home.freeze_detector.freeze_count(entry.home.now());
-        Self { core, fence, known_fence, known_thaw, wait: None, is_cleared: false }
+        let known_freezes = entry.home.freeze_detector.freeze_count(entry.home.now());
+        Self { core, fence, known_fence, known_freezes, wait: None, is_cleared: false }
     }
 
     /// Whether the bird must take no message now. If so, the task is woken later.
     pub(super) fn holds(&mut self, entry: &Arc<BirdEntry>, task: &mut Context<'_>) -> bool {
         let fence = self.fence.load(Ordering::Acquire);
         let now = entry.home.now();
-        let thaw = entry.home.freeze_detector.freeze_count(now);
+        let freezes = entry.home.freeze_detector.freeze_count(now);
         let is_cleared = std::mem::take(&mut self.is_cleared);
-        let is_in_doubt = (fence, thaw) != (self.known_fence, self.known_thaw)
+        let is_in_doubt = (fence, freezes) != (self.known_fence, self.known_freezes)
             || self.core.partition_heal.age(now) < MAX_WAIT;
         if is_in_doubt && !is_cleared && self.wait.is_none() {
             let only_instance = self.only_instance(entry.clone());
@@ -61,7 +61,7 @@ impl HealWait {
             self.wait = None;
             self.is_cleared = true;
             self.known_fence = fence;
-            self.known_thaw = thaw;
+            self.known_freezes = freezes;
             // The bird's task must first fetch the states that have arrived.
             task.waker().wake_by_ref();
         }

@@ -64,7 +64,7 @@ impl OldState {
     /// The error can be downcast to [`RejectedValue`].
     fn finish_decoding<T>(&self, read: Result<(T, Loss), RejectedValue>) -> anyhow::Result<T> {
         let state = format_args!("its stored state of version {}", self.version);
-        let (value, loss) = read.map_err(|unfit| match unfit {
+        let (value, loss) = read.map_err(|rejected| match rejected {
             RejectedValue::Renamed(why) => {
                 RejectedValue::Renamed(format!("{state} is refused, and stays untouched: {why}"))
             }

@@ -224,9 +224,9 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
 ) -> Result<(T, Loss), RejectedValue> {
     let (version, bytes) = codec::split_version(bytes);
     let own = codec::own_version::<T>().unwrap_or(1);
-    let unfit = |why: String| format!("it is stored with version {version}, and {why}");
+    let with_version = |why: String| format!("it is stored with version {version}, and {why}");
     let (value, loss) = match version.cmp(&own) {
-        Ordering::Equal => decoder.read(bytes).map_err(|unfit| match unfit {
+        Ordering::Equal => decoder.read(bytes).map_err(|rejected| match rejected {
             RejectedValue::Unreadable(why) => RejectedValue::Unreadable(format!(
                 "{why}; give a new field `#[serde(default)]` and a renamed one \
                  `#[serde(rename = \"its old name\")]`, or upgrade the type with `Versioned`. After a \
@@ -239,7 +239,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
                 "this build knows only version {own}; deploy the newer build, or for an entry run \
                  `flockctl undo-upgrade` with `--map`"
             );
-            return Err(RejectedValue::Unreadable(unfit(why)));
+            return Err(RejectedValue::Unreadable(with_version(why)));
         }
         Ordering::Less => {
             let old = State { version, value: Bytes::copy_from_slice(bytes) };
@@ -248,14 +248,14 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
             // The error's `Display` is user code and may panic, so it runs within `caught`, too.
             let run = || {
                 upgrade(old, |old| old.decode_encodable()).map_err(|error| {
-                    let why = unfit(format!("its upgrade has failed: {error:#}"));
+                    let why = with_version(format!("its upgrade has failed: {error:#}"));
                     match error.downcast_ref() {
                         Some(RejectedValue::Renamed(_)) => RejectedValue::Renamed(why),
                         _ => RejectedValue::Unreadable(why),
                     }
                 })
             };
-            let panicked = |panic| RejectedValue::Unreadable(unfit(format!("its upgrade {panic}")));
+            let panicked = |panic| RejectedValue::Unreadable(with_version(format!("its upgrade {panic}")));
             (caught(run).map_err(panicked)??, loss.take())
         }
     };

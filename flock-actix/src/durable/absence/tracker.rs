@@ -57,7 +57,7 @@ impl AbsenceTracker {
     }
 
     /// Whether somebody may have come or gone since the last review. If not, the task is woken then.
-    pub(crate) fn has_news(&self, turns: &Turns, task: &Waker) -> bool {
+    pub(crate) fn has_updates(&self, turns: &Turns, task: &Waker) -> bool {
         if !self.publisher.is_watcher_alerted(task)
             || turns.machine().is_held()
             || turns.parts().reminders.is_firing()

@@ -105,10 +105,10 @@ impl Admission {
     }
 
     fn poll(&mut self, turns: &Turns, inbox: &BirdEntry, task: &mut Context<'_>) -> bool {
-        if let Some((need, check)) = &mut self.check
+        if let Some((required, check)) = &mut self.check
             && let Poll::Ready(result) = check.as_mut().poll(task)
         {
-            let need = *need;
+            let required = *required;
             self.check = None;
             let goes_on = matches!(result, Ok(ReadResult::OwnRow(..) | ReadResult::Receipts(..)));
             match result {
@@ -123,7 +123,7 @@ impl Admission {
                 Ok(ReadResult::Receipts(keys, values)) => {
                     turns.parts().receipts.learn(keys, values, turns.gate())
                 }
-                Err(error) => fail_calls(inbox, need, &error),
+                Err(error) => fail_calls(inbox, required, &error),
             }
             if !goes_on {
                 task.waker().wake_by_ref();
@@ -131,11 +131,11 @@ impl Admission {
             }
         }
         let storage = turns.gate().storage();
-        if let Some((need, _)) = &self.check
+        if let Some((required, _)) = &self.check
             && let Some(error) = storage.client.lasting_error(Operation::Read)
         {
-            fail_calls(inbox, *need, &error);
-            self.check.take_if(|(need, _)| *need != RequiredRead::Row);
+            fail_calls(inbox, *required, &error);
+            self.check.take_if(|(required, _)| *required != RequiredRead::Row);
         }
         let is_full = !turns.is_committed() && turns.gate().is_full();
         if self.check.is_none() && !is_full && !turns.machine().is_guarded() {
@@ -175,9 +175,9 @@ impl Admission {
             }
             envelope => envelope,
         };
-        let Some(need) = self.need_of(&envelope, turns, inbox, now) else { return Some(envelope) };
+        let Some(required) = self.need_of(&envelope, turns, inbox, now) else { return Some(envelope) };
         inbox.home.losses.fail_all(inbox.put_back(envelope), &CallError::Leaving);
-        self.begin(need, turns, inbox, task);
+        self.begin(required, turns, inbox, task);
         None
     }
 
@@ -251,12 +251,12 @@ impl Admission {
     #[cold]
     pub(crate) fn begin(
         &mut self,
-        need: RequiredRead,
+        required: RequiredRead,
         turns: &Rc<Turns>,
         inbox: &BirdEntry,
         task: &Context<'_>,
     ) {
-        let read = match need {
+        let read = match required {
             RequiredRead::Row | RequiredRead::FreshRow => self.check_row(turns.clone(), inbox),
             RequiredRead::Receipts => look_up_receipts(turns, inbox),
         };
@@ -267,7 +267,7 @@ impl Admission {
             }
             result
         });
-        self.check = Some((need, check));
+        self.check = Some((required, check));
         task.waker().wake_by_ref();
     }
 
@@ -282,12 +282,12 @@ impl Admission {
     #[cold]
     fn pause(&mut self, time: Duration, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {
         self.begin(RequiredRead::Row, turns, inbox, task);
-        let delayed = |(need, check): (RequiredRead, Check)| -> (RequiredRead, Check) {
+        let delayed = |(required, check): (RequiredRead, Check)| -> (RequiredRead, Check) {
             let check = async move {
                 sleep(time).await;
                 check.await
             };
-            (need, Box::pin(check))
+            (required, Box::pin(check))
         };
         self.check = self.check.take().map(delayed);
     }
@@ -343,8 +343,8 @@ fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
 
 /// Fails the waiting calls that need this read. For [`RequiredRead::Row`] those are all calls, and otherwise the
 /// [wrapped](Wrapped) messages. Plain casts go on waiting, because nobody would learn of their loss.
-pub(crate) fn fail_calls(inbox: &BirdEntry, need: RequiredRead, why: &dyn Display) {
-    let fails = |envelope: &Envelope| match need {
+pub(crate) fn fail_calls(inbox: &BirdEntry, required: RequiredRead, why: &dyn Display) {
+    let fails = |envelope: &Envelope| match required {
         RequiredRead::Row => envelope.info().is_call,
         RequiredRead::FreshRow | RequiredRead::Receipts => Wrapped::of(envelope).is_some(),
     };

@@ -18,8 +18,8 @@ pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400
 /// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
 const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 
-/// A tombstone's receipt is read only together with the tombstone. It lives twice as long, in case the tombstone is
-/// removed late.
+/// A deletion marker's receipt is read only together with the deletion marker. It lives twice as long, in case the
+/// deletion marker is removed late.
 const MARKER_RECEIPT_LIFE: Duration = MARKER_LIFE.saturating_mul(2);
 
 /// How long the store remembers that a name has had its first bird. This is the longest lifetime that a store accepts.
@@ -93,9 +93,9 @@ pub(crate) enum RequestReceipt {
     /// The start request with this key has created its bird. Written again when the bird ends.
     Start(u64),
     Deletion(u64),
-    /// The name's tombstone was written by a build that writes these receipts.
+    /// The name's deletion marker was written by a build that writes these receipts.
     Marker,
-    /// The same for a tombstone that stays until its outbox is delivered.
+    /// The same for a deletion marker that stays until its outbox is delivered.
     MarkerWithOutbox,
     /// The name has had a bird whose `hatch` could take its first state from elsewhere.
     TakeOver,

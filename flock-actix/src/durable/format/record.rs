@@ -138,21 +138,21 @@ impl Record {
         Self { args: Bytes::new(), reminders, jobs, ..self }
     }
 
-    /// Call this before a deletion. The tombstone's outbox then frees the bird's claims.
+    /// Call this before a deletion. The deletion marker's outbox then frees the bird's claims.
     pub(crate) fn release_claims(&mut self, now: i64) {
         if let Some(claims) = self.claims.take() {
             claims.release_through(&mut self.outbox, now);
         }
     }
 
-    /// What the tombstone of a deleted bird keeps: the outbox messages that haven't been delivered yet.
+    /// What the deletion marker of a deleted bird keeps: the outbox messages that haven't been delivered yet.
     pub(crate) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|outbox| !outbox.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.creation_id, Bytes::new(), Vec::new()) })
     }
 
-    /// The record of a bird that is recreated from an export. It takes over the undelivered messages of its tombstone,
-    /// which is `marker`.
+    /// The record of a bird that is recreated from an export. It takes over the undelivered messages of its deletion
+    /// marker, which is `marker`.
     #[cfg(feature = "http")]
     pub(crate) fn revived(&self, marker: Option<Self>) -> Self {
         let outbox = marker.and_then(|marker| marker.outbox);

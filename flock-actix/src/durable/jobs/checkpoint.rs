@@ -51,7 +51,7 @@ pub(super) fn has_caused(error: &anyhow::Error) -> bool {
 }
 
 fn explained<T>(read: Result<T, RejectedValue>) -> anyhow::Result<T> {
-    let with_remedy = |unfit| match unfit {
+    let with_remedy = |rejected| match rejected {
         RejectedValue::Renamed(why) => Unreadable(why),
         RejectedValue::Unreadable(why) => Unreadable(format!(
             "{why}; give new fields `#[serde(default)]`, or deploy a build with the old type"

@@ -131,7 +131,7 @@ impl JobType {
 }
 
 fn prepare<J: Job>(input: &[u8], attempt: Attempt) -> Result<Work, String> {
-    let (job, _) = attempt.decoder.read_work::<J>(input).map_err(|unfit| match unfit {
+    let (job, _) = attempt.decoder.read_work::<J>(input).map_err(|rejected| match rejected {
         RejectedValue::Renamed(why) => format!("the job is refused: {why}"),
         RejectedValue::Unreadable(why) => why,
     })?;

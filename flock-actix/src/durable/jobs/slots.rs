@@ -219,10 +219,10 @@ impl Slot {
         }
     }
 
-    /// Frees the slot of an attempt that has ended, after a cooldown if many have failed. `may_pass` says whether the
-    /// attempt has failed with a transient error.
-    pub(super) fn free(self, may_pass: bool) {
-        if lock(&self.of.round_robin).needs_cooldown(self.ticket, &self.key, may_pass) {
+    /// Frees the slot of an attempt that has ended, after a cooldown if many have failed. `is_transient` says whether
+    /// the attempt has failed with a transient error.
+    pub(super) fn free(self, is_transient: bool) {
+        if lock(&self.of.round_robin).needs_cooldown(self.ticket, &self.key, is_transient) {
             tasks::spawn(async move {
                 sleep(COOLDOWN).await;
                 drop(self);

@@ -496,7 +496,7 @@ impl StoredBird {
     }
 
     /// Marks the row as stopped if the bird ends for good, or erases it if a deletion has stopped the
-    /// bird. The name isn't free until that is done, however long the store is away.
+    /// bird. The name isn't free until that is done, however long the store is unavailable.
     pub(crate) async fn stop_if_ended(&self, end: &InstanceEnd) {
         let last = self.instance.as_ref();
         let has_row = self.may_have_row();

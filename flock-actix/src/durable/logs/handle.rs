@@ -100,7 +100,7 @@ pub(crate) fn read_item<T: Serialize + DeserializeOwned + 'static>(
     value: &[u8],
 ) -> Result<(T, Loss), RejectedValue> {
     let item = || format!("the item {position} in {space} of {bird}");
-    versioned::decode(decoder, value).map_err(|unfit| match unfit {
+    versioned::decode(decoder, value).map_err(|rejected| match rejected {
         RejectedValue::Renamed(why) => {
             RejectedValue::Renamed(format!("{} is refused: {why}", item()))
         }

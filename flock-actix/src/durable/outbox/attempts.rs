@@ -177,9 +177,9 @@ impl Route<'_> {
     ) -> Result<DeliveryOutcome, CallError> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
-        let history = &self.storage.rollback_detector;
-        let rollbacks = self.storage.rollback_detector.rollbacks();
-        let before = history.last_delivered(self.outbox, self.to);
+        let detector = &self.storage.rollback_detector;
+        let rollbacks = detector.rollbacks();
+        let before = detector.last_delivered(self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));
         let messages = || [first].into_iter().chain(others);
         let others: Vec<_> = others
@@ -194,7 +194,7 @@ impl Route<'_> {
         {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
-                    history.note_rollback(self.to, rollbacks);
+                    detector.note_rollback(self.to, rollbacks);
                     return Ok(DeliveryOutcome::Failed(StallReason::Error(
                         "the store has lost commits".into(),
                     )));

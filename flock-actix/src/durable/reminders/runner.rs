@@ -53,7 +53,7 @@ impl ReminderRunner {
         }
         let due_at = turns.parts().reminders.due_at();
         let is_due =
-            self.absence.as_ref().is_some_and(|tracker| tracker.has_news(turns, task.waker()))
+            self.absence.as_ref().is_some_and(|tracker| tracker.has_updates(turns, task.waker()))
                 || due_at.is_some_and(|at| self.alarm.poll(at, turns, task));
         is_due && !turns.gate().storage().is_work_paused
     }
@@ -83,17 +83,17 @@ impl ReminderRunner {
         let Some(due) = ready!(turns.parts().reminders.begin_firing(turns.gate())) else {
             return Poll::Ready(());
         };
-        let flight = in_flight.begin();
+        let guards = in_flight.begin();
         let bird = turns.gate().name();
         let span = spans::reminder(bird, due.name.as_str());
         let fired = span.in_scope(|| self.start(&due, bird, actor, plane));
         #[cfg(feature = "testing")]
-        let flight = (flight, plane.settings.system_clock.begin_reminder(turns.gate().name()));
+        let guards = (guards, plane.settings.system_clock.begin_reminder(turns.gate().name()));
         let may_await = matches!(fired, Ok(Fired::Handler(_)));
         turns.change(|parts, turn| parts.reminders.on_first_turn(turn, may_await));
         let result: PollResult = match fired {
             Ok(Fired::Handler(mut result)) => Box::new(move |task| {
-                let _in_progress = &flight;
+                let _in_progress = &guards;
                 result(task)
             }),
             Ok(Fired::Method(error)) => {

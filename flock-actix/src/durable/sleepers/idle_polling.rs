@@ -39,9 +39,9 @@ pub(super) struct IdlePolling {
 /// A change in any of these makes the last look ahead worthless.
 #[derive(PartialEq, Eq)]
 struct ChangeIndicators {
-    registry_news: u64,
+    registry_changes: u64,
     members: Fingerprint,
-    trust: Epoch,
+    lease_epoch: Epoch,
     /// Changes if the store may have lost commits.
     generation: u64,
     rows_written: u64,
@@ -77,7 +77,7 @@ impl IdlePolling {
             return false;
         }
         for _ in 0..SKIPPED_POLLS {
-            let _ = timeout(POLL_EVERY, self.core.registry_changes.after(indicators.registry_news))
+            let _ = timeout(POLL_EVERY, self.core.registry_changes.after(indicators.registry_changes))
                 .await;
             let has_same_share = searches
                 .iter()
@@ -98,8 +98,8 @@ impl IdlePolling {
     fn read_indicators(&self) -> Option<ChangeIndicators> {
         let WakeLimiter { plane, storage, .. } = &*self.limiter;
         Some(ChangeIndicators {
-            trust: storage.client.read_lease.epoch(plane.now()).filter(|_| !plane.is_closed())?,
-            registry_news: self.core.registry_changes.count(),
+            lease_epoch: storage.client.read_lease.epoch(plane.now()).filter(|_| !plane.is_closed())?,
+            registry_changes: self.core.registry_changes.count(),
             members: plane.view().fingerprint(),
             generation: storage.client.generation(),
             rows_written: storage.client.counters.rows_written.load(Ordering::Relaxed),

@@ -153,7 +153,7 @@ where
     })?;
     let (version, payload) = codec::split_version(value);
     let (value, mut loss) =
-        versioned::decode::<V>(decoder, value).map_err(|unfit| match unfit {
+        versioned::decode::<V>(decoder, value).map_err(|rejected| match rejected {
             RejectedValue::Renamed(why) => RejectedValue::Renamed(format!(
                 "{} is refused, and stays untouched: {why}",
                 entry()

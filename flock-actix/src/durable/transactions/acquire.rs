@@ -26,7 +26,7 @@ struct Acquisition<'a> {
     /// When the first of them was granted.
     since: Time,
     /// How long they are kept while the next bird's queue stands still.
-    patience: Duration,
+    stall_limit: Duration,
     /// How long they are kept even if that queue moves.
     longest: Duration,
 }
@@ -45,7 +45,7 @@ pub(super) async fn acquire_all(
         timer,
         holds,
         since: Time::NEVER,
-        patience: STUCK_AFTER,
+        stall_limit: STUCK_AFTER,
         longest: LEASE,
     };
     while let Some(bird) = birds.get(acquisition.holds.len()) {
@@ -89,7 +89,7 @@ impl Acquisition<'_> {
         let mut request = hold::acquire(self.plan, bird, self.purpose);
         let mut granted = None;
         if !self.holds.is_empty() {
-            let until = || (waiter.moved_at() + self.patience).min(self.since + self.longest);
+            let until = || (waiter.moved_at() + self.stall_limit).min(self.since + self.longest);
             granted = self.timer.wait_while(until, &mut request).await?;
             if granted.is_none() {
                 self.release_all();
@@ -119,7 +119,7 @@ impl Acquisition<'_> {
     fn release_all(&mut self) {
         self.holds.clear();
         self.timer.leases.clear();
-        self.patience = (self.patience * PATIENCE_GROWS_BY).min(TAKE_WITHIN);
+        self.stall_limit = (self.stall_limit * PATIENCE_GROWS_BY).min(TAKE_WITHIN);
         self.longest = TAKE_WITHIN;
         self.plan.storage.transactions.stats.note_abort();
     }

@@ -29,12 +29,12 @@ pub(super) async fn admit(
     plane: &Arc<DataPlane>,
     candidates: Vec<Waiter>,
     holds: Vec<Hold>,
-    patience: Duration,
+    time_limit: Duration,
     timer: &mut LeaseTimer,
 ) -> (Vec<Waiter>, Vec<Hold>) {
     timer.leases = Leases::of(&holds);
     let mut admission = Admission { plane, timer, members: candidates, holds };
-    admission.try_other_birds(patience).await;
+    admission.try_other_birds(time_limit).await;
     admission.dismiss(reason_to_dismiss);
     admission.look_up_keys().await;
     (admission.members, admission.holds)
@@ -42,7 +42,7 @@ pub(super) async fn admit(
 
 impl Admission<'_> {
     /// A bird that is stuck can't even refuse. So the wait ends when no further answer has come for a while.
-    async fn try_other_birds(&mut self, patience: Duration) {
+    async fn try_other_birds(&mut self, time_limit: Duration) {
         let mut asked = Vec::from_iter(self.holds.iter().map(|hold| hold.bird.hash()));
         let mut tries = Vec::new();
         for plan in self.members.iter().rev().map(|member| &member.plan) {
@@ -53,7 +53,7 @@ impl Admission<'_> {
                 }
             }
         }
-        let mut until = self.plane.now() + patience;
+        let mut until = self.plane.now() + time_limit;
         let latest = until + ROUND_WITHIN;
         for answer in tries {
             if let Ok(Ok(Granted::Hold(hold))) = self.timer.wait_until(until, answer).await {

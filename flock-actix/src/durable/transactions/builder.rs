@@ -165,21 +165,21 @@ impl TransactionBuilder {
         E: Serialize + DeserializeOwned,
     {
         let plan = Arc::new(Plan::new(self.home, self.others, self.key?)?);
-        let pass = if self.may_be_shed { admit(&plan)? } else { None };
+        let permit = if self.may_be_shed { admit(&plan)? } else { None };
         let body = move |tx| async move {
             let result = body(tx).await;
             Ok(Returned { answer: result.encode()?, is_err: result.is_err() })
         };
         #[cfg(feature = "testing")]
-        let mut pass = pass;
+        let mut permit = permit;
         #[cfg(feature = "testing")]
         if plan.plane.settings.delivers_twice.load(std::sync::atomic::Ordering::Relaxed) {
-            let first = Coordinator::new(plan.clone(), self.within, pass.take());
+            let first = Coordinator::new(plan.clone(), self.within, permit.take());
             Box::pin(first.run(body.clone())).await?;
         }
         let name = plan.key.as_ref().map_or("read", |key| key.name);
         let span = spans::transaction(name, plan.home.name(), plan.birds.len());
-        let run = Box::pin(Coordinator::new(plan.clone(), self.within, pass).run(body));
+        let run = Box::pin(Coordinator::new(plan.clone(), self.within, permit).run(body));
         let answer = run.instrument(span.clone()).await;
         spans::finish(&span, answer.as_ref().err().map(CallError::label));
         plan.plane.decode(&answer?)
@@ -189,8 +189,8 @@ impl TransactionBuilder {
 /// Asks the load shedder. A transaction that gets `None` is never shed.
 fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<CallPermit>, CallError> {
     let Some(shedder) = &plane.shedder else { return Ok(None) };
-    let pass = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());
-    pass.inspect_err(|_| storage.transactions.stats.note_end(Ending::Shed))
+    let permit = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());
+    permit.inspect_err(|_| storage.transactions.stats.note_end(Ending::Shed))
 }
 
 impl fmt::Debug for TransactionBuilder {

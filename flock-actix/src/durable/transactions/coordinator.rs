@@ -55,10 +55,10 @@ enum Finished {
 }
 
 impl Coordinator {
-    pub(super) fn new(plan: Arc<Plan>, within: Duration, pass: Option<CallPermit>) -> Self {
+    pub(super) fn new(plan: Arc<Plan>, within: Duration, permit: Option<CallPermit>) -> Self {
         Self {
             timer: LeaseTimer::new(plan.plane.clone(), plan.plane.now() + within),
-            joining: Joining::new(plan.clone(), pass),
+            joining: Joining::new(plan.clone(), permit),
             plan,
             backoff: Backoff::CALLS,
             is_in_doubt: false,
@@ -231,7 +231,7 @@ impl Coordinator {
     /// Returns whether another attempt follows.
     async fn pause_after(&mut self, error: &CallError) -> bool {
         let left = self.timer.deadline.since(self.plan.plane.now());
-        if left <= self.backoff.next || !self.may_pass(error) {
+        if left <= self.backoff.next || !self.may_retry_after(error) {
             return false;
         }
         self.plan.storage.transactions.stats.note_abort();
@@ -240,7 +240,7 @@ impl Coordinator {
         true
     }
 
-    fn may_pass(&mut self, error: &CallError) -> bool {
+    fn may_retry_after(&mut self, error: &CallError) -> bool {
         let (count, most) = match error {
             CallError::Crashed => (&mut self.crashes, ATTEMPTS_THAT_CRASH),
             CallError::NoSuchBird => (&mut self.attempts_without_bird, ATTEMPTS_WITHOUT_BIRD),
@@ -306,7 +306,7 @@ impl Coordinator {
     }
 }
 
-/// Whether no attempt would follow this error, not even one of those that `may_pass` counts.
+/// Whether no attempt would follow this error, not even one of those that `may_retry_after` counts.
 const fn is_final(error: &CallError) -> bool {
     let is_counted = matches!(
         error,

@@ -64,13 +64,13 @@ pub(super) async fn commit(
     names: Arc<[BirdName]>,
     writes: Vec<Write>,
     since: Time,
-    place: QueuePosition,
+    position: QueuePosition,
 ) -> Outcome {
     let (to, outcome) = oneshot::channel();
     let state = Mutex::new(State { coordinator: Some(to), ..State::default() });
     let rollbacks = storage.rollback_detector.rollbacks();
     let group = Group { storage: storage.clone(), names, writes, since, rollbacks, state };
-    storage.committer.enqueue(Arc::new(group), place);
+    storage.committer.enqueue(Arc::new(group), position);
     outcome
         .await
         .unwrap_or(Outcome { result: Err(CallError::OutcomeUnknown), suspects: Vec::new() })
@@ -142,14 +142,14 @@ impl PendingCommit for Group {
         }
     }
 
-    fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: QueuePosition) {
+    fn requeue(self: Arc<Self>, error: Option<&StoreError>, position: QueuePosition) {
         if let Some(error) = error {
             self.note_error(error);
             if self.is_older_than(RETRY_WINDOW) {
                 return self.give_up(error.to_string());
             }
         }
-        self.storage.committer.enqueue(self.clone(), place);
+        self.storage.committer.enqueue(self.clone(), position);
     }
 
     fn isolate(self: Arc<Self>, cause: IsolationCause) {

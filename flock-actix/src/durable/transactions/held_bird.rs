@@ -53,9 +53,9 @@ pub(super) struct HeldBird {
     pub(super) dialect: Dialect,
     pub(super) steps: StepReceiver,
     pub(super) held: HeldTurns,
-    pub(super) occupied: HoldGuard,
+    pub(super) hold_guard: HoldGuard,
     /// Makes a move wait.
-    pub(super) _flight: InFlightGuard,
+    pub(super) _in_flight_guard: InFlightGuard,
 }
 
 /// Passes what a held bird's method has returned to the coordinator.
@@ -197,9 +197,9 @@ impl HeldBird {
         turn.has_used_context |= method.takes_context;
         turn.has_side_effects |= method.has_irreversible_effects && !planted(Bug::KeptPlainFields);
         handlers.count(&entry.home, || message);
-        let place = (&entry.home.name, &entry.name);
+        let nest_and_bird = (&entry.home.name, &entry.name);
         let _span =
-            spans::result(call.trace.as_ref(), place, handlers.shown_as, method.name).entered();
+            spans::result(call.trace.as_ref(), nest_and_bird, handlers.shown_as, method.name).entered();
         // A panic fails only its transaction. One client's bad input must not ground a bird that all need.
         let _exemption = in_flight.crash_exemptions.begin();
         let info = CallInfo::new(steps.coordinator, handlers.id, message);
@@ -253,7 +253,7 @@ impl HeldBird {
                 return self.abort();
             }
         };
-        self.occupied.set(HoldState::Committing);
+        self.hold_guard.set(HoldState::Committing);
         let entry = self.entry.clone();
         let pending_write =
             PendingWrite { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
@@ -297,7 +297,7 @@ impl HeldBird {
     async fn obey(&self, verdict: Verdict, pending_write: PendingWrite) {
         // A held bird answers `ping_even_if_held` at once. From here on this bird may have to wait for the store, so such
         // pings must wait too. Otherwise transactions would acquire their other birds, and then wait for this one.
-        self.occupied.set(HoldState::Free);
+        self.hold_guard.set(HoldState::Free);
         pending_write.settle(verdict, &self.held.deferred).await;
     }
 }

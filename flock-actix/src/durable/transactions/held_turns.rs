@@ -23,7 +23,7 @@ pub(super) struct HeldTurns {
     first_turn: u64,
     open: Option<MemberTurn>,
     /// Keeps the sealed turns from the committer.
-    loan: Option<ReservedWrite>,
+    reserved_write: Option<ReservedWrite>,
     /// Whether a turn that has ended had side effects, which an undo doesn't reverse.
     has_side_effects: bool,
     /// The number of a turn that was undone, but had side effects. No later member may see those.
@@ -51,7 +51,7 @@ impl HeldTurns {
             turns,
             only_reads,
             open: None,
-            loan: None,
+            reserved_write: None,
             has_side_effects: false,
             tainted_from: None,
             failed_member: None,
@@ -145,7 +145,7 @@ impl HeldTurns {
         let last = self.undo_unless(outcomes.kept)?;
         self.seal(last, receipts, life)?;
         self.turns.publish();
-        self.loan.take().and_then(ReservedWrite::into_write).ok_or(STEP_REFUSED)
+        self.reserved_write.take().and_then(ReservedWrite::into_write).ok_or(STEP_REFUSED)
     }
 
     fn check_not_failed(&self) -> Result<(), CallError> {
@@ -191,7 +191,7 @@ impl HeldTurns {
             self.failed_member = member;
             return sealed.and(Err(STEP_REFUSED));
         }
-        self.loan.get_or_insert_with(|| self.turns.gate().reserve_write());
+        self.reserved_write.get_or_insert_with(|| self.turns.gate().reserve_write());
         self.close_turn(member.map(Members::only).unwrap_or_default());
         Ok(())
     }
@@ -215,7 +215,7 @@ impl HeldTurns {
     pub(super) fn abort(self) {
         self.turns.release();
         self.turns.end(End::Undo);
-        if self.loan.is_some()
+        if self.reserved_write.is_some()
             || self.has_side_effects
             || self.open.is_some_and(|turn| turn.has_side_effects)
         {

@@ -59,8 +59,8 @@ impl HoldRequest {
             };
             return self.turns.hold(self.turns.version(), Box::new(answer));
         }
-        let flight = self.in_flight.begin_call(HOLD);
-        let occupied = HoldGuard::new(self.entry.clone());
+        let in_flight_guard = self.in_flight.begin_call(HOLD);
+        let hold_guard = HoldGuard::new(self.entry.clone());
         let mut reply = PendingReply(Some(reply));
         actor.run_alone(Script::after(async move {
             if let Err(error) = self.finish_commits(&info).await {
@@ -80,8 +80,8 @@ impl HoldRequest {
                 dialect,
                 steps,
                 held,
-                occupied,
-                _flight: flight,
+                hold_guard,
+                _in_flight_guard: in_flight_guard,
             };
             Box::new(bird).serve()
         }));

@@ -39,7 +39,7 @@ const SHED_ANYWAY_FACTOR: u32 = 5;
 pub(super) struct Joining {
     plan: Arc<Plan>,
     ticket: u64,
-    pass: Option<CallPermit>,
+    permit: Option<CallPermit>,
     /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
     shed_after: Option<Duration>,
     is_first_attempt: bool,
@@ -71,12 +71,12 @@ struct QueueEntry<'a> {
 }
 
 impl Joining {
-    pub(super) fn new(plan: Arc<Plan>, pass: Option<CallPermit>) -> Self {
+    pub(super) fn new(plan: Arc<Plan>, permit: Option<CallPermit>) -> Self {
         Self {
             ticket: plan.storage.transactions.wait_queues.enter(&plan),
-            shed_after: plan.plane.settings.shed_after.filter(|_| pass.is_some()),
+            shed_after: plan.plane.settings.shed_after.filter(|_| permit.is_some()),
             plan,
-            pass,
+            permit,
             is_first_attempt: true,
             // Another member might hold the bird whose actor polls this transaction.
             mode: if Turns::current().is_some() { Mode::OwnRound } else { Mode::FIRST },
@@ -185,7 +185,7 @@ impl Joining {
         timer.wait(self.wake_birds(wait_queues)).await?;
         // The queue has its own rule for shedding. If its transactions kept their permits, the nest would shed the calls
         // to other birds instead.
-        self.pass = None;
+        self.permit = None;
 
         let since = plane.now();
         let shed_at = self.shed_after.map(|after| since + after);

@@ -23,14 +23,14 @@ pub(crate) struct NestTransactions {
     /// The hashes of found birds that don't answer.
     pub(super) stuck: Mutex<HashSet<u64>>,
     pub(super) stats: Stats,
-    pub(super) note: Mutex<KnownNote>,
-    /// Locked while this nest writes that note.
-    pub(super) writing_note: tokio::sync::Mutex<()>,
-    /// The rows' ids of the nests that are known to have lately left without an orphan.
+    pub(super) usage_entry: Mutex<KnownNote>,
+    /// Locked while this nest writes that entry.
+    pub(super) writing_usage_entry: tokio::sync::Mutex<()>,
+    /// The rows' ids of the nests that are known to have recently left without an orphan.
     pub(super) clean_leaves: Mutex<Vec<u64>>,
 }
 
-/// What this nest knows of the note which says that the flock uses transactions. See `orphans`.
+/// What this nest knows of the metadata entry which says that the flock uses transactions. See `orphans`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct KnownNote {
     pub(super) renew_at: Time,

@@ -21,7 +21,7 @@ pub(super) async fn try_all(
     timer: &mut LeaseTimer,
 ) -> Result<Option<Acquired<Vec<Hold>>>, CallError> {
     let breaker = &plan.storage.transactions.try_breaker;
-    let until = plan.plane.now() + hold::patience(&plan.plane, &plan.storage);
+    let until = plan.plane.now() + hold::time_limit_of_try(&plan.plane, &plan.storage);
     let answered = timer.wait_while(|| until, first_refusal_or_all(plan)).await?;
     match answered {
         Some(Some(_)) => breaker.on_success(),

@@ -46,12 +46,12 @@ pub(super) async fn check(plan: &Plan) -> Result<Vec<BirdTarget>, CallError> {
     let mut birds = plan.birds.clone();
     let Some(key) = &plan.key else { return Ok(birds) };
     let key = ChangedBirdReceipt::key(plan.home.name(), &key.bytes);
-    let parts = read_standing(plan, &plan.names, &key).await?;
+    let parts = read_with_retries(plan, &plan.names, &key).await?;
     if let Some(UnnamedBirdsReceipt(found)) =
         parts.iter().find_map(|part| UnnamedBirdsReceipt::decode(part))
     {
         let names = Vec::from_iter(found.iter().map(|(name, _)| name.clone()));
-        read_standing(plan, &names, &key).await?;
+        read_with_retries(plan, &names, &key).await?;
         for (name, species) in found {
             birds.push(BirdTarget { target: Target::new(name, Some(plan.plane.clone())), species });
         }
@@ -60,7 +60,7 @@ pub(super) async fn check(plan: &Plan) -> Result<Vec<BirdTarget>, CallError> {
 }
 
 /// Waits for a store that fails.
-async fn read_standing(
+async fn read_with_retries(
     plan: &Plan,
     birds: &[BirdName],
     key: &Bytes,

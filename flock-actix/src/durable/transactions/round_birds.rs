@@ -79,18 +79,18 @@ impl RoundBirds {
     pub(super) fn new(plans: &[Arc<Plan>], holds: Vec<Hold>) -> Self {
         let held =
             holds.into_iter().map(|hold| RoundBird::new(hold.bird.clone(), HoldState::Held(hold)));
-        let mut places = Self(held.collect());
+        let mut round_birds = Self(held.collect());
         for (member, plan) in plans.iter().enumerate() {
             for bird in &plan.birds {
-                let index = places.position(bird).expect("a round holds all birds of its members");
-                let used = &mut places.0[index].used;
+                let index = round_birds.position(bird).expect("a round holds all birds of its members");
+                let used = &mut round_birds.0[index].used;
                 used.users.add(member);
                 if plan.key_at(bird.name()).is_some() {
                     used.keeps_key_of.add(member);
                 }
             }
         }
-        places
+        round_birds
     }
 
     pub(super) const fn len(&self) -> usize {

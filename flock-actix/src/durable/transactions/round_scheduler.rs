@@ -99,9 +99,9 @@ impl RoundScheduler {
         let wait_queues = &self.storage.transactions.wait_queues;
         let mut timer = self.timer();
         let candidates = wait_queues.take_members(&self.queue_key, self.plane.now());
-        let patience = hold::patience(&self.plane, &self.storage);
+        let time_limit = hold::time_limit_of_try(&self.plane, &self.storage);
         let (members, holds) =
-            admission::admit(&self.plane, candidates, holds, patience, &mut timer).await;
+            admission::admit(&self.plane, candidates, holds, time_limit, &mut timer).await;
         if members.is_empty() {
             return;
         }
@@ -135,7 +135,7 @@ impl RoundScheduler {
         let answered = if finished.is_ok() { senders.len() } else { 0 };
         let report = RoundReport {
             answered,
-            in_vain: round_state.evicted().len() + senders.len() - answered,
+            to_rerun: round_state.evicted().len() + senders.len() - answered,
             time: ended.since(began),
             bytes: round_state.bytes_in_store().unwrap_or(0),
             birds_per_member,

@@ -23,7 +23,7 @@ pub(super) struct RoundSize {
 pub(super) struct RoundReport {
     pub(super) answered: usize,
     /// The members that must run again. Those that have left by themselves don't count.
-    pub(super) in_vain: usize,
+    pub(super) to_rerun: usize,
     /// The time of the closures, and the size of the writes.
     pub(super) time: Duration,
     pub(super) bytes: usize,
@@ -39,7 +39,7 @@ impl Default for RoundSize {
 impl RoundSize {
     pub(super) fn adapt(&mut self, report: &RoundReport) {
         let is_half_full = report.time > ROUND_WITHIN / 2 || report.bytes > MAX_BYTES / 2;
-        if is_half_full || report.in_vain >= report.answered.max(1) {
+        if is_half_full || report.to_rerun >= report.answered.max(1) {
             self.members = report.answered.max(self.members / 4).max(1);
             self.lone_rounds_left = if self.members == 1 { LONE_ROUNDS } else { 0 };
         } else if self.lone_rounds_left > 0 {

@@ -27,7 +27,7 @@ impl Sibling {
     }
 
     /// Where the transaction's writes wait. They hurry if another transaction of this nest needs one of its birds.
-    pub(super) fn into_place(self) -> QueuePosition {
+    pub(super) fn into_queue_position(self) -> QueuePosition {
         let storage = &self.0.storage;
         let is_busy = storage.transactions.siblings.load(Relaxed) > MIN_SIBLINGS;
         if is_busy && storage.transactions.wait_queues.busiest(&self.0).is_none() {

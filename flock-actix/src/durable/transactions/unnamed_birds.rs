@@ -45,12 +45,12 @@ impl Misses {
     }
 
     /// Of two waiting attempts that block each other, the one with more misses gives up later.
-    fn stretch(self, patience: Duration) -> Duration {
+    fn stretch(self, time_limit: Duration) -> Duration {
         if !self.call_for_waiting() {
-            return patience;
+            return time_limit;
         }
         let earlier_waits = self.0 / MISSES_BEFORE_WAIT - 1;
-        patience.saturating_mul(PATIENCE_GROWS_BY.saturating_pow(earlier_waits)).min(FIND_WITHIN)
+        time_limit.saturating_mul(PATIENCE_GROWS_BY.saturating_pow(earlier_waits)).min(FIND_WITHIN)
     }
 }
 
@@ -90,8 +90,8 @@ impl UnnamedBirds {
         is_shared: bool,
     ) -> Result<Option<Hold>, CallError> {
         let plan = &*self.plan;
-        let patience = self.misses.stretch(hold::patience(&plan.plane, &plan.storage));
-        let mut timer = LeaseTimer::new(plan.plane.clone(), plan.plane.now() + patience);
+        let time_limit = self.misses.stretch(hold::time_limit_of_try(&plan.plane, &plan.storage));
+        let mut timer = LeaseTimer::new(plan.plane.clone(), plan.plane.now() + time_limit);
         let granted = match self.approach(&bird, is_shared) {
             Approach::Try => timer.wait(try_or_wake(plan, &bird)).await,
             Approach::Wait => timer.wait(hold::acquire(plan, &bird, Purpose::Alone)).await,

@@ -1,6 +1,6 @@
 //! Counts how many of this nest's transactions name each bird, and queues those that wait for a round.
 //!
-//! A transaction in a queue holds nothing and has done nothing, so this is where a rush is shed.
+//! A transaction in a queue holds nothing and has done nothing, so this is where load is shed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};

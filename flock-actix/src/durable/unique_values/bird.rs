@@ -41,8 +41,8 @@ impl ClaimBird {
 
 impl ClaimBird {
     fn set_owner(&mut self, owner: Option<String>) {
-        // A vacant row becomes a tombstone, while the instance goes on. `Stored::delete` would end the instance, and so
-        // reject the next claim.
+        // A removed row becomes a deletion marker, while the instance goes on. `Stored::delete` would end the instance,
+        // and so reject the next claim.
         self.owner.turns.change(|parts, _| parts.row.set_removes_row(owner.is_none()));
         *self.owner.write() = owner;
     }

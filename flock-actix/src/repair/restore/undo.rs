@@ -206,8 +206,8 @@ impl Undo {
         let mut others = lock(&self.other_maps);
         for (map, version) in bird.entries.iter().map(|(key, value)| version_of(key, value)) {
             let is_covered = self.request.maps.get(&map).is_some_and(|named| version <= *named);
-            let is_news = version > others.get(&map).copied().unwrap_or(1);
-            if is_news && !is_covered && others.len() < OTHER_MAPS {
+            let is_higher = version > others.get(&map).copied().unwrap_or(1);
+            if is_higher && !is_covered && others.len() < OTHER_MAPS {
                 others.insert(map, version);
             }
         }

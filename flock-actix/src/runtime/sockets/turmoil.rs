@@ -149,12 +149,12 @@ impl Host {
 
     /// Polls `future` only while this host isn't frozen.
     pub(crate) async fn unless_frozen<F: Future>(&self, future: F) -> F::Output {
-        let (mut future, mut thaw) = (pin!(future), pin!(tokio::time::sleep(Duration::ZERO)));
+        let (mut future, mut freeze_end) = (pin!(future), pin!(tokio::time::sleep(Duration::ZERO)));
         std::future::poll_fn(|task| {
             let until = lock(&self.0.state).frozen_until;
             if Instant::now() < until {
-                thaw.as_mut().reset(until);
-                std::task::ready!(thaw.as_mut().poll(task));
+                freeze_end.as_mut().reset(until);
+                std::task::ready!(freeze_end.as_mut().poll(task));
             }
             future.as_mut().poll(task)
         })

@@ -103,9 +103,9 @@ fn lost_segments_change_neither_the_bytes_nor_their_order() {
 fn a_partition_or_a_pause_only_delays_the_data() {
     let cut = |sim: &Sim<'_>| sim.partition("server", "client");
     let hold = |sim: &Sim<'_>| sim.hold("server", "client");
-    let mend = |sim: &Sim<'_>| sim.repair("server", "client");
+    let repair = |sim: &Sim<'_>| sim.repair("server", "client");
     let release = |sim: &Sim<'_>| sim.release("server", "client");
-    for (fault, end) in [(&cut as &dyn Fn(&Sim<'_>), &mend as &dyn Fn(&Sim<'_>)), (&hold, &release)]
+    for (fault, end) in [(&cut as &dyn Fn(&Sim<'_>), &repair as &dyn Fn(&Sim<'_>)), (&hold, &release)]
     {
         let mut sim = sim(1);
         server(&mut sim, echo);
