@@ -26,7 +26,7 @@ pub(crate) async fn refusal(nest: Builder) -> String {
 }
 
 async fn rows(store: &MemoryStore) -> Vec<NestRow> {
-    store.nests(FLOCK).await.expect("rows").into_iter().map(|it| it.row).collect()
+    store.nests(FLOCK).await.expect("rows").into_iter().map(|listed| listed.row).collect()
 }
 
 pub(crate) async fn copy_of(store: &MemoryStore) -> MemoryStore {

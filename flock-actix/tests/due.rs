@@ -61,12 +61,12 @@ impl Ledger {
     }
 
     async fn until(&self, flock: &TestFlock, holds: impl Fn(&Seen) -> bool) {
-        flock.eventually(PATIENCE, || async { self.with(|it| holds(it)) }).await;
+        flock.eventually(PATIENCE, || async { self.with(|seen| holds(seen)) }).await;
     }
 
     async fn hatch(&self, nest: &Flock) -> Reminders {
         nest.by_id::<Flat>(7).expect("a name").send(Chirp).await.expect("it starts");
-        self.with(|it| it.reminders.clone()).expect("it has hatched")
+        self.with(|seen| seen.reminders.clone()).expect("it has hatched")
     }
 }
 
@@ -97,7 +97,7 @@ impl Bird for Flat {
     type Args = u32;
     async fn hatch(_: u32, bird: &Hatching) -> anyhow::Result<Self> {
         let ledger = bird.data::<Ledger>()?.clone();
-        ledger.with(|it| it.reminders = Some(bird.reminders()));
+        ledger.with(|seen| seen.reminders = Some(bird.reminders()));
         Ok(Self(ledger, bird.reminders()))
     }
 }
@@ -117,7 +117,7 @@ impl Handler<Charge> for Flat {
 impl Handler<Due<Bill>> for Flat {
     type Result = Result<(), Retry>;
     fn handle(&mut self, due: Due<Bill>, _: &mut Context<Self>) -> Self::Result {
-        self.0.with(|it| it.bills.push((turmoil::now(), due.clone())));
+        self.0.with(|seen| seen.bills.push((turmoil::now(), due.clone())));
         if due.attempt < due.value.paid_at_attempt { Err("no money".into()) } else { Ok(()) }
     }
 }
@@ -125,7 +125,7 @@ impl Handler<Due<Bill>> for Flat {
 impl Handler<Due<String>> for Flat {
     type Result = ResponseFuture<Result<(), Retry>>;
     fn handle(&mut self, due: Due<String>, _: &mut Context<Self>) -> Self::Result {
-        self.0.with(|it| it.texts.push(due.value));
+        self.0.with(|seen| seen.texts.push(due.value));
         Box::pin(async { Ok(()) })
     }
 }
@@ -152,11 +152,11 @@ async fn an_error_is_reported_and_tried_again_after_a_growing_pause() {
     for _ in 0..2 {
         assert_eq!(until(&mut events, failure).await, "flat-7 rent no money");
     }
-    ledger.until(&flock, |it| it.bills.len() >= 4).await;
-    let bills = ledger.with(|it| it.bills[..4].to_vec());
-    let attempts = bills.iter().map(|(_, it)| (it.attempt, it.due == at));
+    ledger.until(&flock, |seen| seen.bills.len() >= 4).await;
+    let bills = ledger.with(|seen| seen.bills[..4].to_vec());
+    let attempts = bills.iter().map(|(_, due)| (due.attempt, due.due == at));
     assert_eq!(attempts.collect::<Vec<_>>(), [(1, true), (2, true), (3, true), (1, false)]);
-    assert!(bills.iter().all(|(_, it)| it.value == bill(3)));
+    assert!(bills.iter().all(|(_, due)| due.value == bill(3)));
     for (n, at_least) in [(1, 900), (2, 1900)] {
         let pause = bills[n].0.duration_since(bills[n - 1].0).expect("a later time");
         assert!(pause.as_millis() >= at_least, "{pause:?}");
@@ -166,22 +166,22 @@ async fn an_error_is_reported_and_tried_again_after_a_growing_pause() {
 #[simulated::test]
 async fn a_value_and_its_attempts_survive_idle_ends_moves_and_a_killed_nest() {
     let (mut flock, ledger) = flats(3, SOON).await;
-    let reached = |it: &Seen, attempt| {
-        let bills = it.bills.iter().filter(|(_, it)| it.attempt == attempt);
-        bills.map(|(_, it)| &it.name).collect::<BTreeSet<_>>().len()
+    let reached = |seen: &Seen, attempt| {
+        let bills = seen.bills.iter().filter(|(_, due)| due.attempt == attempt);
+        bills.map(|(_, due)| &due.name).collect::<BTreeSet<_>>().len()
     };
     for id in 0..30 {
         let flat = flock.nest(0).by_id::<Flat>(id).expect("a name");
         flat.send(Charge(id.to_string())).await.expect("it is set");
     }
-    ledger.until(&flock, |it| reached(it, 2) == 30).await;
-    let before = ledger.with(|it| it.bills.len());
+    ledger.until(&flock, |seen| reached(seen, 2) == 30).await;
+    let before = ledger.with(|seen| seen.bills.len());
     flock.kill(1).await;
     flock.start_nest("nest-1").await;
     flock.nest(2).leave().await.expect("it leaves");
-    ledger.until(&flock, |it| reached(it, 3) == 30).await;
-    let later = ledger.with(|it| it.bills.split_off(before));
-    assert!(later.iter().all(|(_, it)| it.attempt > 1 && it.value == bill(3)), "{later:?}");
+    ledger.until(&flock, |seen| reached(seen, 3) == 30).await;
+    let later = ledger.with(|seen| seen.bills.split_off(before));
+    assert!(later.iter().all(|(_, due)| due.attempt > 1 && due.value == bill(3)), "{later:?}");
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 0 }).await;
 }
 
@@ -197,7 +197,7 @@ async fn a_value_needs_a_handler_for_its_type_and_has_a_limit() {
     assert!(matches!(now().with(&too_long).await, Err(RequestError::BadReminderValue(_))));
     assert_eq!(reminders.list().await, Ok(Vec::new()));
     now().with(&fits).await.expect("it is set");
-    ledger.until(&flock, |it| it.texts == [fits.as_str()]).await;
+    ledger.until(&flock, |seen| seen.texts == [fits.as_str()]).await;
 }
 
 #[simulated::test]

@@ -61,14 +61,14 @@ async fn listening_everywhere_advertises_the_only_address_that_others_could_dial
     let machine = ["127.0.0.1", "169.254.0.9", "192.0.2.7", "::1", "fe80::1", "2001:db8::7"];
     let nest =
         lone("everywhere").bind("0.0.0.0:0").key(flock_actix::ClusterKey::generate().unwrap());
-    let nest = nest.machine_addresses(machine.map(|it| it.parse().unwrap())).join().await.unwrap();
+    let nest = nest.machine_addresses(machine.map(|address| address.parse().unwrap())).join().await.unwrap();
     let port = nest.address().expect("an address").port();
     assert_eq!(nest.nests().await[0].address, format!("192.0.2.7:{port}"));
 }
 
 #[tokio::test]
 async fn listening_on_several_addresses_or_none_without_an_advertised_one_is_a_start_up_error() {
-    let machine = ["192.0.2.7", "198.51.100.7"].map(|it| it.parse().unwrap());
+    let machine = ["192.0.2.7", "198.51.100.7"].map(|address| address.parse().unwrap());
     for everywhere in ["0.0.0.0:0", "[::]:0"] {
         let nest = lone("everywhere").bind(everywhere).insecure().machine_addresses(machine);
         let error = nest.join().await.expect_err("no");

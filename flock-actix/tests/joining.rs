@@ -206,7 +206,7 @@ async fn once_join_returns_the_other_nests_give_the_new_one_its_share() {
     let second = Flock::builder("shop").name("second").species::<Counter>().seeds([seed(&first)]);
     let second = second.form_after(PATIENCE).join().await.expect("up");
     for name in (0..50).map(|n| format!("robin-{n}")) {
-        let [there, here] = [&first, &second].map(|it| it.nest_for::<Counter>(&name, &[]).ok());
+        let [there, here] = [&first, &second].map(|nest| nest.nest_for::<Counter>(&name, &[]).ok());
         assert_eq!(there, here, "{name}");
     }
 }

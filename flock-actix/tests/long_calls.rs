@@ -181,7 +181,7 @@ impl Scene {
         });
         let flock = flock.await;
         let is_on_0 = |name: &String| {
-            flock.nest(1).nest_for::<Board>(name, &[]).is_ok_and(|it| it.as_str() == "nest-0")
+            flock.nest(1).nest_for::<Board>(name, &[]).is_ok_and(|home| home.as_str() == "nest-0")
         };
         let names = (0..).map(|n| format!("board-{n}")).filter(is_on_0).take(boards);
         let starts: Vec<_> = names.map(|name| (name, ())).collect();

@@ -38,7 +38,7 @@ impl Office {
     }
 
     pub(crate) async fn until(&self, holds: impl Fn(&Desk) -> bool) {
-        wait_until("the office reaches the state", async || self.with(|it| holds(it))).await;
+        wait_until("the office reaches the state", async || self.with(|state| holds(state))).await;
     }
 
     pub(crate) fn nest(&self, nest: Builder) -> Builder {
@@ -84,8 +84,8 @@ impl Bird for Mailer {
     type Args = u32;
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
         let office = bird.data::<Office>()?.clone();
-        office.with(|it| it.hatches.push((id, bird.why())));
-        office.until(|it| !it.database_hangs || id >= CUSTOMER).await;
+        office.with(|state| state.hatches.push((id, bird.why())));
+        office.until(|state| !state.database_hangs || id >= CUSTOMER).await;
         Ok(Self(office, bird.reminders()))
     }
 }
@@ -113,7 +113,7 @@ impl Handler<Panic> for Mailer {
 impl Handler<Reminder> for Mailer {
     type Result = ResponseActFuture<Self, ()>;
     fn handle(&mut self, Reminder { name, .. }: Reminder, _: &mut Context<Self>) -> Self::Result {
-        self.0.with(|it| *it.tries.entry(name.clone()).or_default() += 1);
+        self.0.with(|state| *state.tries.entry(name.clone()).or_default() += 1);
         if name.starts_with("late") {
             let turn = tokio::task::yield_now().into_actor(self);
             return Box::pin(turn.map(|(), mailer, _| mailer.send(name)));
@@ -125,7 +125,7 @@ impl Handler<Reminder> for Mailer {
 
 impl Mailer {
     fn send(&self, name: String) {
-        assert!(!self.0.with(|it| it.mail_fails), "the mail server is away, on purpose");
-        self.0.with(|it| it.sent.push(name));
+        assert!(!self.0.with(|state| state.mail_fails), "the mail server is away, on purpose");
+        self.0.with(|state| state.sent.push(name));
     }
 }

@@ -187,7 +187,7 @@ async fn hatches_that_wait_for_each_other_end_at_their_deadlines_and_delay_no_ot
     // A deadlock: the parent's hatch waits for the child, and the child's hatch waits for the
     // parent.
     for n in 0..10 {
-        let [one, other] = ["one", "other"].map(|it| format!("{it}-{n}"));
+        let [one, other] = ["one", "other"].map(|prefix| format!("{prefix}-{n}"));
         let back = Plan { children: vec![(one.clone(), childless())], patience };
         let plan = Plan { children: vec![(other.clone(), back)], patience: 3 * patience };
         let nest = flock.nest(n % 2).clone();

@@ -102,7 +102,7 @@ async fn calls_that_meet_an_idle_end_are_answered_in_order_by_the_next_instance(
     let bird = room(flock.nest(0), 7);
     store.get().is_slow = true;
     assert_eq!(bird.send(Add(1)).await, Ok(1));
-    store.until(|it| it.saves_begun == 1).await;
+    store.until(|state| state.saves_begun == 1).await;
     let calls: Vec<_> = (2..50).map(|total| (total, bird.send(Add(1)).at_once())).collect();
     store.get().is_slow = false;
     for (total, call) in calls {
@@ -145,12 +145,12 @@ async fn work_a_guard_or_a_client_keeps_a_bird_awake() {
         [store.keep_awake(2), room(nest, 3).keep_awake(SOON), room(nest, 4).keep_awake(SOON)];
     for id in [5, 0] {
         room(nest, id).send(Add(1)).await.expect("it starts");
-        store.until(|it| it.totals.contains_key(&id)).await;
+        store.until(|state| state.totals.contains_key(&id)).await;
     }
     assert_eq!(store.get().saves_begun, 2);
     assert_eq!(work.await, Ok(()));
     drop(guards);
-    store.until(|it| it.totals.keys().eq(&[0, 1, 2, 3, 5])).await;
+    store.until(|state| state.totals.keys().eq(&[0, 1, 2, 3, 5])).await;
 }
 
 #[simulated::test]
@@ -159,13 +159,13 @@ async fn a_guard_that_is_taken_during_the_save_keeps_the_instance() {
     let bird = room(flock.nest(0), 7);
     store.get().is_slow = true;
     bird.send(Add(1)).await.expect("it starts");
-    store.until(|it| it.saves_begun == 1).await;
+    store.until(|state| state.saves_begun == 1).await;
     let guard = store.keep_awake(7);
     store.get().is_slow = false;
     assert_eq!(bird.send(Add(1)).await, Ok(2));
     assert_eq!(store.get().hatches, 1);
     drop(guard);
-    store.until(|it| it.totals.get(&7) == Some(&2)).await;
+    store.until(|state| state.totals.get(&7) == Some(&2)).await;
 }
 
 #[simulated::test]
@@ -179,7 +179,7 @@ async fn a_bird_that_cannot_save_stays_awake() {
     until(&mut events, |event| matches!(event, Event::NotSaved { .. }).then_some(())).await;
     assert_eq!(bird.send(Add(1)).await, Ok(2));
     store.get().is_down = false;
-    store.until(|it| it.totals.get(&7) == Some(&2)).await;
+    store.until(|state| state.totals.get(&7) == Some(&2)).await;
 }
 
 #[simulated::test]
@@ -212,7 +212,7 @@ async fn with_an_old_nest_a_first_call_says_what_is_unavailable() {
     until(&mut events, |event| matches!(event, Event::OldNest(_)).then_some(())).await;
     flock
         .eventually(PATIENCE, || async {
-            nest.nests().await.iter().all(|it| it.state == flock_actix::NestState::Up)
+            nest.nests().await.iter().all(|member| member.state == flock_actix::NestState::Up)
         })
         .await;
     for id in 0..10 {

@@ -16,9 +16,9 @@ async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost()
     }
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 30 }).await;
     let (mut events, nest) = (flock.nest(0).events(), flock.nest(0).clone());
-    office.with(|it| it.hatches.clear());
+    office.with(|state| state.hatches.clear());
     flock.kill(1).await;
-    until(&mut events, |it| matches!(it, Event::NestDown(_)).then_some(())).await;
+    until(&mut events, |event| matches!(event, Event::NestDown(_)).then_some(())).await;
     // A start is answered only when the nest has taken over the names of the dead one.
     for id in 100..130 {
         nest.start::<Mailer>(&format!("mailer-{id}"), id).await.expect("it starts");
@@ -28,7 +28,7 @@ async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost()
         chirp(&nest, id).await;
     }
     let whys: Vec<_> =
-        office.with(|it| it.hatches.iter().filter(|it| it.0 < 30).map(|it| it.1).collect());
+        office.with(|state| state.hatches.iter().filter(|hatch| hatch.0 < 30).map(|hatch| hatch.1).collect());
     assert!(!whys.is_empty() && whys.iter().all(|why| *why == HatchWhy::NestLost), "{whys:?}");
 }
 
@@ -40,6 +40,6 @@ async fn the_birds_of_a_killed_nest_end_as_idle_if_nobody_calls_them() {
     }
     let mut events = flock.nest(0).events();
     flock.kill(1).await;
-    until(&mut events, |it| matches!(it, Event::Ended(_, Cause::Idle)).then_some(())).await;
+    until(&mut events, |event| matches!(event, Event::Ended(_, Cause::Idle)).then_some(())).await;
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 0 }).await;
 }

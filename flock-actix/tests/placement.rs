@@ -25,7 +25,7 @@ async fn join(flock: &TestFlock, name: &str, with: impl FnOnce(Builder) -> Build
             .nests()
             .await
             .iter()
-            .any(|it| it.name.as_str() == name && it.state == NestState::Up)
+            .any(|member| member.name.as_str() == name && member.state == NestState::Up)
     };
     flock.eventually(PATIENCE, is_up).await;
     nest
@@ -84,7 +84,7 @@ async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
             assert!(labels.is_empty() || expected.starts_with("gpu"));
             labels
                 .iter()
-                .fold(nest.start::<Counter>(&name, 5), |start, &it| start.on(it))
+                .fold(nest.start::<Counter>(&name, 5), |start, &label| start.on(label))
                 .await
                 .expect("it starts");
             let life =
@@ -97,7 +97,7 @@ async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
     }
     let many = nest.start_many::<Counter>(names("bulk", 3000).into_iter().map(|name| (name, 0)));
     assert!(many.on("gpu").deadline(PATIENCE).await.all_ok());
-    assert!(nest.nests().await.iter().all(|it| it.labels.is_empty() == (it.birds == 0)));
+    assert!(nest.nests().await.iter().all(|member| member.labels.is_empty() == (member.birds == 0)));
 }
 
 #[simulated::test]

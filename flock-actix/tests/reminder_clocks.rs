@@ -17,7 +17,7 @@ async fn a_reminder_fires_when_the_clocks_of_all_nests_are_set_past_it() {
         let (flock, office) = mailers(nests, move |nest| nest.clock(&shared)).await;
         remind(flock.nest(0), 1, "tomorrow", turmoil::now() + 24 * HOUR).await;
         clock.set_ahead(25 * HOUR);
-        office.until(|it| it.sent == ["tomorrow"]).await;
+        office.until(|state| state.sent == ["tomorrow"]).await;
     }
 }
 
@@ -30,14 +30,14 @@ async fn no_reminder_fires_early_after_the_clocks_of_all_nests_were_set_back() {
         let mut events: Vec<_> = (0..nests).map(|nest| flock.nest(nest).events()).collect();
         clock.set_behind(2 * HOUR);
         for events in &mut events {
-            until(events, |it| it.to_string().contains("clock was set back by").then_some(()))
+            until(events, |event| event.to_string().contains("clock was set back by").then_some(()))
                 .await;
         }
         let now = turmoil::now() - 2 * HOUR;
         remind(flock.nest(0), 1, "in an hour", now + HOUR).await;
         remind(flock.nest(0), 1, "now", now).await;
-        office.until(|it| it.sent.iter().any(|name| name == "now")).await;
-        assert_eq!(office.with(|it| it.sent.clone()), ["now"]);
+        office.until(|state| state.sent.iter().any(|name| name == "now")).await;
+        assert_eq!(office.with(|state| state.sent.clone()), ["now"]);
     }
 }
 
@@ -51,10 +51,10 @@ async fn a_wrong_clock_on_one_nest_fires_no_reminder_early_even_when_its_peer_is
     let mut events = wrong.events();
     remind(&wrong, 1, "in an hour", turmoil::now() + HOUR).await;
     clock.set_ahead(2 * HOUR);
-    until(&mut events, |it| matches!(it, Event::ClockSkew { .. }).then_some(())).await;
+    until(&mut events, |event| matches!(event, Event::ClockSkew { .. }).then_some(())).await;
     right.leave().await.expect("it leaves");
     // A peer's clock counts for 3 s after its last frame.
     remind(&wrong, 1, "soon", turmoil::now() + Duration::from_secs(5)).await;
-    office.until(|it| !it.sent.is_empty()).await;
-    assert_eq!(office.with(|it| it.sent.clone()), ["soon"]);
+    office.until(|state| !state.sent.is_empty()).await;
+    assert_eq!(office.with(|state| state.sent.clone()), ["soon"]);
 }

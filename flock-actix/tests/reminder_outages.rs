@@ -15,19 +15,19 @@ async fn reminders_that_panic_in_an_outage_do_not_ground_their_bird_but_calls_st
     let (flock, office) = mailers(1, |nest| nest.restarts(0, HOUR)).await;
     let (nest, names) = (flock.nest(0), ["early", "late"]);
     chirp(nest, 1).await;
-    office.with(|it| it.mail_fails = true);
+    office.with(|state| state.mail_fails = true);
     let at = turmoil::now() + Duration::from_secs(1);
     for name in names {
         remind(nest, 1, name, at).await;
     }
-    office.until(|it| names.iter().all(|name| it.tries.get(*name) >= Some(&2))).await;
-    office.with(|it| it.mail_fails = false);
-    office.until(|it| it.sent.len() == 2).await;
+    office.until(|state| names.iter().all(|name| state.tries.get(*name) >= Some(&2))).await;
+    office.with(|state| state.mail_fails = false);
+    office.until(|state| state.sent.len() == 2).await;
     chirp(nest, 1).await;
 
     let (mailer, mut events) = (nest.by_id::<Mailer>(1).expect("a name"), nest.events());
     assert_eq!(mailer.send(Panic).await, Err(CallError::Crashed));
-    until(&mut events, |it| matches!(it, Event::Grounded { crashes: 1, .. }).then_some(())).await;
+    until(&mut events, |event| matches!(event, Event::Grounded { crashes: 1, .. }).then_some(())).await;
     assert!(mailer.send(Chirp).await.is_err());
 }
 
@@ -44,18 +44,18 @@ async fn birds_that_are_due_together_wake_a_few_at_a_time_and_callers_go_first()
     }
     let ended = format!("flock_idle_ends_total {BIRDS}\n");
     flock.eventually(PATIENCE, || async { nest.metrics().await.contains(&ended) }).await;
-    office.with(|it| (it.database_hangs, it.hatches) = (true, Vec::new()));
+    office.with(|state| (state.database_hangs, state.hatches) = (true, Vec::new()));
     clock.set_ahead(2 * HOUR);
-    office.until(|it| !it.hatches.is_empty()).await;
+    office.until(|state| !state.hatches.is_empty()).await;
 
     chirp(nest, CUSTOMER).await;
-    let ahead = office.with(|it| it.hatches.iter().position(|(id, _)| *id == CUSTOMER));
+    let ahead = office.with(|state| state.hatches.iter().position(|(id, _)| *id == CUSTOMER));
     assert!(ahead <= Some(128), "{ahead:?} hatches began before that of the caller");
-    office.with(|it| it.database_hangs = false);
-    office.until(|it| it.sent.len() >= BIRDS as usize).await;
-    assert!(office.with(|it| it.tries.values().all(|tries| *tries == 1)));
+    office.with(|state| state.database_hangs = false);
+    office.until(|state| state.sent.len() >= BIRDS as usize).await;
+    assert!(office.with(|state| state.tries.values().all(|tries| *tries == 1)));
     assert!(
-        office.with(|it| it.hatches.iter().all(|it| it.1 == HatchWhy::Wake || it.0 == CUSTOMER))
+        office.with(|state| state.hatches.iter().all(|hatch| hatch.1 == HatchWhy::Wake || hatch.0 == CUSTOMER))
     );
 }
 
@@ -72,7 +72,7 @@ async fn only_the_last_nest_that_leaves_reports_the_reminders_as_lost() {
         let mut lost = Vec::new();
         while let Some(event) = events.recv().await {
             lost.extend(
-                event.to_string().split_once(" reminders are lost").map(|it| it.0.to_owned()),
+                event.to_string().split_once(" reminders are lost").map(|parts| parts.0.to_owned()),
             );
         }
         told.push(lost);

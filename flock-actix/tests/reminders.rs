@@ -16,11 +16,11 @@ async fn reminders_survive_idle_ends_moves_a_killed_nest_and_a_crash_of_their_ha
     for id in 0..60 {
         room(flock.nest(0), id).send(RemindIn(Duration::from_secs(3))).await.expect("it is set");
     }
-    store.until(|it| it.totals.len() == 60).await;
+    store.until(|state| state.totals.len() == 60).await;
     flock.kill(1).await;
     flock.start_nest("nest-1").await;
     flock.nest(2).leave().await.expect("it leaves");
-    store.until(|it| it.fired.iter().collect::<BTreeSet<_>>().len() == 60).await;
+    store.until(|state| state.fired.iter().collect::<BTreeSet<_>>().len() == 60).await;
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 0 }).await;
 }
 
@@ -33,7 +33,7 @@ async fn reminders_repeat_can_be_listed_and_cancelled_and_end_with_their_bird() 
     };
     let (reminders, far) = (hatch().await, turmoil::now() + Duration::from_secs(1 << 50));
     reminders.remind("tick", SystemTime::UNIX_EPOCH).every(SOON).await.expect("it is set");
-    store.until(|it| it.fired.len() >= 3).await;
+    store.until(|state| state.fired.len() >= 3).await;
     for n in 1..64 {
         reminders.remind(n.to_string(), far).await.expect("it is set");
     }
@@ -57,5 +57,5 @@ async fn a_bird_that_sets_its_reminder_in_hatch_receives_the_one_that_woke_it() 
     let (flock, store) = rooms(2, SOON).await;
     let bird = room(flock.nest(0), SETS_A_REMINDER);
     bird.send(RemindIn(Duration::from_secs(1))).await.expect("it is set");
-    store.until(|it| !it.fired.is_empty()).await;
+    store.until(|state| !state.fired.is_empty()).await;
 }

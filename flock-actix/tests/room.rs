@@ -105,7 +105,7 @@ impl Bird for Room {
         let (id, total, store) = (self.id, self.total, self.store.clone());
         store.get().saves_begun += 1;
         Box::pin(async move {
-            store.until(|it| !it.is_slow).await;
+            store.until(|state| !state.is_slow).await;
             anyhow::ensure!(!store.get().is_down, "the store is down");
             store.get().totals.insert(id, total);
             Ok(())
@@ -173,7 +173,7 @@ impl Handler<Work> for Room {
     type Result = ResponseFuture<()>;
     fn handle(&mut self, _: Work, _: &mut Context<Self>) -> Self::Result {
         let store = self.store.clone();
-        Box::pin(async move { store.until(|it| it.totals.contains_key(&0)).await })
+        Box::pin(async move { store.until(|state| state.totals.contains_key(&0)).await })
     }
 }
 

@@ -97,18 +97,18 @@ const WARNINGS: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/warnings.log");
 fn attribute(span: &SpanData, key: &str) -> String {
     span.attributes
         .iter()
-        .filter(|it| it.key.as_str() == key)
-        .map(|it| it.value.to_string())
+        .filter(|pair| pair.key.as_str() == key)
+        .map(|pair| pair.value.to_string())
         .collect()
 }
 
 /// Follows child spans down from `root`. Returns each span's name and `nest` attribute, if any.
 fn chain(spans: &[SpanData], root: &str) -> Vec<String> {
-    let chain = std::iter::successors(spans.iter().find(|it| it.name == root), |parent| {
+    let chain = std::iter::successors(spans.iter().find(|span| span.name == root), |parent| {
         let (trace, id) = (parent.span_context.trace_id(), parent.span_context.span_id());
-        spans.iter().find(|it| it.parent_span_id == id && it.span_context.trace_id() == trace)
+        spans.iter().find(|span| span.parent_span_id == id && span.span_context.trace_id() == trace)
     });
-    chain.map(|it| format!("{} {}", it.name, attribute(it, "nest")).trim().to_owned()).collect()
+    chain.map(|span| format!("{} {}", span.name, attribute(span, "nest")).trim().to_owned()).collect()
 }
 
 fn install_subscriber() -> InMemorySpanExporter {
@@ -151,7 +151,7 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert_eq!(chain(&spans(), "endless"), ["endless", "flock.cast"]);
 
     let wait_for = async |name: &str, key: &str, value: &str| {
-        let find = || spans().into_iter().find(|it| it.name == name && attribute(it, key) == value);
+        let find = || spans().into_iter().find(|span| span.name == name && attribute(span, key) == value);
         flock.eventually(PATIENCE, async || find().is_some()).await;
         find().unwrap()
     };
@@ -217,5 +217,5 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert!(log.contains("old runs an older version"), "{log}");
     // The move of `near` has interrupted its endless cast.
     let expected = ["the program's own warning", "old runs an older version", "(1 × Ponder)"];
-    assert!(log.lines().all(|line| expected.iter().any(|it| line.contains(it))), "{log}");
+    assert!(log.lines().all(|line| expected.iter().any(|text| line.contains(text))), "{log}");
 }

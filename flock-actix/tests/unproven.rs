@@ -50,7 +50,7 @@ fn host(name: &str, store: &MemoryStore) -> Builder {
 
 /// A nest without a store.
 async fn gateway(seeds: &[&Flock]) -> Flock {
-    up(lone(FLOCK).name("gateway").seeds(seeds.iter().map(|it| seed(it))).form_after(PATIENCE))
+    up(lone(FLOCK).name("gateway").seeds(seeds.iter().map(|address| seed(address))).form_after(PATIENCE))
         .await
 }
 
@@ -77,7 +77,7 @@ async fn start_during_a_stall(nest: Builder, store: &MemoryStore) -> Flock {
 }
 
 fn has_problem(nest: &Flock, words: &str) -> bool {
-    nest.health().problems.iter().map(Problem::to_string).any(|it| it.contains(words))
+    nest.health().problems.iter().map(Problem::to_string).any(|text| text.contains(words))
 }
 
 #[simulated::test]

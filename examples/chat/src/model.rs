@@ -25,6 +25,6 @@ impl Completion {
 }
 
 fn time_per_token() -> Duration {
-    let millis = std::env::var("CHAT_TOKEN_MS").ok().and_then(|it| it.parse().ok());
+    let millis = std::env::var("CHAT_TOKEN_MS").ok().and_then(|value| value.parse().ok());
     Duration::from_millis(millis.unwrap_or(80))
 }

@@ -64,7 +64,7 @@ pub(crate) async fn open(
 /// Browsers let the pages of any site open a WebSocket, and only say which site it is.
 fn is_own_page(request: &HttpRequest) -> bool {
     request.headers().get(ORIGIN).is_none_or(|origin| {
-        let host = origin.to_str().ok().and_then(|it| it.split_once("://"));
+        let host = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
         host.is_some_and(|(_, host)| host == request.connection_info().host())
     })
 }

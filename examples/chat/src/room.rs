@@ -82,7 +82,7 @@ impl Publishes for Room {
 impl OnDemand for Room {
     fn args(name: &str) -> Option<()> {
         let room = name.strip_prefix("room/")?;
-        let is_plain = room.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+        let is_plain = room.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         (is_plain && (1..=MAX_ROOM_BYTES).contains(&room.len())).then_some(())
     }
 }

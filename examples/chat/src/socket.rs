@@ -32,7 +32,7 @@ pub(crate) async fn open(
     let follower = visitor.room(&flock)?.follow(Enter {});
     let socket = follower.present_as(&visitor.name, flock.name().into()).socket(&visitor.name);
     let socket = socket.commands(say).log("lines", |_: &Line, _| true);
-    Ok(upgrade.serve(socket.only_events(|it| !matches!(it, Event::Line(_)))))
+    Ok(upgrade.serve(socket.only_events(|event| !matches!(event, Event::Line(_)))))
 }
 
 async fn say(Command { bird, user, body, key, .. }: Command<Room, Say>) -> HttpResult<()> {

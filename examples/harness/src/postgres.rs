@@ -167,7 +167,7 @@ impl Postgres {
         let log = self.dir.path().join("log");
         retry(|| {
             // A new server refuses to start until the last process of the old one has ended.
-            if self.process.as_mut().is_none_or(|it| !matches!(it.try_wait(), Ok(None))) {
+            if self.process.as_mut().is_none_or(|process| !matches!(process.try_wait(), Ok(None))) {
                 let mut command = self.postgres_command("postgres")?;
                 command.args(["-p", &self.port.to_string(), "-k"]).arg(self.dir.path());
                 self.process = Some(command.stderr(File::create(&log)?).spawn()?);

@@ -163,6 +163,6 @@ pub(crate) fn require_key(request: &HttpRequest, key: &str) -> HttpResult<()> {
 }
 
 fn bearer(request: &HttpRequest) -> &str {
-    let header = request.headers().get("authorization").and_then(|it| it.to_str().ok());
-    header.and_then(|it| it.strip_prefix("Bearer ")).unwrap_or_default()
+    let header = request.headers().get("authorization").and_then(|value| value.to_str().ok());
+    header.and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default()
 }

@@ -60,5 +60,5 @@ fn listen(name: &str, default: &str) -> Result<TcpListener> {
 }
 
 fn setting(name: &str, default: &str) -> String {
-    env::var(name).ok().filter(|it| !it.is_empty()).unwrap_or_else(|| default.into())
+    env::var(name).ok().filter(|value| !value.is_empty()).unwrap_or_else(|| default.into())
 }

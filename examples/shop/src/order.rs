@@ -100,7 +100,7 @@ impl Order {
 
     /// Only the webhook says that money has come. Until then, the order can expire.
     fn charged(&mut self, done: Done<Charge>) {
-        if self.step() == Step::Charging && done.result.is_err_and(|it| !it.may_have_run) {
+        if self.step() == Step::Charging && done.result.is_err_and(|error| !error.may_have_run) {
             self.state.write().step = Step::Declined;
         }
     }

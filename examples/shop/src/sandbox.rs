@@ -73,7 +73,7 @@ impl Sandbox {
         effect: impl FnOnce(&mut Ledger) -> HttpResult<()>,
     ) -> HttpResult<Json<()>> {
         require_key(request, &self.key)?;
-        let key = request.headers().get("idempotency-key").and_then(|it| it.to_str().ok());
+        let key = request.headers().get("idempotency-key").and_then(|value| value.to_str().ok());
         let key = key.ok_or(HttpError::new(400, "no idempotency key"))?;
         let mut ledger = self.ledger();
         ledger.requests += 1;

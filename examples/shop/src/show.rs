@@ -69,7 +69,7 @@ impl Show {
     #[message(type = Settle)]
     pub fn settle(&mut self, order: Uuid, to: Seat) {
         let mut held = self.taken.read().clone();
-        held.retain(|_, it| *it == (Seat::Held, order));
+        held.retain(|_, entry| *entry == (Seat::Held, order));
         self.set(held.into_keys().collect(), to, order);
     }
 }

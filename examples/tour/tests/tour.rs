@@ -23,11 +23,11 @@ fn the_tour_keeps_every_promise_and_leaves_nothing_behind() {
     let mut tour = Command::new(TOUR);
     tour.args(["--once", "--json", "--birds", "60"]).env("TMPDIR", &temp.0);
     // A busy machine can break the one promise about time. A slow recovery would break it each time.
-    let is_only_late = |it: &Output| {
+    let is_only_late = |output: &Output| {
         let complaints = b"Not as promised:\n  the recovery took longer than 3 s";
-        it.stderr.trim_ascii_end().ends_with(complaints)
+        output.stderr.trim_ascii_end().ends_with(complaints)
     };
-    let output = (0..4).map(|_| tour.output().unwrap()).find(|it| !is_only_late(it));
+    let output = (0..4).map(|_| tour.output().unwrap()).find(|output| !is_only_late(output));
     let Output { status, stdout, stderr } = output.expect("each recovery took longer than 3 s");
     let (told, figures) = (String::from_utf8(stderr).unwrap(), String::from_utf8(stdout).unwrap());
     assert!(status.success(), "{status}\n{told}\n{figures}");

@@ -35,7 +35,7 @@ impl Diary {
     }
 
     pub(crate) fn lines(&self, prefix: &str) -> Vec<String> {
-        self.0.lock().unwrap().iter().filter(|it| it.starts_with(prefix)).cloned().collect()
+        self.0.lock().unwrap().iter().filter(|line| line.starts_with(prefix)).cloned().collect()
     }
 
     pub(crate) async fn has(&self, prefix: &str, count: usize) {
@@ -196,7 +196,7 @@ impl Store for Valve {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
             }
             let locked = *self.locked.lock().unwrap();
-            if let Some(write) = writes.iter().find(|it| Some(it.row.name.as_str()) == locked) {
+            if let Some(write) = writes.iter().find(|write| Some(write.row.name.as_str()) == locked) {
                 self.locked_out.fetch_add(1, Ordering::SeqCst);
                 let error = StoreError::new(StoreErrorKind::Unavailable, "its row is locked");
                 return Err(error.due_to([write.row.name.clone()]));
@@ -333,7 +333,7 @@ impl Bench {
 
     pub(crate) async fn id_on(&self, nest: &str) -> u64 {
         let home = |id| self.nest(0).nest_for::<List>(&format!("list-{id}"), &[]);
-        let find = |nest| (0..100).find(|id| home(*id).is_ok_and(|it| it.as_str() == nest));
+        let find = |nest| (0..100).find(|id| home(*id).is_ok_and(|name| name.as_str() == nest));
         eventually(async || find("nest-0").and(find("nest-1")).is_some()).await;
         find(nest).unwrap()
     }
@@ -357,7 +357,7 @@ impl Bench {
     /// The problems of all nests, as operators read them.
     pub(crate) fn problems(&self) -> String {
         let problems = self.flock.nests().flat_map(|nest| nest.health().problems);
-        problems.map(|it| it.to_string() + "\n").collect()
+        problems.map(|problem| problem.to_string() + "\n").collect()
     }
 
     /// The sum of a metric over all nests.

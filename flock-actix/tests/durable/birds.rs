@@ -103,7 +103,7 @@ impl List {
                 Step::Push(number) => self.numbers.write().push(number),
                 Step::Grow(count) => self.numbers.write().extend(vec![u64::MAX; count]),
                 Step::Announce => {
-                    self.pollers.drain(..).for_each(|it| drop(it.send(self.numbers.read().clone())))
+                    self.pollers.drain(..).for_each(|poller| drop(poller.send(self.numbers.read().clone())))
                 }
                 Step::Panic => panic!("on purpose"),
                 Step::Stop => ctx.stop(),
@@ -224,7 +224,7 @@ impl Handler<RemindByHandle> for List {
         let reminders = self.reminders.clone();
         Box::pin(async move {
             reminders.remind(name.to_string(), turmoil::now() + after).await.unwrap();
-            reminders.list().await.unwrap().iter().map(|it| it.name.parse().unwrap()).collect()
+            reminders.list().await.unwrap().iter().map(|reminder| reminder.name.parse().unwrap()).collect()
         })
     }
 }

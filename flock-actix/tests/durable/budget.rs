@@ -54,7 +54,7 @@ impl Shelf {
     /// Returns how many words there were before.
     fn fill(&mut self, words: u32, pages: u32) -> usize {
         (0..pages).for_each(|page| _ = self.pages.insert(page, "x".repeat(1000)));
-        std::mem::replace(&mut *self.words.write(), (0..words).map(|it| it.to_string()).collect())
+        std::mem::replace(&mut *self.words.write(), (0..words).map(|number| number.to_string()).collect())
             .len()
     }
 
@@ -150,7 +150,7 @@ async fn birds_that_must_not_sleep_stay_and_the_nest_says_that_it_is_over_its_bu
     nest.start::<Vault>("vault", "ada".into()).await.unwrap();
     shelf.stay_awake(true).await.unwrap();
     let is_over =
-        || nest.health().problems.iter().any(|it| matches!(it, Problem::OverBudget { .. }));
+        || nest.health().problems.iter().any(|problem| matches!(problem, Problem::OverBudget { .. }));
     eventually(async || is_over()).await;
     assert_eq!((nest.local_birds().await.len(), nest.health().ready), (3, true));
 

@@ -121,7 +121,7 @@ impl Mine {
     }
 
     fn imported(&mut self, done: Done<Import>) {
-        let outcome = done.result.map_err(|it| (it.kind, it.may_have_run));
+        let outcome = done.result.map_err(|error| (error.kind, error.may_have_run));
         self.take(outcome, done.job.0 == Place::Result);
     }
 
@@ -313,7 +313,7 @@ async fn a_leave_is_no_death(place: Place) {
     store.memory.set_delay(Duration::from_millis(200));
     flock.start_nest("nest-0").await;
     let has_mark = |record: &[u8]| String::from_utf8_lossy(record).contains("its nest has died");
-    eventually(async || store.last.lock().unwrap().iter().any(|it| has_mark(&it.row.record))).await;
+    eventually(async || store.last.lock().unwrap().iter().any(|write| has_mark(&write.row.record))).await;
     flock.nest(1).leave().await.unwrap();
     flock.kill(1).await;
     assert!(!has_mark(&store.row("mine-0").await.unwrap().record));

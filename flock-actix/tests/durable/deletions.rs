@@ -66,7 +66,7 @@ async fn a_deletion_erases_nothing_after_its_deadline() {
         // An attempt that has begun in time may still be on its way.
         bench.another_commit_fails().await;
         bench.store.set(Commits::Pass);
-        until(&mut events, |it| *it == Event::StoreWorks).await;
+        until(&mut events, |event| *event == Event::StoreWorks).await;
         bench.all_asleep().await;
         assert_eq!(bench.store.row("list-1").await.unwrap().status, Status::Stopped);
         eventually(async || run(&list, []).await == Ok(vec![1])).await;
@@ -86,7 +86,7 @@ async fn what_is_erased_or_removed_is_not_in_the_sqlite_file() {
         eventually(async || is_busy() == Ok(false)).await;
         // Closing the file in this process would release SQLite's locks.
         let file = std::process::Command::new("cat").arg(&path).output().unwrap().stdout;
-        ["my entry", "my argument"].map(|it| String::from_utf8_lossy(&file).contains(it))
+        ["my entry", "my argument"].map(|text| String::from_utf8_lossy(&file).contains(text))
     };
     tell(&bench.clerk(0, 1), [Op::Put("key".into(), "my entry".repeat(5000))]).await;
     bench.nest(0).start::<Vault>("vault", "my argument".into()).await.unwrap();
@@ -111,5 +111,5 @@ async fn a_stop_marks_the_row_of_a_bird_whose_species_has_no_nest() {
     flock.nest(0).leave().await.unwrap();
     eventually(async || flock.nest(1).nests().await.len() == 1).await;
     assert_eq!(flock.nest(1).stop("list-1").await, Ok(()));
-    assert_eq!(store.row("list-1").await.map(|it| it.status), Some(Status::Stopped));
+    assert_eq!(store.row("list-1").await.map(|row| row.status), Some(Status::Stopped));
 }

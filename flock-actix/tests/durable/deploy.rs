@@ -61,7 +61,7 @@ async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_i
         nest.species::<Vault>()
     };
     let join =
-        |name| new(name).seeds(old.address().map(|it| it.to_string())).form_after(PATIENCE).join();
+        |name| new(name).seeds(old.address().map(|address| address.to_string())).form_after(PATIENCE).join();
 
     let first = join("first").await.unwrap();
     eventually(async || !first.local_birds().await.is_empty()).await;
@@ -97,7 +97,7 @@ async fn a_started_bird_that_sleeps_through_the_deploy_keeps_its_name_and_argume
     eventually(async || old.local_birds().await.is_empty()).await;
     let new = Flock::builder("test").name("new").store(Valve::default()).data(Diary::default());
     let new = new.species::<Vault>().idle_after::<Vault>(SOON).form_after(PATIENCE);
-    let new = new.seeds(old.address().map(|it| it.to_string())).join().await.unwrap();
+    let new = new.seeds(old.address().map(|address| address.to_string())).join().await.unwrap();
     old.leave().await.unwrap();
     eventually(async || new.count().await == 0).await;
     let answer = new.bird::<Vault>("vault").unwrap().send(Deposit(0)).deadline(PATIENCE).await;

@@ -23,7 +23,7 @@ async fn with_builds<const N: usize>(builds: [fn(Builder) -> Builder; N]) -> Ben
 async fn example(bench: &Bench, count: usize) -> String {
     let mut found = None;
     eventually(async || {
-        found = bench.nest(0).health().problems.into_iter().find_map(|it| match it {
+        found = bench.nest(0).health().problems.into_iter().find_map(|problem| match problem {
             Problem::WorkFails { birds, example, .. } if birds == count => Some(example),
             _ => None,
         });

@@ -21,7 +21,7 @@ fn knows_of_loss(bench: &Bench) -> bool {
 
 /// Makes the write that brings a row back with its old stamp.
 async fn back_to(bench: &Bench, row: Row) -> Write {
-    Write::new(bench.store.row(row.name.as_str()).await.map(|it| it.stamp), row)
+    Write::new(bench.store.row(row.name.as_str()).await.map(|stored| stored.stamp), row)
 }
 
 async fn apply(bench: &Bench, write: Write) {

@@ -129,7 +129,7 @@ async fn an_answer_that_is_ready_when_another_future_panics_never_shows_undone_s
         let answers = [writes.await, idle.await, panics.await];
         let stored = read(&list).await;
         assert!(
-            answers.iter().flatten().all(|it| stored.starts_with(it)),
+            answers.iter().flatten().all(|answer| stored.starts_with(answer)),
             "{answers:?} {stored:?}"
         );
     }

@@ -12,7 +12,7 @@ async fn a_timer_that_outgrows_the_state_never_grounds_the_bird() {
     let (list, mut events) = (bench.list(0, 1), bench.nest(0).events());
     for number in 1..=2 {
         run(&list, [Push(number), Later(vec![Grow(200)])]).await.unwrap();
-        until(&mut events, |it| matches!(it, Event::Crashed { .. })).await;
+        until(&mut events, |event| matches!(event, Event::Crashed { .. })).await;
     }
     assert_eq!(read(&list).await, [1, 2]);
 }

@@ -53,7 +53,7 @@ async fn no_call_fails_or_is_lost_while_birds_sleep_and_nests_come_and_go_on_a_s
         bench.nest(leaver).leave().await.unwrap();
         bench.flock.kill(leaver).await;
     }
-    eventually(async || bench.diary.lines("hatch").iter().any(|it| it.ends_with("Wake"))).await;
+    eventually(async || bench.diary.lines("hatch").iter().any(|line| line.ends_with("Wake"))).await;
     stop.send_replace(true);
     for client in clients {
         client.await.unwrap();
@@ -72,7 +72,7 @@ async fn a_sleeping_bird_leaves_the_registry_and_wakes_with_its_arguments_and_st
     let hatches = bench.diary.lines("vault");
     assert_eq!(hatches[0], "vault ada Start");
     assert!(
-        hatches.len() > 1 && hatches[1..].iter().all(|it| it == "vault ada Wake"),
+        hatches.len() > 1 && hatches[1..].iter().all(|line| line == "vault ada Wake"),
         "{hatches:?}"
     );
     let unknown = bench.nest(1).bird::<Vault>("other").unwrap().send(Deposit(1)).await;
@@ -106,7 +106,7 @@ async fn started_birds_without_an_idle_time_run_again_after_a_restart_of_all_wit
     bench.flock.restart_all().await;
     bench.flock.one_life_each(39, PATIENCE).await;
     let mut woken = BTreeMap::new();
-    for line in bench.diary.lines("vault").into_iter().filter(|it| it.ends_with("Wake")) {
+    for line in bench.diary.lines("vault").into_iter().filter(|line| line.ends_with("Wake")) {
         *woken.entry(line).or_insert(0) += 1;
     }
     assert_eq!(woken.len(), 39, "{woken:?}");
@@ -127,7 +127,7 @@ async fn a_nest_without_a_store_joins_and_calls_sleeping_birds() {
     let client = client.join().await.unwrap();
     for n in 0..12 {
         let vault = client.bird::<Vault>(&format!("vault-{n}")).unwrap();
-        assert_eq!(vault.send(Deposit(1)).deadline(PATIENCE).await.map(|it| it.1), Ok(1));
+        assert_eq!(vault.send(Deposit(1)).deadline(PATIENCE).await.map(|answer| answer.1), Ok(1));
         assert_eq!(run(&client.by_id::<List>(n).unwrap(), [Push(99)]).await, Ok(vec![n, 99]));
     }
 }

@@ -65,11 +65,11 @@ impl Bird for Before {
 }
 
 macro_rules! handlers {
-    ($(|$pad:pat_param, $it:pat_param| $message:ty => $body:expr;)*) => {
+    ($(|$pad:pat_param, $argument:pat_param| $message:ty => $body:expr;)*) => {
         $(impl Handler<$message> for Before {
             type Result = MessageResult<$message>;
 
-            fn handle(&mut self, $it: $message, _: &mut Context<Self>) -> Self::Result {
+            fn handle(&mut self, $argument: $message, _: &mut Context<Self>) -> Self::Result {
                 let handle = |$pad: &mut Self| $body;
                 MessageResult(handle(self))
             }
@@ -88,8 +88,8 @@ handlers! {
         }
     };
     |pad, Note(text)| Note => count(&mut pad.1, text);
-    |pad, AddUp { amount }| AddUp => change(&mut pad.0, |it| it + amount);
-    |pad, Times(factor)| Times => change(&mut pad.0, |it| it * factor);
+    |pad, AddUp { amount }| AddUp => change(&mut pad.0, |total| total + amount);
+    |pad, Times(factor)| Times => change(&mut pad.0, |total| total * factor);
     |pad, _| Notes => pad.1.read().clone();
     |_, _| Reminder => ();
     |_, _| Undelivered<Note> => ();
@@ -122,12 +122,12 @@ impl After {
     }
 
     fn add_up(&mut self, amount: u64) -> u64 {
-        change(&mut self.0, |it| it + amount)
+        change(&mut self.0, |total| total + amount)
     }
 
     #[message(name = "Times", transparent)]
     fn multiply(&mut self, factor: u64) -> u64 {
-        change(&mut self.0, |it| it * factor)
+        change(&mut self.0, |total| total * factor)
     }
 
     fn notes(&self) -> BTreeMap<String, u64> {
@@ -165,7 +165,7 @@ async fn nests_with_handlers_and_with_methods_call_each_other_and_share_their_ke
     let old = nest::<Before>("old", &store).join().await.unwrap();
     let new = nest::<After>("new", &store).join().await.unwrap();
     let home = |id| old.nest_for::<Before>(&format!("pad-{id}"), &[]);
-    let find = |nest| (0..LATE).find(|id| home(*id).is_ok_and(|it| it.as_str() == nest));
+    let find = |nest| (0..LATE).find(|id| home(*id).is_ok_and(|name| name.as_str() == nest));
     eventually(async || find("new").is_some()).await;
     let ids = ["old", "new"].map(|nest| find(nest).unwrap());
     // A key's digest covers the wire name and the value, so a difference would be `KeyReused`.

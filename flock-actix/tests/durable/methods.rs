@@ -278,7 +278,7 @@ async fn a_bird_without_a_store_has_methods_and_migrates() {
     let first = nest("first").join().await.unwrap();
     let tally = first.start::<Tally>("tally", 40).await.unwrap();
     assert_eq!(tally.add_and_fail().deadline(PATIENCE).await, Ok(Err("no".into())));
-    let seed = first.address().map(|it| it.to_string());
+    let seed = first.address().map(|address| address.to_string());
     let second = nest("second").seeds(seed).form_after(PATIENCE).join().await.unwrap();
     first.leave().await.unwrap();
     assert_eq!(second.bird::<Tally>("tally").unwrap().get().deadline(PATIENCE).await, Ok(41));
@@ -290,7 +290,7 @@ async fn a_reminder_can_fail_with_any_error_and_reports_its_text() {
     let (tally, mut events) = (nest.start::<Tally>("tally", 0).await.unwrap(), nest.events());
     for (kind, text) in (0..).zip(["failure: cause", "Empty", "durable::methods::Mute", "later"]) {
         tally.arm(kind).deadline(PATIENCE).await.unwrap();
-        until(&mut events, |it| matches!(it, Event::ReminderFailed { why, .. } if why == text))
+        until(&mut events, |event| matches!(event, Event::ReminderFailed { why, .. } if why == text))
             .await;
     }
     eventually(async || tally.get().await == Ok(1)).await;

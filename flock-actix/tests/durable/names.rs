@@ -16,7 +16,7 @@ async fn vault(nest: &Flock, amount: u64) -> Result<(String, u64), CallError> {
 }
 
 fn is_taken_by<T>(start: Result<T, RequestError>, wanted: &str) -> bool {
-    matches!(start, Err(RequestError::AlreadyExists { species: Some(it), .. }) if it == wanted)
+    matches!(start, Err(RequestError::AlreadyExists { species: Some(found), .. }) if found == wanted)
 }
 
 async fn status(bench: &Bench, name: &str) -> Option<Status> {
@@ -241,7 +241,7 @@ async fn stored_birds_are_listed_in_pages() {
     bench.nest(0).delete("list-3").await.unwrap();
     let page = async |after| {
         let page = bench.nest(0).stored_birds::<List>(after, 2).await.unwrap();
-        page.into_iter().map(|it| format!("{} {:?}", it.name, it.status)).collect::<Vec<_>>()
+        page.into_iter().map(|bird| format!("{} {:?}", bird.name, bird.status)).collect::<Vec<_>>()
     };
     assert_eq!(page(None).await, ["list-1 Live", "list-2 Stopped"]);
     assert_eq!(page(Some("list-2")).await, ["list-4 Live"]);

@@ -63,7 +63,7 @@ async fn a_bird_that_deletes_itself_leaves_nothing_that_long_outlasts_its_marker
     let bench = Bench::new(1).await;
     run(&bench.list(0, 1), [Push(1), Delete]).await.unwrap();
     let marker: Write = bench.store.last.lock().unwrap()[0].clone();
-    let lives: Vec<_> = marker.changes.receipts.values().map(|it| it.life).collect();
+    let lives: Vec<_> = marker.changes.receipts.values().map(|receipt| receipt.life).collect();
     assert_eq!(lives, [2 * MARKER_LIFE]);
 }
 

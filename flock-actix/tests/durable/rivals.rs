@@ -20,7 +20,7 @@ async fn a_change_on_top_of_an_old_version_is_refused_and_the_bird_hatches_again
     // This is also what a restored backup looks like.
     bench.store.overwrite(older).await;
     assert!(matches!(push(&list, 3).await, Err(CallError::NotStored { .. })));
-    until(&mut events, |it| matches!(it, Event::Superseded(_))).await;
+    until(&mut events, |event| matches!(event, Event::Superseded(_))).await;
     assert_eq!(push(&list, 4).await, Ok(vec![1, 4]));
     assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 1 Superseded"]);
 }

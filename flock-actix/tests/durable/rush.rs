@@ -134,7 +134,7 @@ async fn a_rush_is_refused_without_an_effect_and_health_names_the_store() {
     bench.store.memory.set_delay(Duration::ZERO);
 
     let name = format!("stall-{}", refused[0]);
-    assert!(!bench.store.loaded.lock().unwrap().iter().any(|it| it.as_str() == name));
+    assert!(!bench.store.loaded.lock().unwrap().iter().any(|loaded| loaded.as_str() == name));
     assert!(nest.metrics().await.contains("outcome=\"busy\""));
     eventually(async || bench.problems().is_empty()).await;
     assert_eq!(stall(nest, refused[0]).sell().await, Ok(1));
@@ -171,7 +171,7 @@ async fn birds_jobs_and_bulk_callers_are_never_refused() {
     })
     .await;
     let bulk = stall(nest, 3).sell().wait_when_full().deadline(PATIENCE).at_once();
-    let was_woken = |name| bench.store.loaded.lock().unwrap().iter().any(|it| it.as_str() == name);
+    let was_woken = |name| bench.store.loaded.lock().unwrap().iter().any(|loaded| loaded.as_str() == name);
     eventually(async || {
         // Keeps the problem up, for which the job and the bird wait.
         rush.push(stall(nest, 4).sell().at_once());

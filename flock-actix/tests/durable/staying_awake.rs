@@ -145,7 +145,7 @@ async fn hoot(nest: &Flock, ids: Range<u64>, hoot: Hoot) -> u64 {
 
 fn rows_read(bench: &Bench) -> usize {
     let names = std::mem::take(&mut *bench.store.loaded.lock().unwrap());
-    names.iter().filter(|it| it.as_str().starts_with("owl-")).count()
+    names.iter().filter(|name| name.as_str().starts_with("owl-")).count()
 }
 
 #[simulated::test]
@@ -212,7 +212,7 @@ async fn a_restore_or_an_unknown_rival_is_noticed_by_a_nest_that_only_reads() {
         if is_rival {
             bench.store.overwrite(older).await;
         } else {
-            let seen = bench.store.row("owl-299").await.map(|it| it.stamp);
+            let seen = bench.store.row("owl-299").await.map(|row| row.stamp);
             bench.store.memory.commit("test", &[Write::new(seen, older)]).await.unwrap();
         }
         sleep(Duration::from_secs(22)).await;
@@ -232,7 +232,7 @@ async fn the_loss_of_a_commit_is_reported_however_long_the_nest_has_been_quiet()
     let older = bench.store.row("owl-0").await.unwrap();
     hoot(bench.nest(0), 0..1, Hoot::Visit).await;
     sleep(Duration::from_secs(305)).await;
-    let seen = bench.store.row("owl-0").await.map(|it| it.stamp);
+    let seen = bench.store.row("owl-0").await.map(|row| row.stamp);
     bench.store.memory.commit("test", &[Write::new(seen, older)]).await.unwrap();
     eventually(async || bench.problems().contains("the store has lost commits")).await;
     assert_eq!(hoot(bench.nest(0), 0..1, Hoot::Look).await, 1);

@@ -28,7 +28,7 @@ impl Log {
     }
 
     pub(crate) fn times(&self, what: &str) -> Vec<SystemTime> {
-        self.lines.lock().unwrap().iter().filter(|it| it.0 == what).map(|it| it.1).collect()
+        self.lines.lock().unwrap().iter().filter(|line| line.0 == what).map(|line| line.1).collect()
     }
 }
 
@@ -99,7 +99,7 @@ impl Timer {
             Act::Deliver(to, act) => self.acts.deliver(&timer(to), *act).unwrap(),
             Act::Cast(to) => timer(to).do_send(Act::Cast(to - 1)),
             Act::Wait(_) => {}
-            Act::Both(one, other) => [one, other].into_iter().for_each(|it| self.act(*it)),
+            Act::Both(one, other) => [one, other].into_iter().for_each(|act| self.act(*act)),
             Act::Delete => self.acts.delete(),
             Act::Panic => panic!("the timer was told to"),
         }

@@ -42,7 +42,7 @@ async fn a_keyed_error_and_a_message_without_changes_create_no_bird() {
     tell(&bench.clerk(0, 1), [clerk::Op::Send(2, Vec::new())]).await;
     assert_eq!(settled(&bench.clerk(0, 1)).await.returned, []);
     let clerks = bench.nest(0).stored_birds::<Clerk>(None, 10).await.unwrap();
-    assert_eq!(clerks.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["clerk-1"]);
+    assert_eq!(clerks.iter().map(|clerk| clerk.name.as_str()).collect::<Vec<_>>(), ["clerk-1"]);
 }
 
 #[simulated::test]

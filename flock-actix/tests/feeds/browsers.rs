@@ -96,8 +96,8 @@ async fn vaults() -> TestFlock {
 }
 
 async fn rest_of(events: Sse) -> Vec<String> {
-    let events = events.map(|it| String::from_utf8(it.unwrap().into()).unwrap());
-    soon(events.skip(1).filter(|it| std::future::ready(it != ":\n\n")).collect()).await
+    let events = events.map(|chunk| String::from_utf8(chunk.unwrap().into()).unwrap());
+    soon(events.skip(1).filter(|event| std::future::ready(event != ":\n\n")).collect()).await
 }
 
 #[simulated::test]
@@ -218,10 +218,10 @@ fn each_kind_of_error_has_its_status() {
 fn only_a_shed_request_is_told_when_to_come_back() {
     for (error, seconds) in [(CallError::Busy, Some("1")), (CallError::Overloaded, None)] {
         let response = actix_web::ResponseError::error_response(&error);
-        let header = response.headers().get("retry-after").map(|it| it.to_str().unwrap());
+        let header = response.headers().get("retry-after").map(|value| value.to_str().unwrap());
         assert_eq!((response.status().as_u16(), header), (503, seconds));
         let response = axum::response::IntoResponse::into_response(error);
-        let header = response.headers().get("retry-after").map(|it| it.to_str().unwrap());
+        let header = response.headers().get("retry-after").map(|value| value.to_str().unwrap());
         assert_eq!((response.status().as_u16(), header), (503, seconds));
     }
     let wrapped = anyhow::Error::from(CallError::Busy).context("no checkout");

@@ -104,9 +104,9 @@ async fn snapshots_and_presences_that_are_too_large_are_refused() {
     for request in requests {
         outcomes.push(soon(request).await);
     }
-    let refusals: Vec<_> = outcomes.iter().filter_map(|it| it.as_ref().err()).collect();
+    let refusals: Vec<_> = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).collect();
     assert!((100..120).contains(&refusals.len()), "{} were refused", refusals.len());
-    assert!(refusals.iter().all(|it| **it == FollowError::TooManyPresent));
+    assert!(refusals.iter().all(|error| **error == FollowError::TooManyPresent));
 }
 
 /// Asks for as many feeds as its argument says.
@@ -190,9 +190,9 @@ async fn unread_snapshots_stay_within_the_budget_and_their_followers_stay_and_re
     assert_eq!(metric(nest, "flock_feed_snapshot_bytes").await, 0);
     let count = board.send(Add(1, 0)).await.unwrap();
     for follower in &mut followers {
-        while !matches!(soon(follower.next()).await.unwrap(), Follow::Event(it) if it.0 == count) {}
+        while !matches!(soon(follower.next()).await.unwrap(), Follow::Event(event) if event.0 == count) {}
     }
     eventually(async || board.send(Look).await.unwrap().followers == 20).await;
     let seen = board.send(Look).await.unwrap();
-    assert!(seen.changes.iter().all(|it| !it.starts_with('-')), "{:?}", seen.changes);
+    assert!(seen.changes.iter().all(|change| !change.starts_with('-')), "{:?}", seen.changes);
 }

@@ -70,7 +70,7 @@ macro_rules! message {
 
 message!(Since => u64, |bird, first| since(*bird.lines.read(), first));
 message!(SinceLater => ResponseActFuture<Self, u64>, |_, first| since_later(first));
-message!(SinceAlone => AtomicResponse<Self, u64>, |_, it| AtomicResponse::new(since_later(it)));
+message!(SinceAlone => AtomicResponse<Self, u64>, |_, actor| AtomicResponse::new(since_later(actor)));
 message!(SinceApart => ResponseFuture<u64>, |bird, first| {
     let lines = *bird.lines.read();
     Box::pin(async move { since(lines, first) })

@@ -9,7 +9,7 @@ use crate::birds::{Add, Board, Count, Look};
 async fn enter(board: &BirdRef<Board>, name: &str, value: &str) -> Follower {
     let follower = soon(board.follow(Count).present_as(name, value.into())).await.unwrap();
     let shown = async || board.send(Look).await.unwrap().present.remove(name);
-    eventually(async || shown().await.is_some_and(|it| it == value)).await;
+    eventually(async || shown().await.is_some_and(|current| current == value)).await;
     follower
 }
 

@@ -206,7 +206,7 @@ async fn the_name_of_a_guest_who_is_refused_after_a_crash_leaves_at_once() {
     act(&hall[0], [ban("bob")]).await.unwrap();
     hall[0].send(Do { acts: vec![Act::Panic] }).await.unwrap_err();
     let has_left = async {
-        while !matches!(ada.next().await.unwrap(), Follow::Presence(it) if it.left.contains("bob"))
+        while !matches!(ada.next().await.unwrap(), Follow::Presence(change) if change.left.contains("bob"))
         {
         }
     };

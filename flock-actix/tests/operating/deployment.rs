@@ -55,7 +55,7 @@ fn port(variable: &str) -> u16 {
 fn check_variables(variables: &Variables) {
     let settings = json!(Settings::from_vars(variables).unwrap_or_else(|why| panic!("{why}")));
     for name in variables.keys() {
-        let setting = name.strip_prefix("FLOCK_").map(|it| it.trim_end_matches("_FILE"));
+        let setting = name.strip_prefix("FLOCK_").map(|rest| rest.trim_end_matches("_FILE"));
         match setting {
             Some(setting) => assert!(!settings[setting.to_lowercase()].is_null(), "{name}"),
             None => assert!(starter("src/main.rs").contains(&format!("\"{name}\"")), "{name}"),
@@ -96,7 +96,7 @@ async fn the_image_runs_the_starter_on_its_ports() {
     assert_eq!(between(&dockerfile, "ENTRYPOINT [\"", "\"]"), program);
     assert_eq!(between(&dockerfile, "FROM rust:", "-"), env!("CARGO_PKG_RUST_VERSION"));
 
-    let ports = ["WEB", "FLOCK_BIND", "FLOCK_PAGE"].map(|it| port(it).to_string());
+    let ports = ["WEB", "FLOCK_BIND", "FLOCK_PAGE"].map(|name| port(name).to_string());
     assert_eq!(between(&dockerfile, "EXPOSE ", "\n"), ports.join(" "));
     let probe = between(&dockerfile, &format!("http://127.0.0.1:{}", port("FLOCK_PAGE")), "\"");
     assert_eq!(get(&nest, probe).1.lines().next(), Some("ready"));
@@ -113,7 +113,7 @@ async fn the_compose_file_configures_three_nests_for_its_database() {
     }
     let (services, nest) = (documents(&compose)[0]["services"].take(), nest().await);
     let database = &services["postgres"]["environment"];
-    let [user, password] = ["POSTGRES_USER", "POSTGRES_PASSWORD"].map(|it| text(&database[it]));
+    let [user, password] = ["POSTGRES_USER", "POSTGRES_PASSWORD"].map(|name| text(&database[name]));
     for name in ["nest-1", "nest-2", "nest-3"] {
         let (service, mut variables) = (&services[name], image_variables());
         variables.extend(Variables::deserialize(&service["environment"]).unwrap());
@@ -126,7 +126,7 @@ async fn the_compose_file_configures_three_nests_for_its_database() {
             format!("postgres://{user}:{password}@postgres/{user}")
         );
 
-        let inner = |it| text(it).rsplit(':').next().unwrap().parse().unwrap();
+        let inner = |mapping| text(mapping).rsplit(':').next().unwrap().parse().unwrap();
         let published: Vec<u16> = list(&service["ports"]).iter().map(inner).collect();
         assert_eq!(published, [port("WEB"), port("FLOCK_PAGE")]);
         let grace = humantime::parse_duration(text(&service["stop_grace_period"])).unwrap();
@@ -166,7 +166,7 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
     let (template, budget) = (&nests[0]["spec"]["template"], &nests[1]["spec"]);
     let container = &template["spec"]["containers"][0];
     let named =
-        list(&container["ports"]).iter().map(|it| (text(&it["name"]), &it["containerPort"]));
+        list(&container["ports"]).iter().map(|port| (text(&port["name"]), &port["containerPort"]));
     let ports = json!(named.collect::<BTreeMap<_, _>>());
     let [web, flock, page] = ["WEB", "FLOCK_BIND", "FLOCK_PAGE"].map(port);
     assert_eq!(ports, json!({ "web": web, "flock": flock, "page": page }));
@@ -186,7 +186,7 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
     assert_eq!(services[1]["metadata"]["name"], nests[0]["spec"]["serviceName"]);
     for service in &services {
         assert_eq!(&service["spec"]["selector"], labels);
-        let mut targets = list(&service["spec"]["ports"]).iter().map(|it| text(&it["targetPort"]));
+        let mut targets = list(&service["spec"]["ports"]).iter().map(|port| text(&port["targetPort"]));
         assert!(targets.all(|target| ports[target].is_number()), "{service}");
     }
 
@@ -198,7 +198,7 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
 #[test]
 fn the_page_on_production_says_what_to_do_for_each_alert() {
     let rules = documents(&repository_file("docs/ops/alerts.yml"))[0]["groups"][0]["rules"].take();
-    let alerts: BTreeSet<_> = list(&rules).iter().filter_map(|it| it["alert"].as_str()).collect();
+    let alerts: BTreeSet<_> = list(&rules).iter().filter_map(|rule| rule["alert"].as_str()).collect();
     let page = repository_file("docs/operate/production.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     assert_eq!(rows.collect::<BTreeSet<_>>(), alerts, "documented (left), in the rules (right)");

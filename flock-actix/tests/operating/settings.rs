@@ -245,7 +245,7 @@ async fn what_is_set_later_wins_and_reaches_the_nest() {
     // `config` reads these fields from the running nest, so they show that the values took effect.
     let config = api(&nest, "config");
     let used = ["policy", "leave_timeout_seconds", "restart_window_seconds", "inbox_bytes"];
-    assert_eq!(json!(used.map(|it| &config[it])), json!(["Majority", 60.0, 2.0, 1024]));
+    assert_eq!(json!(used.map(|key| &config[key])), json!(["Majority", 60.0, 2.0, 1024]));
     assert_eq!(config["settings"]["inbox_bytes"], "1 KiB");
 }
 
@@ -255,7 +255,7 @@ async fn nests_with_keys_or_certificates_from_variables_admit_only_each_other() 
     let certificates = |name: &str| {
         let papers = authority.papers(&[name]);
         let paths = [authority.file(), papers.certificate, papers.key];
-        ("FLOCK_TLS", paths.map(|it| it.display().to_string()).join(", "))
+        ("FLOCK_TLS", paths.map(|path| path.display().to_string()).join(", "))
     };
     let keys = [("FLOCK_KEY", key.clone()), ("FLOCK_KEY", key)];
     for [one, other] in [keys, [certificates("a"), certificates("b")]] {
@@ -286,12 +286,12 @@ async fn the_page_lists_every_setting_with_its_default() {
     };
     let settings = settings.as_object().unwrap().iter();
     let in_code: BTreeMap<_, _> =
-        settings.map(|(it, value)| (it.clone(), default(value))).collect();
+        settings.map(|(name, value)| (name.clone(), default(value))).collect();
 
     let page = repository_file("docs/reference/configuration.md");
     let rows = page.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `FLOCK_")?.split_once('`')?;
-        let default = rest.strip_suffix("` |").and_then(|it| it.rsplit_once("| `"));
+        let default = rest.strip_suffix("` |").and_then(|cells| cells.rsplit_once("| `"));
         Some((name.to_lowercase(), default.map(|(_, value)| value.to_owned())))
     });
     assert_eq!(rows.collect::<BTreeMap<_, _>>(), in_code, "documented (left), in the code (right)");

@@ -108,7 +108,7 @@ async fn failing_expiry_and_missing_permissions_are_reported_by_name() {
         server.query(&format!("GRANT {permission} TO {user}")).unwrap();
     }
     // The nest doesn't run the species of the bird `a`.
-    let is_about_a = |it: &Problem| matches!(it, Problem::UnknownStoredSpecies { .. });
+    let is_about_a = |problem: &Problem| matches!(problem, Problem::UnknownStoredSpecies { .. });
     until("all is well", async || nest.health().problems.iter().all(is_about_a)).await;
     server.query("REVOKE SELECT ON flock_format FROM ada").unwrap();
     assert_refused(&url, "Grant the user ada: SELECT ON flock_format").await;

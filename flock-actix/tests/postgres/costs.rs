@@ -33,7 +33,7 @@ async fn a_first_write_and_a_wake_with_a_small_map_take_one_read_and_one_commit(
 async fn a_change_of_a_map_does_not_rewrite_a_large_state() {
     let Some(server) = postgres("") else { return };
     let nest = nest(&server.url()).await;
-    let text = |from| (from..from + 20_000).map(|it: u64| it.pow(3).to_string()).collect();
+    let text = |from| (from..from + 20_000).map(|number: u64| number.pow(3).to_string()).collect();
     let sql = "SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 'flock_birds'";
     let version = format!("SELECT max(chunk_id) FROM {}", server.query(sql).unwrap());
     shelf(&nest, 0).stock(0, 1, 10).await.unwrap();

@@ -31,7 +31,7 @@ async fn only_partly_accepted_groups_cost_a_second_statement_and_no_connection()
         server.query("ALTER SEQUENCE statements RESTART").unwrap();
         let batch: Vec<_> =
             (0..).zip(groups).flat_map(|(id, birds)| first_writes(id, birds, stamp)).collect();
-        assert_eq!(store.commit(FLOCK, &batch).await, Ok(verdicts.map(|it| [it; 2]).concat()));
+        assert_eq!(store.commit(FLOCK, &batch).await, Ok(verdicts.map(|verdict| [verdict; 2]).concat()));
         assert_eq!(server.query("SELECT last_value FROM statements").unwrap(), statements);
     }
     assert_eq!(store.reconnects(), 0);
@@ -43,7 +43,7 @@ async fn a_locked_row_holds_up_its_whole_group_and_is_named() {
     let store = open(&server.url()).await;
     put(&store, "b", None, 1).await.unwrap();
     hold(&server, "SELECT FROM flock_birds FOR UPDATE");
-    let group = [write("a", None, 2), write("b", Some(1), 2)].map(|it| in_group(1, it));
+    let group = [write("a", None, 2), write("b", Some(1), 2)].map(|member| in_group(1, member));
     let error = store.commit(FLOCK, &group).await.unwrap_err();
     assert_eq!((error.kind(), error.culprits()), (Unavailable, Some(&[name("b")][..])));
     assert_eq!(stamp(&store, "a").await, Ok(None));

@@ -34,9 +34,9 @@ fn psql(server: &Postgres, script: &str) -> bool {
 
 fn files() -> Vec<String> {
     let folder = std::fs::read_dir("src/store/postgres/migrations").unwrap();
-    let mut paths: Vec<_> = folder.map(|it| it.unwrap().path()).collect();
+    let mut paths: Vec<_> = folder.map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    paths.iter().map(|it| std::fs::read_to_string(it).unwrap()).collect()
+    paths.iter().map(|path| std::fs::read_to_string(path).unwrap()).collect()
 }
 
 /// Returns the objects of a whole store, and leaves one that has only the first lines of each file.
@@ -54,7 +54,7 @@ fn cut_files(server: &Postgres, kept_lines: fn(usize) -> usize) -> String {
 #[track_caller]
 fn assert_is_whole(server: &Postgres, whole: &str) {
     let found = server.query(OBJECTS).unwrap();
-    let lacks: Vec<_> = whole.lines().filter(|it| !found.contains(it.trim())).collect();
+    let lacks: Vec<_> = whole.lines().filter(|line| !found.contains(line.trim())).collect();
     assert_eq!(lacks, [""; 0]);
 }
 
@@ -65,7 +65,7 @@ async fn pending(url: &str) -> String {
 #[actix::test]
 async fn each_file_runs_to_its_end_outside_a_transaction() {
     let Some(server) = postgres("") else { return };
-    assert_eq!(files().iter().position(|it| !psql(&server, it)), None);
+    assert_eq!(files().iter().position(|file| !psql(&server, file)), None);
     assert!(pending(&server.url()).await.contains("Nothing is pending"));
 }
 

@@ -115,7 +115,7 @@ async fn peck_all(nest: &Flock) -> Vec<u64> {
 
 fn has_lost_store(nest: &Flock) -> bool {
     let health = nest.health();
-    let has_lost = health.problems.iter().any(|it| matches!(it, Problem::StoreLost { .. }));
+    let has_lost = health.problems.iter().any(|problem| matches!(problem, Problem::StoreLost { .. }));
     assert_eq!(health.ready, !has_lost, "{health:?}");
     has_lost
 }
@@ -128,11 +128,11 @@ async fn the_durable_birds_and_slots_of_a_nest_that_alone_loses_the_store_go_and
     for id in 0..BIRDS {
         nest.by_id::<Alarm>(id).unwrap().set().await.unwrap();
     }
-    let homes: Vec<_> = add_to_all(nest).await.into_iter().map(|it| it.unwrap().1).collect();
+    let homes: Vec<_> = add_to_all(nest).await.into_iter().map(|answer| answer.unwrap().1).collect();
     assert!(homes.iter().any(|home| home == "nest-1"));
     peck_all(nest).await;
     // By then the nests no longer doubt each other, so a bird makes a change without a read.
-    until("an alarm rings thrice", async || rings.lock().unwrap().values().any(|it| *it >= 3))
+    until("an alarm rings thrice", async || rings.lock().unwrap().values().any(|count| *count >= 3))
         .await;
 
     shut_out(&server, 1);
@@ -149,7 +149,7 @@ async fn the_durable_birds_and_slots_of_a_nest_that_alone_loses_the_store_go_and
         assert_eq!((count, now == *home), if home == "nest-1" { (2, false) } else { (3, true) });
     }
     println!("served elsewhere after {:.1?}", lost.elapsed());
-    assert_eq!([0, 1, 2].map(|it| has_lost_store(flock.nest(it))), [false, true, false]);
+    assert_eq!([0, 1, 2].map(|index| has_lost_store(flock.nest(index))), [false, true, false]);
     until_logged(&["can't use the store although other nests can"]).await;
     rings.lock().unwrap().clear();
     until("all alarms ring", async || rings.lock().unwrap().len() == BIRDS as usize).await;
@@ -157,7 +157,7 @@ async fn the_durable_birds_and_slots_of_a_nest_that_alone_loses_the_store_go_and
     let_in(&server, 1);
     until("the nest has the store again", async || !has_lost_store(loner)).await;
     until("its birds are back", async || {
-        add_to_all(nest).await.into_iter().map(|it| it.unwrap().1).eq(homes.iter().cloned())
+        add_to_all(nest).await.into_iter().map(|answer| answer.unwrap().1).eq(homes.iter().cloned())
     })
     .await;
     assert_eq!(peck_all(nest).await, [2; BIRDS as usize]);
@@ -168,7 +168,7 @@ async fn if_all_nests_lose_the_store_no_bird_moves_and_all_stay_ready() {
     let Some(server) = postgres("") else { return };
     let flock = three_nests(&server, &Rings::default()).await;
     let homes: Vec<_> =
-        add_to_all(flock.nest(0)).await.into_iter().map(|it| it.unwrap().1).collect();
+        add_to_all(flock.nest(0)).await.into_iter().map(|answer| answer.unwrap().1).collect();
     let mut events: Vec<_> = flock.nests().map(Flock::events).collect();
     let moves = events
         .iter_mut()

@@ -15,7 +15,7 @@ use crate::shelf::*;
 /// Leaves out that the nest does without the migrations that a store of version 0.1.2 lacks.
 fn problems(nest: &Flock) -> Vec<Problem> {
     let mut problems = nest.health().problems;
-    problems.retain(|it| !it.to_string().contains("does without the migrations 03-named-maps"));
+    problems.retain(|problem| !problem.to_string().contains("does without the migrations 03-named-maps"));
     problems
 }
 
@@ -130,7 +130,7 @@ async fn a_row_that_looks_damaged_fails_alone_once_others_have_committed() {
          BEGIN SELECT json(NEW.name); END",
     );
     let waiting = count(&nest, 0);
-    let is_held_up = |it: &Problem| matches!(it, Problem::CommitsHeldUp { .. });
+    let is_held_up = |problem: &Problem| matches!(problem, Problem::CommitsHeldUp { .. });
     until("it is set apart", async || {
         count(&nest, 1).await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -124,7 +124,7 @@ async fn verify_full_alone_trusts_libpqs_authorities_or_else_the_systems() {
     let url = serve_papers(&mut server, &ours, &ours.papers(&["127.0.0.1"]));
     put(&open(&server.url()).await, "a", None, 1).await.unwrap();
     let [home, right, wrong] =
-        [other.at(""), ours.file(), other.file()].map(|it| it.display().to_string());
+        [other.at(""), ours.file(), other.file()].map(|path| path.display().to_string());
     let export = |mode: &str, system: &str, libpq: &str| {
         export(
             &url("ada", mode),

@@ -23,8 +23,8 @@ pub(crate) async fn check<B: Bird>(site: &Site) -> Report {
 
 #[track_caller]
 pub(crate) fn assert_finds(report: &Report, code: u8, findings: &[&str]) {
-    let found = report.species.iter().flat_map(|it| &it.findings);
-    let found = found.map(|it| format!("{} {} {}: {}", it.count, it.verdict, it.bird, it.what));
+    let found = report.species.iter().flat_map(|species| &species.findings);
+    let found = found.map(|finding| format!("{} {} {}: {}", finding.count, finding.verdict, finding.bird, finding.what));
     assert_eq!(found.collect::<Vec<_>>(), findings, "{report}");
     assert_eq!(report.exit_code(), ExitCode::from(code), "{report}");
 }
@@ -34,7 +34,7 @@ async fn rows(site: &Site) -> Vec<Row> {
     let store = site.source().into_store().unwrap();
     store.open().await.unwrap();
     assert_eq!(store.nests("shop").await.unwrap(), []);
-    let names = ["wallet-1", "wallet-2"].map(|it| BirdName::new(it).unwrap());
+    let names = ["wallet-1", "wallet-2"].map(|name| BirdName::new(name).unwrap());
     let mut rows = store.load("shop", &names).await.unwrap();
     rows.sort_by(|a, b| a.name.cmp(&b.name));
     rows
@@ -209,7 +209,7 @@ async fn a_running_flock_is_read_in_pages_to_its_last_entry(site: &Site) {
     let (told, progress) = mpsc::channel();
     let check = site.builder().species::<NextLedger>().check().state::<NextLedger, String>();
     let check = check.map::<NextLedger, u32, Line>(None);
-    let report = check.on_progress(move |it| told.send((it.birds, it.entries)).unwrap()).await;
+    let report = check.on_progress(move |progress| told.send((progress.birds, progress.entries)).unwrap()).await;
     let (report, map) = (report.unwrap(), "an entry of the map without a name");
     let upgraded = format!("2798 upgraded ledger-0: {map}, from version 1 to 2");
     let stranded = format!("2798 stranded by a rollback ledger-0: {map}, which has no `downgrade`");
@@ -242,7 +242,7 @@ async fn a_backup_and_a_user_who_may_only_read_are_enough(site: &Site) {
             server.url().replace("postgres@", "auditor@")
         }
         Site::Sqlite(folder, _) => {
-            let [store, backup] = ["shop.db", "backup.db"].map(|it| folder.path().join(it));
+            let [store, backup] = ["shop.db", "backup.db"].map(|file| folder.path().join(file));
             let store = rusqlite::Connection::open(store).unwrap();
             store.execute("VACUUM INTO ?1", [backup.to_str()]).unwrap();
             format!("sqlite:{}", backup.display())

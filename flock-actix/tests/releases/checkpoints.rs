@@ -58,7 +58,7 @@ impl Versioned for Pages {
     const VERSION: u32 = 2;
 
     fn upgrade(old: OldState) -> anyhow::Result<Self> {
-        Ok(Self { last: old.decode::<Cursor>()?.last.map(|it| it / 10) })
+        Ok(Self { last: old.decode::<Cursor>()?.last.map(|last| last / 10) })
     }
 }
 
@@ -86,7 +86,7 @@ macro_rules! build {
                         return Err(AttemptError::retry_after(HOUR / 6, "interrupted"));
                     }
                     let cursor = attempt.last_checkpoint::<$cursor>().context("no cursor")?;
-                    Ok(1000 - cursor.and_then(|it| it.last).unwrap_or(0))
+                    Ok(1000 - cursor.and_then(|cursor| cursor.last).unwrap_or(0))
                 }
             }
 
@@ -103,7 +103,7 @@ macro_rules! build {
 
                 pub(super) fn position(&self) -> Result<Option<u32>, String> {
                     let cursor = self.0.job_checkpoint::<$cursor>("news");
-                    Ok(cursor.map_err(|it| it.to_string())?.and_then(|it| it.last))
+                    Ok(cursor.map_err(|error| error.to_string())?.and_then(|cursor| cursor.last))
                 }
 
                 pub(super) fn ending(&self) -> Outcome {
@@ -111,7 +111,7 @@ macro_rules! build {
                 }
 
                 fn ended(&mut self, done: Done<Newsletter>) {
-                    *self.0.write() = Some((done.result.map_err(|it| it.why), done.attempts));
+                    *self.0.write() = Some((done.result.map_err(|error| error.why), done.attempts));
                 }
             }
         }

@@ -60,7 +60,7 @@ pub(crate) fn new_key() -> String {
 pub(crate) async fn has_problem(nest: &Flock, words: &[&str]) {
     let problems = || nest.health().problems.iter().map(ToString::to_string).collect::<Vec<_>>();
     let wait = async {
-        while !problems().iter().any(|it| words.iter().all(|word| it.contains(word))) {
+        while !problems().iter().any(|problem| words.iter().all(|word| problem.contains(word))) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

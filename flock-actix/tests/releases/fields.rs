@@ -25,7 +25,7 @@ macro_rules! call {
 #[track_caller]
 pub(crate) fn assert_says(text: impl Display, words: &[&str]) {
     let text = text.to_string();
-    assert!(words.iter().all(|it| text.contains(it)), "{text:?} lacks one of {words:?}");
+    assert!(words.iter().all(|word| text.contains(word)), "{text:?} lacks one of {words:?}");
 }
 
 const RENAME: &str = "it has `cents`, which this build would drop, and lacks `balance`";
@@ -316,7 +316,7 @@ async fn renamed_arguments_reminders_and_jobs_wait_for_a_build_that_reads_them()
         let event = tokio::time::timeout(PATIENCE, events.recv()).await;
         let text =
             event.unwrap_or_else(|_| panic!("no event has {awaited:?}")).unwrap().to_string();
-        awaited.retain(|it| !(text.contains(it) && text.contains(RENAME)));
+        awaited.retain(|expected| !(text.contains(expected) && text.contains(RENAME)));
     }
     nest.leave().await.unwrap();
 

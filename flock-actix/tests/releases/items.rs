@@ -61,7 +61,7 @@ macro_rules! build {
             }
 
             fn book(&mut self, lines: Vec<u64>) {
-                lines.into_iter().for_each(|it| _ = self.1.push($item(it)));
+                lines.into_iter().for_each(|line| _ = self.1.push($item(line)));
             }
 
             fn trim(&mut self, before: u64) {
@@ -148,7 +148,7 @@ async fn release(site: &Site, cents: u64, lines: &[u64]) {
 
 fn undo(nest: &Flock, options: &[&str]) -> Value {
     let mut request = json!({ "species": "wallet", "version": 2, "apply": true });
-    options.iter().for_each(|it| request[*it] = true.into());
+    options.iter().for_each(|option| request[*option] = true.into());
     kept::api(nest, "undo-upgrade", &request.to_string())
 }
 

@@ -53,7 +53,7 @@ macro_rules! build {
                 }
 
                 pub(super) fn failing(&self) -> usize {
-                    self.0.jobs().iter().filter(|it| it.error.is_some()).count()
+                    self.0.jobs().iter().filter(|job| job.error.is_some()).count()
                 }
 
                 fn shipped(&mut self, _done: Done<Parcel>) {}

@@ -73,7 +73,7 @@ macro_rules! build {
 
             /// The cents of the state, and then those of each pot.
             fn cents(&self) -> Vec<u64> {
-                let pots = self.1.read().values().map(|it| it.units * $unit).collect();
+                let pots = self.1.read().values().map(|pot| pot.units * $unit).collect();
                 [vec![self.0.read().units * $unit], pots].concat()
             }
         }
@@ -122,7 +122,7 @@ pub(crate) async fn flagged(nest: &Flock, wanted: Flag, names: &[&str]) {
         Problem::BirdsFlagged { flag, examples, .. } if flag == wanted => examples,
         _ => Vec::new(),
     };
-    let all = || nest.health().problems.into_iter().flat_map(birds).map(|it| it.to_string());
+    let all = || nest.health().problems.into_iter().flat_map(birds).map(|bird| bird.to_string());
     eventually(async || all().eq(names.iter().copied())).await;
 }
 

@@ -46,7 +46,7 @@ macro_rules! build {
             }
 
             fn remind(&mut self, name: String) -> Result<(), String> {
-                self.0.remind(&name, Cron::new("0 9 * * *", "UTC").unwrap()).map_err(|it| it.to_string())
+                self.0.remind(&name, Cron::new("0 9 * * *", "UTC").unwrap()).map_err(|error| error.to_string())
             }
 
             fn cancel(&mut self, name: String) {

@@ -209,7 +209,7 @@ async fn the_stored_form_of_a_value_with_a_version_never_changes() {
     count(&flock, "new").await.unwrap();
     let rows = flock.flock.store().load("test", &[BirdName::new("new").unwrap()]).await.unwrap();
     let stored = b"\xc1\x07\0\0\0\x02\x81\xa5cents\x01";
-    assert!(rows[0].record.windows(stored.len()).any(|it| it == stored), "{rows:?}");
+    assert!(rows[0].record.windows(stored.len()).any(|window| window == stored), "{rows:?}");
 }
 
 #[simulated::test]
@@ -243,9 +243,9 @@ impl Planning {
     fn plan(&mut self) -> [Option<String>; 3] {
         let (bill, to) = (|| Bill(Some(Box::default())), self.2.by_id::<Self>(2).unwrap());
         [
-            self.0.remind_with("later", Duration::ZERO, &bill()).err().map(|it| it.to_string()),
-            self.0.run("charge", bill()).err().map(|it| it.to_string()),
-            self.0.deliver(&to, Keep { bill: bill() }).err().map(|it| it.to_string()),
+            self.0.remind_with("later", Duration::ZERO, &bill()).err().map(|error| error.to_string()),
+            self.0.run("charge", bill()).err().map(|error| error.to_string()),
+            self.0.deliver(&to, Keep { bill: bill() }).err().map(|error| error.to_string()),
         ]
     }
 
@@ -263,10 +263,10 @@ impl Planning {
 async fn a_version_is_refused_where_nothing_would_upgrade_it() {
     let flock = Deploys::of::<Planning>().await;
     let bird = flock.nest().by_id::<Planning>(1).unwrap();
-    let in_entry = bird.keep(Bill(Some(Box::default()))).await.err().map(|it| it.to_string());
+    let in_entry = bird.keep(Bill(Some(Box::default()))).await.err().map(|error| error.to_string());
     for error in bird.plan().await.unwrap().into_iter().chain([in_entry]) {
         assert!(
-            error.as_ref().is_some_and(|it| it.contains("Cents` doesn't apply here")),
+            error.as_ref().is_some_and(|text| text.contains("Cents` doesn't apply here")),
             "{error:?}"
         );
     }

@@ -60,7 +60,7 @@ macro_rules! build {
                 }
 
                 pub(crate) fn amount(&self) -> u64 {
-                    self.state.read().$amount + self.pots.read().values().map(|it| it.$amount).sum::<u64>()
+                    self.state.read().$amount + self.pots.read().values().map(|pot| pot.$amount).sum::<u64>()
                 }
 
                 pub(crate) fn fill(&mut self, pot: String, amount: u64) {

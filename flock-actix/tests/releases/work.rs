@@ -195,18 +195,18 @@ async fn renamed_work_that_keeps_its_wire_name_arrives_in_both_directions() {
 
 #[simulated::test]
 async fn renamed_work_waits_and_is_reported_until_it_has_an_alias() {
-    all_work_waits::<first::Account, renamed::Account, aliased::Account>(|it| [it, "alias"]).await;
+    all_work_waits::<first::Account, renamed::Account, aliased::Account>(|name| [name, "alias"]).await;
 }
 
 #[simulated::test]
 async fn work_with_a_new_wire_name_waits_after_a_rollback() {
-    all_work_waits::<aliased::Account, first::Account, aliased::Account>(|it| [it, "alias"]).await;
+    all_work_waits::<aliased::Account, first::Account, aliased::Account>(|name| [name, "alias"]).await;
 }
 
 #[simulated::test]
 async fn unreadable_work_waits_and_is_reported_until_a_method_takes_its_old_type() {
-    all_work_waits::<first::Account, strict::Account, with_both::Account>(|it| {
-        [it, "missing field `currency`; give new fields `#[serde(default)]`, or keep a handler"]
+    all_work_waits::<first::Account, strict::Account, with_both::Account>(|name| {
+        [name, "missing field `currency`; give new fields `#[serde(default)]`, or keep a handler"]
     })
     .await;
 }

@@ -215,7 +215,7 @@ async fn the_route_for_axum_takes_the_method_of_a_handshake_over_http_2() {
 async fn a_command_that_arrives_together_with_the_end_of_its_connection_takes_effect() {
     for target in Target::all() {
         let mut watcher = target.enter().await;
-        for title in (0..20).map(|it| it.to_string()) {
+        for title in (0..20).map(|number| number.to_string()) {
             target.enter().await.command(&title, json!({ "rename": title })).await;
             assert_eq!(
                 timeout(PATIENCE, watcher.next()).await,

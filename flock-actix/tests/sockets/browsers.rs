@@ -45,7 +45,7 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
     let ada = site.visit("sockets-ada", Some("ada"));
     let bob = site.visit("sockets-bob", Some("bob"));
     let both = [&ada, &bob];
-    let both_go_on = || both.iter().for_each(|it| it.goes_on());
+    let both_go_on = || both.iter().for_each(|browser| browser.goes_on());
     for visitor in both {
         visitor.browser.wait_for("#people", "ada, bob");
         visitor.begin_to_write();
@@ -62,7 +62,7 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
         site.servers.restart(name);
         both_go_on();
     }
-    assert!(both.iter().all(|it| it.count("sockets") >= 2), "a browser never had to reconnect");
+    assert!(both.iter().all(|browser| browser.count("sockets") >= 2), "a browser never had to reconnect");
 
     bob.cable.cut();
     poll(|| ada.browser.text("#people"), |people| people == "ada");
@@ -80,7 +80,7 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
     poll(|| bob.lines(), |lines| *lines == all);
     for (user, sent) in ["ada: ", "bob: "].into_iter().zip(sent) {
         let own: Vec<u64> =
-            all.iter().filter_map(|it| it.strip_prefix(user)?.parse().ok()).collect();
+            all.iter().filter_map(|line| line.strip_prefix(user)?.parse().ok()).collect();
         assert_eq!(own, Vec::from_iter(0..sent), "the lines of {user}");
     }
 
@@ -157,7 +157,7 @@ fn use_released_client(version: &str) {
     }
     let sent = ada.stop_writing();
     assert!(ada.count("sockets") >= 1, "the browser never had to reconnect");
-    assert_eq!(ada.lines(), Vec::from_iter((0..sent).map(|it| format!("ada: {it}"))));
+    assert_eq!(ada.lines(), Vec::from_iter((0..sent).map(|number| format!("ada: {number}"))));
 
     ada.run("await room.send({ rename: 'Renamed' })");
     ada.browser.wait_for("#title", "Renamed");
@@ -208,7 +208,7 @@ fn what_a_page_sends_while_it_is_left_reloaded_or_closed_takes_effect() {
     let ada = site.visit("sockets-leaves", Some("ada"));
     let are_saved = |times: usize| {
         for line in ["ada: pagehide", "ada: hidden"] {
-            poll(|| bob.lines(), |lines| lines.iter().filter(|it| *it == line).count() == times);
+            poll(|| bob.lines(), |lines| lines.iter().filter(|shown| *shown == line).count() == times);
         }
     };
 

@@ -45,7 +45,7 @@ async fn add_all(client: &mut Client, ids: &[String]) {
 }
 
 fn ids(count: usize) -> Vec<String> {
-    (0..count).map(|it| it.to_string()).collect()
+    (0..count).map(|number| number.to_string()).collect()
 }
 
 #[simulated::test]

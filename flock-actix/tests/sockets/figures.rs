@@ -70,16 +70,16 @@ async fn the_live_page_shows_the_sockets_and_events_of_a_ticking_game() {
     }
     let total = |name: &str| {
         let totals = browser.text("#totals");
-        totals.lines().skip_while(|it| *it != name).nth(1)?.parse::<f64>().ok()
+        totals.lines().skip_while(|line| *line != name).nth(1)?.parse::<f64>().ok()
     };
-    poll(|| total("Sockets"), |it| *it == Some(3.0));
+    poll(|| total("Sockets"), |value| *value == Some(3.0));
     players[0].abort();
-    poll(|| total("Sockets"), |it| *it == Some(2.0));
+    poll(|| total("Sockets"), |value| *value == Some(2.0));
     assert!(fetch(&format!("{url}/metrics"), &[], "").1.contains("\nflock_sockets 2\n"));
-    poll(|| total("Events/s"), |it| it.is_some_and(|rate| (5.0..25.0).contains(&rate)));
+    poll(|| total("Events/s"), |value| value.is_some_and(|rate| (5.0..25.0).contains(&rate)));
     let cluster =
         || serde_json::from_str(&fetch(&format!("{url}/api/cluster"), &[], "").1).unwrap();
-    poll(cluster, |it: &Value| it["busiest"][0]["handled_per_second"] == 0.0);
-    poll(|| browser.text("#busiest"), |it| it.contains("game-7") && it.contains("Events/s"));
+    poll(cluster, |figures: &Value| figures["busiest"][0]["handled_per_second"] == 0.0);
+    poll(|| browser.text("#busiest"), |text| text.contains("game-7") && text.contains("Events/s"));
     browser.screenshot("game");
 }

@@ -11,6 +11,6 @@ pub mod types;
 
 /// Stands in for a session. The cookie `user` names the user.
 pub fn user_of(cookies: Option<&[u8]>) -> flock_actix::web::HttpResult<String> {
-    let user = cookies.and_then(|it| str::from_utf8(it).ok()?.strip_prefix("user="));
+    let user = cookies.and_then(|bytes| str::from_utf8(bytes).ok()?.strip_prefix("user="));
     user.map(String::from).ok_or_else(|| flock_actix::web::HttpError::new(401, "please log in"))
 }

@@ -12,11 +12,11 @@ use crate::desk::{DeskCalls as _, Note, socket, socket_with_log};
 use crate::warnings;
 
 fn notes(positions: Range<u64>) -> Vec<Note> {
-    positions.map(|it| Note { text: it.to_string(), to: None }).collect()
+    positions.map(|position| Note { text: position.to_string(), to: None }).collect()
 }
 
 fn items(positions: Range<u64>) -> Vec<Value> {
-    let item = |it: u64| json!({ "item": { "position": it, "value": { "text": it.to_string(), "to": null } } });
+    let item = |position: u64| json!({ "item": { "position": position, "value": { "text": position.to_string(), "to": null } } });
     positions.map(item).collect()
 }
 
@@ -144,7 +144,7 @@ async fn a_user_gets_no_hidden_item_from_the_store_or_from_the_feed() {
     bench.desk(0).write(notes(2..3)).await.unwrap();
     bench.desk(0).shout("end".into()).await.unwrap();
     let secret =
-        |it| json!({ "item": { "position": it, "value": { "text": "secret", "to": "ada" } } });
+        |position| json!({ "item": { "position": position, "value": { "text": "secret", "to": "ada" } } });
     ada.gets(&[secret(0), start(&[]), secret(1)]).await;
     assert_eq!(place(&bob.next().await["log"]), (1, false));
     bob.gets(&[vec![start(&[])], items(2..3), vec![event("end")]].concat()).await;

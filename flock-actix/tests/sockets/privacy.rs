@@ -30,12 +30,12 @@ async fn a_private_event_reaches_the_followers_of_its_user_and_no_other_by_any_t
         ada.gets(&[event("secret"), event("public")]).await;
         for (follower, expected) in followers {
             let mut events =
-                follower.filter(|it| std::future::ready(matches!(it, Follow::Event(_))));
+                follower.filter(|item| std::future::ready(matches!(item, Follow::Event(_))));
             assert_eq!(events.next().await, Some(Follow::Event(String::from(expected).into())));
         }
         bob.gets(&[event("public")]).await;
         let mut events = sse
-            .filter(|it| std::future::ready(it.as_ref().unwrap().starts_with(b"data: {\"event")));
+            .filter(|chunk| std::future::ready(chunk.as_ref().unwrap().starts_with(b"data: {\"event")));
         assert_eq!(events.next().await.unwrap().unwrap(), "data: {\"event\":\"public\"}\n\n");
     }
 }
@@ -74,7 +74,7 @@ async fn a_revoked_user_is_refused_at_once_and_again_and_runs_no_command() {
 async fn a_socket_can_leave_events_out() {
     let bench = Bench::new(1).await;
     let mut ada =
-        open(socket(&bench.desk(0), "ada").only_events(|it| it != "dull").only_events(|_| true))
+        open(socket(&bench.desk(0), "ada").only_events(|event| event != "dull").only_events(|_| true))
             .await;
     ada.hello().await;
     ada.gets(&[start(&[])]).await;

@@ -33,8 +33,8 @@ async fn a_transaction_in_a_command_takes_effect_once_and_is_acknowledged_after_
 #[simulated::test]
 async fn a_command_in_doubt_is_repeated_although_anyhow_wraps_its_error() {
     let bench = Bench::new(1).await;
-    let add = async |it: Command<Desk, String>| {
-        Ok(it.bird.add(it.body).once(it.key).await.context("no purchase")?)
+    let add = async |command: Command<Desk, String>| {
+        Ok(command.bird.add(command.body).once(command.key).await.context("no purchase")?)
     };
     let mut ada = open(socket(&bench.desk(0), "ada").commands(add)).await;
     ada.hello().await;

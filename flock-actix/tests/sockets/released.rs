@@ -14,7 +14,7 @@ const HELLO: &str = r#"> {"hello": {"version": 1}}"#;
 /// Sends the lines that begin with `>`, and expects those with `<`. Returns the last frame that has come.
 async fn talk(client: &mut Client, script: &str) -> Value {
     let mut last = Value::Null;
-    for line in script.lines().map(str::trim).filter(|it| !it.is_empty()) {
+    for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
         match line.split_at(2) {
             ("> ", frame) => client.0.send(Message::text(frame)).await.unwrap(),
             ("< ", frame) => {
@@ -45,7 +45,7 @@ fn fits(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
         (Value::Object(found), Value::Object(wanted)) => {
             found.len() == wanted.len()
-                && wanted.iter().all(|(key, it)| found.get(key).is_some_and(|own| fits(own, it)))
+                && wanted.iter().all(|(key, value)| found.get(key).is_some_and(|own| fits(own, value)))
         }
         _ => found == wanted || (found.is_string() && wanted == "*"),
     }
@@ -101,7 +101,7 @@ async fn feeds_commands_and_signals_have_their_released_frames() {
 async fn logs_have_their_released_frames() {
     let bench = Bench::new(1).await;
     let desk = bench.desk(0);
-    desk.write(["a", "b", "c"].map(|it| Note { text: it.into(), to: None }).into()).await.unwrap();
+    desk.write(["a", "b", "c"].map(|letter| Note { text: letter.into(), to: None }).into()).await.unwrap();
     desk.trim(1).await.unwrap();
     let mut ada = open(socket_with_log(&desk, "ada")).await;
     let script = r#"

@@ -34,7 +34,7 @@ struct World {
 
 impl World {
     fn below(&self, limit: usize) -> usize {
-        self.random.update(|it| it.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
+        self.random.update(|state| state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
         (self.random.get() >> 33) as usize % limit
     }
 
@@ -54,7 +54,7 @@ impl World {
             let store = bench.flock.store().clone();
             match self.below(7) {
                 kind @ 0..=1 => {
-                    self.doors.borrow_mut().retain(|(it, _)| *it != nest);
+                    self.doors.borrow_mut().retain(|(host, _)| *host != nest);
                     if kind == 0 {
                         bench.flock.nest(nest).end_streams();
                         bench.flock.nest(nest).leave().await.unwrap();
@@ -68,8 +68,8 @@ impl World {
                         .doors
                         .borrow()
                         .iter()
-                        .map(|it| it.0)
-                        .filter(|it| *it != nest)
+                        .map(|entry| entry.0)
+                        .filter(|host| *host != nest)
                         .collect();
                     bench.flock.partition(&[nest], &others);
                     sleep(self.up_to(10_000)).await;
@@ -108,7 +108,7 @@ struct User<'a> {
 
 impl User<'_> {
     async fn run(mut self) -> Self {
-        while self.history.last().is_none_or(|it| it != END) {
+        while self.history.last().is_none_or(|line| line != END) {
             let mut client = open(socket_with_log(&self.world.door().1, self.name)).await;
             // Losing the connection is one of the faults.
             let lasts =
@@ -137,7 +137,7 @@ impl User<'_> {
             }
             if self.world.is_calm.get() && self.pending.is_empty() && !self.is_done {
                 self.is_done = true;
-                self.world.writers.update(|it| it - 1);
+                self.world.writers.update(|count| count - 1);
             }
         }
     }
@@ -212,13 +212,13 @@ async fn scenario(seed: u64) {
         tokio::join!(join_all(USERS.map(|name| user(name).run())), world.cause_faults(&mut bench));
 
     let public =
-        |user: &User| Vec::from_iter(user.history.iter().filter(|it| !is_private(it)).cloned());
+        |user: &User| Vec::from_iter(user.history.iter().filter(|line| !is_private(line)).cloned());
     for user in &users {
         let (own, foreign): (Vec<_>, Vec<_>) =
-            user.history.iter().cloned().partition(|it| it.starts_with(user.name));
+            user.history.iter().cloned().partition(|line| line.starts_with(user.name));
         assert!(user.written > 0);
-        assert_eq!(own, Vec::from_iter((0..user.written).map(|it| user.line(it))));
-        assert!(!foreign.iter().any(|it| is_private(it)), "{} has {foreign:?}", user.name);
+        assert_eq!(own, Vec::from_iter((0..user.written).map(|number| user.line(number))));
+        assert!(!foreign.iter().any(|line| is_private(line)), "{} has {foreign:?}", user.name);
         assert_eq!(public(user), public(&users[0]));
     }
 }

@@ -33,7 +33,7 @@ async fn assert_bounded(url: &str, has_entries: bool) {
     assert_eq!(store.receipts_within(FLOCK, &wanted, 1000).await.unwrap().len(), 2);
 
     let mut heavy = ["a", "b", "c"].map(|bird| write(bird, None, 1));
-    heavy.iter_mut().for_each(|it| it.row.record = vec![7; 2 << 20].into());
+    heavy.iter_mut().for_each(|write| write.row.record = vec![7; 2 << 20].into());
     store.commit(FLOCK, &heavy).await.unwrap();
     let export = Session::for_reading(&url.into()).await.unwrap();
     assert_eq!(export.read(FLOCK, Table::Birds, None).await.unwrap().len(), 2);

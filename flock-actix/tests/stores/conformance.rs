@@ -64,7 +64,7 @@ async fn a_store_that_applies_a_part_of_a_group_fails_whatever_it_answers() {
     for (flaw, checks) in [(Flaw::SplitsGroups, 6), (Flaw::AppliesPartsOfRefusedGroups, 5)] {
         let store = MemoryStore::new();
         let failures = check(|| Flawed(store.clone(), flaw)).await.unwrap_err();
-        assert!(failures.checks().all(|it| it.contains("group")), "{failures}");
+        assert!(failures.checks().all(|check| check.contains("group")), "{failures}");
         assert_eq!(failures.checks().count(), checks, "{failures}");
     }
 }

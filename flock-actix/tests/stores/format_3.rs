@@ -44,9 +44,9 @@ struct Account {
 impl Guest {
     pub(crate) fn check_in(&mut self, card: String) -> Result<(), MethodError> {
         let Account { bills, bags, wishes, .. } = checked_in();
-        bills.into_iter().for_each(|(key, it)| _ = self.bills.insert(key, it));
-        bags.into_iter().for_each(|(key, it)| _ = self.bags.insert(key, it));
-        wishes.into_iter().for_each(|(key, it)| _ = self.wishes.insert(key, it));
+        bills.into_iter().for_each(|(key, bill)| _ = self.bills.insert(key, bill));
+        bags.into_iter().for_each(|(key, bag)| _ = self.bags.insert(key, bag));
+        wishes.into_iter().for_each(|(key, wish)| _ = self.wishes.insert(key, wish));
         Ok(self.cards.deliver(&guest(&self.flock, "late"), GuestGreetMessage { card })?)
     }
 
@@ -123,7 +123,7 @@ async fn check(url: &str) {
 
     guest(&nest, "ada").check_out().deadline(PATIENCE).await.unwrap();
     let left = open(url).await.entries(FLOCK, &name("ada"), &[], 10).await.unwrap();
-    assert_eq!(left.iter().map(|it| it.0.len()).collect::<Vec<_>>(), [2 + 64 + 1 + 512]);
+    assert_eq!(left.iter().map(|entry| entry.0.len()).collect::<Vec<_>>(), [2 + 64 + 1 + 512]);
 }
 
 /// A nest reads these receipts only in races. So this checks that the fixtures and this build spell
@@ -133,7 +133,7 @@ async fn check_receipts(url: &str) {
     let mut wanted = vec![(name("deleted"), Bytes::from_static(b"m\0\0\0\0\0\0\0\0"))];
     for row in store.load(FLOCK, &["ada", "stopped", "deleted"].map(name)).await.unwrap() {
         assert_eq!(row.record[0], 3);
-        let birth = row.record.windows(14).find_map(|it| it.strip_prefix(b"start\xcf")).unwrap();
+        let birth = row.record.windows(14).find_map(|window| window.strip_prefix(b"start\xcf")).unwrap();
         let key = b"s".iter().chain(birth.iter().rev()).copied().collect();
         wanted.push((row.name, key));
     }
@@ -142,10 +142,10 @@ async fn check_receipts(url: &str) {
 
     // The id of the deletion is random, and only an export lists receipts.
     let export = flockctl(&["export", "-", "--store", url]);
-    let lines = export.lines().map(|it| serde_json::from_str::<serde_json::Value>(it).unwrap());
-    let receipts = lines.filter(|it| it["type"] == "receipt" && it["name"] == "deleted");
-    let keys = receipts.map(|it| BASE64.decode(it["key"].as_str().unwrap().as_bytes()).unwrap());
-    assert_eq!(keys.map(|it| (it[0], it.len())).collect::<Vec<_>>(), b"dms".map(|it| (it, 9)));
+    let lines = export.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let receipts = lines.filter(|line| line["type"] == "receipt" && line["name"] == "deleted");
+    let keys = receipts.map(|line| BASE64.decode(line["key"].as_str().unwrap().as_bytes()).unwrap());
+    assert_eq!(keys.map(|key| (key[0], key.len())).collect::<Vec<_>>(), b"dms".map(|kind| (kind, 9)));
 }
 
 /// Runs `flockctl store`, and returns its output.
@@ -220,7 +220,7 @@ async fn named_maps_with_the_longest_key_survive_an_export_and_an_import() {
     let (source, export) = (format!("sqlite:{}", path("source.db")), path("export.jsonl"));
     fill(&source).await;
     flockctl(&["export", &export, "--store", &source]);
-    for target in server.iter().map(|it| it.url()).chain([format!("sqlite:{}", path("target.db"))])
+    for target in server.iter().map(|server| server.url()).chain([format!("sqlite:{}", path("target.db"))])
     {
         flockctl(&["import", &export, "--store", &target]);
         let again = flockctl(&["export", "-", "--store", &target]);

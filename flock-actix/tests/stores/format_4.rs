@@ -57,7 +57,7 @@ impl Porter {
     }
 
     fn errand_done(&mut self, done: Done<Errand>) -> Result<(), MethodError> {
-        self.lines.write().push((done.job.0, done.attempts, done.result.map_err(|it| it.kind)));
+        self.lines.write().push((done.job.0, done.attempts, done.result.map_err(|error| error.kind)));
         if self.is_later.0 { Ok(()) } else { Err("not now".into()) }
     }
 
@@ -75,8 +75,8 @@ impl Porter {
             .lines
             .reminders()
             .into_iter()
-            .map(|it| it.due.duration_since(std::time::UNIX_EPOCH));
-        (self.lines.jobs().iter().all(|it| it.error.is_some()), due.flatten().collect())
+            .map(|reminder| reminder.due.duration_since(std::time::UNIX_EPOCH));
+        (self.lines.jobs().iter().all(|job| job.error.is_some()), due.flatten().collect())
     }
 }
 
@@ -130,7 +130,7 @@ async fn an_export_of_format_4_opens_in_both_stores() {
     let (folder, server) = (TempDir::new().unwrap(), postgres(""));
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/fixtures/format-4.jsonl");
     let file = format!("sqlite:{}", folder.path().join("hotel.db").display());
-    for url in server.iter().map(|it| it.url()).chain([file]) {
+    for url in server.iter().map(|server| server.url()).chain([file]) {
         flockctl(&["import", fixture, "--store", &url]);
         check(&url).await;
     }

@@ -86,7 +86,7 @@ impl Handler<Show> for Guest {
     type Result = MessageResult<Show>;
 
     fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Self::Result {
-        let reminders = self.luggage.reminders().into_iter().map(|it| (it.name, it.every));
+        let reminders = self.luggage.reminders().into_iter().map(|reminder| (reminder.name, reminder.every));
         MessageResult((self.name.clone(), self.luggage.read().clone(), reminders.collect()))
     }
 }
@@ -135,7 +135,7 @@ async fn check(url: &str) {
     let nest = nest(url, &clock).await;
     let guest = |name| nest.bird::<Guest>(name).unwrap();
     let listed = nest.stored_birds::<Guest>(None, 10).await.unwrap();
-    let listed: Vec<_> = listed.iter().map(|it| (it.name.as_str(), it.status)).collect();
+    let listed: Vec<_> = listed.iter().map(|bird| (bird.name.as_str(), bird.status)).collect();
     let (live, stopped) = (Status::Live, Status::Stopped);
     assert_eq!(listed, [("guest-bob", live), ("guest-stopped", stopped), ("suite 'A'", live)]);
 

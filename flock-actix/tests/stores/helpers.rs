@@ -25,7 +25,7 @@ pub(crate) const SECRET: &str = "hunter2";
 
 /// The log of all tests. It begins with the first store or server.
 static LOG: LazyLock<Log> = LazyLock::new(|| {
-    Log::of(|it| it.is_event() && *it.level() <= tracing::Level::INFO).installed()
+    Log::of(|metadata| metadata.is_event() && *metadata.level() <= tracing::Level::INFO).installed()
 });
 
 pub(crate) fn store(url: &str) -> Arc<dyn Store> {
@@ -113,7 +113,7 @@ pub(crate) fn needs_attention(nest: &Flock, words: &[&str]) -> bool {
     let problems = nest.health().problems;
     problems
         .iter()
-        .any(|it| matches!(it, Problem::StoreNeedsAttention { why, .. } if has_all(why, words)))
+        .any(|problem| matches!(problem, Problem::StoreNeedsAttention { why, .. } if has_all(why, words)))
 }
 
 fn has_all(text: &str, words: &[&str]) -> bool {
@@ -135,7 +135,7 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     assert_eq!(put(store, "bird-70000", Some(1), 1).await, Ok(true));
     assert_eq!(put(store, "bird-70000", None, 2).await, Ok(false));
     let group = [write("bird-70000", Some(1), 1), write("bird-70001", None, 2)];
-    assert_eq!(store.commit(FLOCK, &group.map(|it| in_group(1, it))).await, Ok(vec![false; 2]));
+    assert_eq!(store.commit(FLOCK, &group.map(|write| in_group(1, write))).await, Ok(vec![false; 2]));
     let middle = name("bird-5");
     for after in [None, Some(WakeUp { at: 50_000, name: middle.clone() })] {
         let query = DueQuery::new("room".into(), 0..256, 90_000, after, 10);

@@ -134,15 +134,15 @@ fn each_url_with_a_host_in_the_manual_has_the_certificate_checked() {
     let mut urls = Vec::new();
     while let Some(path) = paths.pop() {
         if path.is_dir() && !path.ends_with("target") {
-            paths.extend(fs::read_dir(&path).unwrap().map(|it| it.unwrap().path()));
-        } else if path.extension().is_some_and(|it| it == "md") {
+            paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
             let page = fs::read_to_string(&path).unwrap();
             let words = page.split([' ', '\n', '`']);
-            let found = words.filter(|it| it.contains("postgres://") && it.contains('@'));
+            let found = words.filter(|word| word.contains("postgres://") && word.contains('@'));
             urls.extend(found.map(String::from));
         }
     }
     assert!(urls.len() > 5, "{urls:?}");
-    urls.retain(|it| !it.contains("sslmode=verify-full"));
+    urls.retain(|url| !url.contains("sslmode=verify-full"));
     assert_eq!(urls, [""; 0]);
 }

@@ -135,8 +135,8 @@ async fn a_view_that_continues_is_complete_at_once_in_both_builds(site: &Site) {
     let new = nest::<New, same::Row>(site).await;
     set(&new, 2, 500).await;
     set(&new, 3, 300).await;
-    let own: i64 = new.view::<same::Row>().all().await.unwrap().iter().map(|it| it.cents).sum();
-    let old: i64 = new.view::<first::Row>().all().await.unwrap().iter().map(|it| it.cents).sum();
+    let own: i64 = new.view::<same::Row>().all().await.unwrap().iter().map(|row| row.cents).sum();
+    let old: i64 = new.view::<first::Row>().all().await.unwrap().iter().map(|row| row.cents).sum();
     assert_eq!([own, old], [900; 2]);
     assert_eq!(site.sql("SELECT sum(cents) FROM shop_tills").unwrap(), "900");
     assert_eq!(site.sql("SELECT count(*) FROM flock_views").unwrap(), "1");

@@ -83,7 +83,7 @@ const SETTINGS: &str = "
 
 /// Deploys a first build, which places an order.
 async fn open_shop(site: &Site) {
-    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    let nest = site.nest(|nest| nest.view::<ByCustomer>()).await;
     place(&nest, 1, "ada", 700).await;
     nest.leave().await.unwrap();
 }
@@ -92,7 +92,7 @@ async fn open_shop(site: &Site) {
 async fn start<V: View>(site: &Site, user: &str) -> Flock {
     site.sql("UPDATE flock_views SET declared_at = now() - interval '1 min'").unwrap();
     let store = url(site).replace("//postgres@", &format!("//{user}@"));
-    site.nest(|it| it.store(store).view::<V>()).await
+    site.nest(|nest| nest.store(store).view::<V>()).await
 }
 
 /// Runs a build until SQL shows this row.
@@ -110,7 +110,7 @@ async fn rights_owner_options_and_comments_outlast_every_change(site: &Site) {
     open_shop(site).await;
     site.sql(SET_UP).unwrap();
     let settings = site.sql(SETTINGS);
-    assert!(settings.as_ref().is_ok_and(|it| it.contains("intern=r/lead")), "{settings:?}");
+    assert!(settings.as_ref().is_ok_and(|text| text.contains("intern=r/lead")), "{settings:?}");
 
     deploy::<Wider>(site, "postgres", "order-1|ada|700|1|t").await;
     assert_eq!(site.sql(SETTINGS), settings, "a new column");
@@ -198,7 +198,7 @@ async fn a_user_who_cannot_keep_the_owner_and_the_rights_changes_nothing(site: &
     site.sql("CREATE ROLE app LOGIN; CREATE ROLE guest; GRANT CREATE ON SCHEMA public TO app")
         .unwrap();
     let store = url(site).replace("//postgres@", "//app@");
-    let nest = site.nest(|it| it.store(store).view::<ByCustomer>()).await;
+    let nest = site.nest(|nest| nest.store(store).view::<ByCustomer>()).await;
     place(&nest, 1, "ada", 700).await;
     nest.leave().await.unwrap();
     site.sql(SET_UP).unwrap();
@@ -222,7 +222,7 @@ async fn a_changed_view_keeps_its_triggers_and_the_views_on_it(site: &Site) {
          CREATE TRIGGER wish INSTEAD OF INSERT ON Shop_Orders BEGIN INSERT INTO wishes VALUES (NEW.customer); END",
     )
     .unwrap();
-    let _nest = site.nest(|it| it.view::<Wider>()).await;
+    let _nest = site.nest(|nest| nest.view::<Wider>()).await;
     site.until_sql("SELECT is_large FROM shop_orders", "1").await;
     let wish = "INSERT INTO shop_orders (customer) VALUES ('bob'); SELECT * FROM wishes, mine";
     assert_eq!(site.sql(wish).unwrap(), "bob|700");

@@ -34,7 +34,7 @@ async fn a_view_is_filled_when_it_is_new_and_after_a_rollback(site: &Site) {
     assert_eq!(nest.count().await, 0, "no bird has woken");
     nest.leave().await.unwrap();
 
-    let nest = site.nest(|it| it.view::<Tag>()).await;
+    let nest = site.nest(|nest| nest.view::<Tag>()).await;
     place(&nest, 0, "bob", 0).await;
     place(&nest, 301, "eve", 0).await;
     order(&nest, 1).set_lines(300..600, None).await.unwrap();
@@ -87,7 +87,7 @@ async fn birds_that_never_rest_are_filled_and_no_call_fails(site: &Site) {
         is_done.set(true);
     };
     tokio::join!(join_all((0..6).map(visit)), change_lines, refill);
-    let lines = (0..).zip(cents).filter(|(_, it)| *it > 0).map(|(number, cents)| Line {
+    let lines = (0..).zip(cents).filter(|(_, amount)| *amount > 0).map(|(number, cents)| Line {
         id: 0,
         number,
         cents,
@@ -231,12 +231,12 @@ fn gross(_: u32, order: &OrderState) -> Gross {
 
 on!(memory: a_change_that_the_version_does_not_show_is_reported);
 async fn a_change_that_the_version_does_not_show_is_reported(site: &Site) {
-    let nest = site.nest(|it| it.view::<Gross>()).await;
+    let nest = site.nest(|nest| nest.view::<Gross>()).await;
     place(&nest, 1, "ada", 7).await;
     nest.leave().await.unwrap();
     FEE.store(30, Ordering::Relaxed);
     until_reported(
-        &site.nest(|it| it.view::<Gross>()).await,
+        &site.nest(|nest| nest.view::<Gross>()).await,
         &["gross", "order-1", "Raise `version`"],
     )
     .await;
@@ -244,7 +244,7 @@ async fn a_change_that_the_version_does_not_show_is_reported(site: &Site) {
 
 on!(sqlite, sqlite3, postgres: sql_follows_a_changed_view_and_its_rollback);
 async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
-    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    let nest = site.nest(|nest| nest.view::<ByCustomer>()).await;
     place(&nest, 1, "ada", 700).await;
     let canary = site.builder().name("canary").view::<InEuros>().local().await.unwrap();
     site.until_sql("SELECT * FROM shop_orders", "order-1|7").await;
@@ -265,7 +265,7 @@ async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
 
 on!(sqlite: a_scan_goes_back_at_once_if_the_store_has_lost_its_steps);
 async fn a_scan_goes_back_at_once_if_the_store_has_lost_its_steps(site: &Site) {
-    let nest = site.nest(|it| it.view::<Tag>()).await;
+    let nest = site.nest(|nest| nest.view::<Tag>()).await;
     place(&nest, 0, "ada", 5).await;
     nest.leave().await.unwrap();
     copy_order(site.source(), 1..4000).await;
@@ -282,7 +282,7 @@ async fn a_scan_goes_back_at_once_if_the_store_has_lost_its_steps(site: &Site) {
          END",
     )
     .unwrap();
-    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    let nest = site.nest(|nest| nest.view::<ByCustomer>()).await;
     assert_eq!(filled::<ByCustomer>(&nest).await.len(), 4000);
     let ahead: u32 = site.sql("SELECT count(*) FROM ahead").unwrap().parse().unwrap();
     // A step on an idle nest has 512 birds.

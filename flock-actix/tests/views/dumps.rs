@@ -28,7 +28,7 @@ async fn open_shop(site: &Site) {
 fn assert_incomplete(site: &Site) {
     for source in ["shop_orders", "flock_birds LEFT JOIN shop_orders ON name = bird"] {
         let count = site.sql(&format!("SELECT count(*) FROM {source}"));
-        assert!(count.as_ref().is_err_and(|it| it.contains("is incomplete")), "{count:?}");
+        assert!(count.as_ref().is_err_and(|error| error.contains("is incomplete")), "{count:?}");
     }
     assert_eq!(site.sql("SELECT min(missing) > 0 FROM flock_view_status").unwrap(), "t");
 }

@@ -23,8 +23,8 @@ fn empty_all_but(site: &Site, spared: &str) {
         _ => ("name FROM sqlite_schema WHERE type = 'table'", "DELETE FROM"),
     };
     let tables = site.sql(&format!("SELECT {list}")).unwrap();
-    let tables = tables.lines().filter(|it| *it != spared);
-    site.sql(&tables.map(|it| format!("{verb} {it};")).collect::<String>()).unwrap();
+    let tables = tables.lines().filter(|table| *table != spared);
+    site.sql(&tables.map(|table| format!("{verb} {table};")).collect::<String>()).unwrap();
 }
 
 fn restore_only_the_schema(site: &Site) {
@@ -47,7 +47,7 @@ fn restore_only_the_schema(site: &Site) {
     let schema: String = db
         .prepare(schema)
         .unwrap()
-        .query_map([], |it| it.get::<_, String>(0))
+        .query_map([], |row| row.get::<_, String>(0))
         .unwrap()
         .flatten()
         .collect();
@@ -129,7 +129,7 @@ async fn tables_without_the_rest_of_the_schema_are_refused_with_the_remedy(site:
 on!(postgres: a_running_nest_does_not_go_on_with_emptied_tables_on_a_new_connection);
 async fn a_running_nest_does_not_go_on_with_emptied_tables_on_a_new_connection(site: &Site) {
     let store = format!("{}?application_name=nest", url(site));
-    let nest = site.nest(|it| it.store(store)).await;
+    let nest = site.nest(|nest| nest.store(store)).await;
     empty_all_but(site, "");
     site.sql(
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'nest'",

@@ -72,7 +72,7 @@ impl ViewStore for HoldingViews {
         scan: Option<&'a ScanStep>,
     ) -> StoreFuture<'a, Filled> {
         Box::pin(async move {
-            self.hold(birds.iter().any(|it| matches!(it.basis, Basis::Claim(_)))).await;
+            self.hold(birds.iter().any(|bird| matches!(bird.basis, Basis::Claim(_)))).await;
             self.0.fill(flock, view, birds, scan).await
         })
     }

@@ -6,12 +6,12 @@ use crate::sql::Everything;
 
 /// Writes what the fixtures hold. The view of tags lacks one bird.
 async fn fill(site: &Site) {
-    let nest = site.nest(|it| all_views(it).view::<Everything>()).await;
+    let nest = site.nest(|nest| all_views(nest).view::<Everything>()).await;
     place(&nest, 1, "ada&bob", -5).await;
     order(&nest, 1).set_lines(0..2, Some(3)).await.unwrap();
     order(&nest, 1).tag("red".into()).await.unwrap();
     nest.leave().await.unwrap();
-    let nest = site.nest(|it| it.view::<ByCustomer>().view::<Line>().view::<Everything>()).await;
+    let nest = site.nest(|nest| nest.view::<ByCustomer>().view::<Line>().view::<Everything>()).await;
     order(&nest, 2).tag("blue".into()).await.unwrap();
     nest.leave().await.unwrap();
 }
@@ -23,7 +23,7 @@ async fn check(site: &Site) {
     assert_eq!((filled::<Everything>(&front).await.len(), missing::<Tag>(&front).await), (2, 1));
     front.leave().await.unwrap();
 
-    let nest = site.nest(|it| all_views(it).view::<Everything>()).await;
+    let nest = site.nest(|nest| all_views(nest).view::<Everything>()).await;
     let rows = || {
         site.sql("SELECT columns, length(place) FROM flock_view_rows ORDER BY view_id, place")
             .unwrap()

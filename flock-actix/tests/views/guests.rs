@@ -94,7 +94,7 @@ pub(crate) async fn with_guests(site: &Site) -> (Flock, Door) {
         is_open: Arc::new(Semaphore::new(0)),
         has_stumbled: Arc::default(),
     };
-    (site.nest(|it| it.species::<Guest>().data(door.clone())).await, door)
+    (site.nest(|nest| nest.species::<Guest>().data(door.clone())).await, door)
 }
 
 /// Inserts a row for each guest and word.
@@ -119,5 +119,5 @@ pub(crate) async fn words(nest: &Flock, id: u32) -> Vec<String> {
 
 pub(crate) async fn until_said(nest: &Flock, id: u32, word: &str) {
     let what = format!("guest {id} has said {word}");
-    wait_until(&what, async || words(nest, id).await.iter().any(|it| it == word)).await;
+    wait_until(&what, async || words(nest, id).await.iter().any(|stored| stored == word)).await;
 }

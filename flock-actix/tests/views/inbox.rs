@@ -17,7 +17,7 @@ pub(crate) fn insert(site: &Site, rows: &[[&str; 3]]) {
             store.insert_into_inbox("shop", bird, method, args).commit();
         }
     } else {
-        let values: Vec<_> = rows.iter().map(|it| format!("('{}')", it.join("', '"))).collect();
+        let values: Vec<_> = rows.iter().map(|row| format!("('{}')", row.join("', '"))).collect();
         site.sql(&format!("{INSERT} VALUES {}", values.join(", "))).unwrap();
     }
 }

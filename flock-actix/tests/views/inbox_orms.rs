@@ -179,7 +179,7 @@ async fn a_mistaken_insert_is_withdrawn_while_it_is_delivered(site: &Site) {
          RETURNING bird"
     );
     let step = || site.sql(&withdraw).unwrap().matches("wallet-").count();
-    let withdrawn: usize = std::iter::repeat_with(step).take_while(|it| *it > 0).sum();
+    let withdrawn: usize = std::iter::repeat_with(step).take_while(|count| *count > 0).sum();
     assert!(withdrawn > 0);
     until_booked(&nest, 1, &[7]).await;
     nest.leave().await.unwrap();

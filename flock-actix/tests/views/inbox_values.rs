@@ -45,7 +45,7 @@ async fn meters(site: &Site) -> Flock {
 
 /// Inserts one row for each of these expressions, with the store's own name for `json_object`.
 fn note(site: &Site, all_args: &[String]) {
-    let rows: Vec<_> = all_args.iter().map(|it| format!("('meter-1', 'note', {it})")).collect();
+    let rows: Vec<_> = all_args.iter().map(|args| format!("('meter-1', 'note', {args})")).collect();
     let sql = format!("{INSERT} VALUES {}", rows.join(", "));
     let is_postgres = matches!(site, Site::Postgres(_));
     site.sql(&if is_postgres { sql.replace("json_object", "json_build_object") } else { sql })
@@ -102,12 +102,12 @@ async fn ordinary_values_arrive_unchanged(site: &Site) {
 on!(sqlite, postgres: floats_arrive_exactly);
 async fn floats_arrive_exactly(site: &Site) {
     let nest = meters(site).await;
-    let floats = (1..=100).map(|it| f64::from(it).sqrt() * 7.3);
+    let floats = (1..=100).map(|number| f64::from(number).sqrt() * 7.3);
     let in_sql = |float| match site {
         Site::Postgres(_) => format!("{float}::float8"),
         _ => format!("printf('%!.17g', {float:?})"),
     };
-    note(site, &floats.clone().map(|it| args("Latitude", &in_sql(it))).collect::<Vec<_>>());
+    note(site, &floats.clone().map(|float| args("Latitude", &in_sql(float))).collect::<Vec<_>>());
     until_noted(&nest, &floats.map(Reading::Latitude).collect::<Vec<_>>()).await;
 }
 

@@ -147,7 +147,7 @@ async fn an_index_refuses_no_row_of_a_build_that_lacks_it(site: &Site) {
     nest.leave().await.unwrap();
     let nest = site.nest(without::view).await;
     // It can't be compressed to fit a B-tree.
-    let long: String = (0..450_u32).map(|it| format!("{:x}", xxh3_64(&it.to_le_bytes()))).collect();
+    let long: String = (0..450_u32).map(|number| format!("{:x}", xxh3_64(&number.to_le_bytes()))).collect();
     place(&nest, 1, &long, 3).await;
     assert_eq!(filled::<without::Sale>(&nest).await.len(), 3);
 }
@@ -178,7 +178,7 @@ async fn a_user_who_may_not_build_an_index_gets_its_statement(site: &Site) {
     )
     .unwrap();
     let as_clerk = url(site).replace("//postgres@", "//clerk@");
-    let nest = site.nest(|it| by_number::view(it).store(as_clerk)).await;
+    let nest = site.nest(|nest| by_number::view(nest).store(as_clerk)).await;
     until_reported(&nest, &["lacks an index", "CREATE INDEX CONCURRENTLY"]).await;
     place(&nest, 1, "ada", 9).await;
     follow_advice(site, &nest);

@@ -29,7 +29,7 @@ struct Random {
 impl Random {
     fn new() -> Self {
         let fresh = UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
-        Self { seed: std::env::var("SEED").map_or(fresh, |it| it.parse().unwrap()), draws: 0 }
+        Self { seed: std::env::var("SEED").map_or(fresh, |text| text.parse().unwrap()), draws: 0 }
     }
 
     fn bits(&mut self) -> u128 {
@@ -84,65 +84,65 @@ fn instant(nanos: i128) -> SystemTime {
 fn numbers_texts_and_uuids_sort_as_in_rust() {
     let mut random = Random::new();
     macro_rules! check {
-        ($($type:ty)*) => { $(random.check(|it| it.number() as $type);)* };
+        ($($type:ty)*) => { $(random.check(|random| random.number() as $type);)* };
     }
     check!(i8 i16 i32 i64 isize u8 u16 u32 u64 u128 usize);
     random.check(Random::number);
     random.check(Random::text);
-    random.check(|it| it.text().pop());
-    random.check(|it| uuid::Uuid::from_u128(it.number().cast_unsigned()));
+    random.check(|random| random.text().pop());
+    random.check(|random| uuid::Uuid::from_u128(random.number().cast_unsigned()));
 }
 
 #[test]
 fn times_sort_as_in_rust() {
     let mut random = Random::new();
-    random.check(|it| instant(it.nanos()));
-    random.check(|it| Duration::new(it.number() as u64, it.pick([0, 1, 999_999_999])));
-    let chrono = |it: &mut Random| {
-        let seconds = it.number() as i64 % 1_000_000_000 * 60 + it.pick([59, 60]);
-        let leap = chrono::DateTime::from_timestamp(seconds, it.pick([0, 5, 1_500_000_000]));
+    random.check(|random| instant(random.nanos()));
+    random.check(|random| Duration::new(random.number() as u64, random.pick([0, 1, 999_999_999])));
+    let chrono = |random: &mut Random| {
+        let seconds = random.number() as i64 % 1_000_000_000 * 60 + random.pick([59, 60]);
+        let leap = chrono::DateTime::from_timestamp(seconds, random.pick([0, 5, 1_500_000_000]));
         leap.unwrap_or_default()
-            .with_timezone(&chrono::FixedOffset::east_opt(it.pick([-7200, 0, 3600])).unwrap())
+            .with_timezone(&chrono::FixedOffset::east_opt(random.pick([-7200, 0, 3600])).unwrap())
     };
     random.check(chrono);
-    random.check(|it| chrono(it).date_naive());
-    let jiff = |it: &mut Random| {
-        jiff::Timestamp::from_nanosecond(it.nanos())
+    random.check(|random| chrono(random).date_naive());
+    let jiff = |random: &mut Random| {
+        jiff::Timestamp::from_nanosecond(random.nanos())
             .unwrap()
-            .in_tz(it.pick(["UTC", "Asia/Tokyo"]))
+            .in_tz(random.pick(["UTC", "Asia/Tokyo"]))
             .unwrap()
     };
     random.check(jiff);
-    random.check(|it| jiff(it).date());
-    let time = |it: &mut Random| {
-        let offset = time::UtcOffset::from_whole_seconds(it.pick([-7200, 0, 3600])).unwrap();
-        time::OffsetDateTime::from_unix_timestamp_nanos(it.nanos()).unwrap().to_offset(offset)
+    random.check(|random| jiff(random).date());
+    let time = |random: &mut Random| {
+        let offset = time::UtcOffset::from_whole_seconds(random.pick([-7200, 0, 3600])).unwrap();
+        time::OffsetDateTime::from_unix_timestamp_nanos(random.nanos()).unwrap().to_offset(offset)
     };
     random.check(time);
-    random.check(|it| time(it).to_utc());
-    random.check(|it| time(it).date());
+    random.check(|random| time(random).to_utc());
+    random.check(|random| time(random).date());
 }
 
 #[test]
 fn composed_keys_sort_as_in_rust() {
     let mut random = Random::new();
-    let payment = |it: &mut Random| {
+    let payment = |random: &mut Random| {
         let (card, cash) = (
-            Payment::Card { number: it.number() as i8, name: it.text() },
-            Payment::Cash(it.number() as i16),
+            Payment::Card { number: random.number() as i8, name: random.text() },
+            Payment::Cash(random.number() as i16),
         );
-        it.pick([Payment::Open, card, cash])
+        random.pick([Payment::Open, card, cash])
     };
-    random.check(|it| (it.pick([Priority::Low, Priority::Normal, Priority::High]), payment(it)));
-    random.check(|it| {
+    random.check(|random| (random.pick([Priority::Low, Priority::Normal, Priority::High]), payment(random)));
+    random.check(|random| {
         (
-            Reverse(it.text()),
-            it.pick([None, Some(None), Some(Some(true)), Some(Some(false))]),
-            it.number(),
+            Reverse(random.text()),
+            random.pick([None, Some(None), Some(Some(true)), Some(Some(false))]),
+            random.number(),
         )
     });
-    random.check(|it| {
-        ((0..it.bits() % 3).map(|_| it.text()).collect::<Vec<_>>(), [it.text(), it.text()])
+    random.check(|random| {
+        ((0..random.bits() % 3).map(|_| random.text()).collect::<Vec<_>>(), [random.text(), random.text()])
     });
 }
 

@@ -13,7 +13,7 @@ use crate::wallets::*;
 
 /// The cents of the view's rows, which must be the same in Rust and in SQL.
 async fn viewed(site: &Site, nest: &Flock) -> Vec<i64> {
-    let cents: Vec<_> = filled::<Entry>(nest).await.iter().map(|it| it.cents).collect();
+    let cents: Vec<_> = filled::<Entry>(nest).await.iter().map(|entry| entry.cents).collect();
     assert_eq!(nest.view::<Entry>().count().await, Ok(cents.len() as u64));
     if !matches!(site, Site::Memory(_)) {
         let in_sql = site.sql("SELECT count(*), coalesce(sum(cents), 0) FROM shop_ledger");

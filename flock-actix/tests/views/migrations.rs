@@ -125,16 +125,16 @@ impl<'a> Guarded<'a> {
     async fn apply(&self, program: impl Fn(Builder) -> Builder) {
         self.try_to_apply(&program(self.builder()).pending_ddl().await.unwrap()).unwrap();
         let rest = program(self.builder()).pending_ddl().await.unwrap();
-        assert!(rest.lines().all(|it| it.is_empty() || it.starts_with("--")), "{rest}");
+        assert!(rest.lines().all(|line| line.is_empty() || line.starts_with("--")), "{rest}");
     }
 
     /// Creates the store as a release does, with its own SQL.
     fn install(&self, version: &str) {
-        let (_, commit, files) = RELEASES.into_iter().find(|it| it.0 == version).unwrap();
+        let (_, commit, files) = RELEASES.into_iter().find(|release| release.0 == version).unwrap();
         let mut script = "BEGIN; SET LOCAL search_path = flock;\n".to_owned();
         for file in files {
             let archive = format!("../tests/compatibility/released/{commit}.tar.gz");
-            let is_numbered = file.starts_with(|it: char| it.is_ascii_digit());
+            let is_numbered = file.starts_with(|first: char| first.is_ascii_digit());
             let prefix = if is_numbered { "migrations/" } else { "schema" };
             let file = format!("flock-actix/src/store/postgres/{prefix}{file}.sql");
             script += &run(Command::new("tar").args(["-xzOf", &archive, &file]));
@@ -148,7 +148,7 @@ impl<'a> Guarded<'a> {
         let mut pg_dump = server.postgres_command("pg_dump").unwrap();
         let dump = run(pg_dump.args(["--schema-only", "--schema=flock", &server.url()]));
         // Those lines have a random key.
-        dump.lines().filter(|it| !it.starts_with('\\')).map(String::from).collect()
+        dump.lines().filter(|line| !line.starts_with('\\')).map(String::from).collect()
     }
 
     fn flockctl(&self, options: &[&str]) -> String {
@@ -202,12 +202,12 @@ async fn a_fresh_schema_and_one_upgraded_from_each_release_dump_alike(site: &Sit
     };
     migrate().await;
     let fresh = database.dump();
-    assert!(fresh.iter().filter(|it| it.starts_with("CREATE FUNCTION")).count() > 40);
+    assert!(fresh.iter().filter(|line| line.starts_with("CREATE FUNCTION")).count() > 40);
 
-    for version in RELEASES.map(|it| Some(it.0)).into_iter().chain([None]) {
+    for version in RELEASES.map(|release| Some(release.0)).into_iter().chain([None]) {
         for is_by_hand in [true, false] {
             database.start_over();
-            version.into_iter().for_each(|it| database.install(it));
+            version.into_iter().for_each(|version| database.install(version));
             if is_by_hand {
                 database.apply(everything).await
             } else {
@@ -277,7 +277,7 @@ async fn each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own(sit
     let database = Guarded::new(site);
     let files = std::fs::read_dir("src/store/postgres/migrations").unwrap();
     let mut files: Vec<_> =
-        files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+        files.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     files.sort();
     let script = database.flockctl(&[]);
     let steps: Vec<_> = script.split("\n-- Pending: the migration ").skip(1).collect();
@@ -319,7 +319,7 @@ async fn the_migrations_keep_all_that_a_release_calls_or_looks_for(site: &Site) 
         database.apply(everything).await;
         let migrated = site.sql(INTERFACE).unwrap();
         let lost: Vec<_> =
-            released.lines().filter(|line| !migrated.lines().any(|it| it == *line)).collect();
+            released.lines().filter(|line| !migrated.lines().any(|other| other == *line)).collect();
         assert!(released.lines().count() > 30 && lost.is_empty(), "{version}: {lost:?}");
         database.start_over();
     }

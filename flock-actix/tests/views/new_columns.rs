@@ -103,7 +103,7 @@ impl<'a> Deploy<'a> {
             let columns = &["id", "tens", "count", "twice"][..2 + self.newest_build];
             for rows in views {
                 let rows =
-                    rows.iter().map(|row| columns.iter().map(|it| row[it].as_u64()).collect());
+                    rows.iter().map(|row| columns.iter().map(|column| row[column].as_u64()).collect());
                 is_filled &= self.judge(*build, rows.collect());
             }
             if matches!(self.site, Site::Memory(_)) {
@@ -113,7 +113,7 @@ impl<'a> Deploy<'a> {
                 let rows =
                     self.site.sql(&format!("SELECT {} FROM {view}", columns.join(", "))).unwrap();
                 let rows =
-                    rows.lines().map(|row| row.split('|').map(|it| it.parse().ok()).collect());
+                    rows.lines().map(|row| row.split('|').map(|cell| cell.parse().ok()).collect());
                 is_filled &= self.judge(*build, rows.collect());
             }
         }
@@ -126,7 +126,7 @@ impl<'a> Deploy<'a> {
             let count = u64::from(self.counts[row[0].unwrap() as usize]);
             assert_eq!(row[1], Some(count / 10));
             for (found, wanted) in row[2..].iter().zip([count, 2 * count]) {
-                assert!(found.is_none_or(|it| it == wanted), "{row:?} is stale at {count}");
+                assert!(found.is_none_or(|value| value == wanted), "{row:?} is stale at {count}");
             }
         }
         rows.iter().all(|row| row[..2 + build].iter().all(Option::is_some))
@@ -204,7 +204,7 @@ async fn a_large_map_gets_its_column_and_loses_it_when_it_is_skipped(site: &Site
 
     let new = second::host(site.builder()).local().await.unwrap();
     assert_eq!(new.view::<second::MarkRow>().count().await, Ok(600));
-    assert!(filled::<second::MarkRow>(&new).await.iter().all(|it| it.note == Some(it.key)));
+    assert!(filled::<second::MarkRow>(&new).await.iter().all(|mark| mark.note == Some(mark.key)));
     assert_eq!(new.count().await, 0, "no bird has woken");
     new.leave().await.unwrap();
 
@@ -213,7 +213,7 @@ async fn a_large_map_gets_its_column_and_loses_it_when_it_is_skipped(site: &Site
     eventually(async || {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let marks = old.view::<second::MarkRow>().all().await.unwrap();
-        marks.iter().filter(|it| it.note.is_none()).count() == 600
+        marks.iter().filter(|mark| mark.note.is_none()).count() == 600
     })
     .await;
 }

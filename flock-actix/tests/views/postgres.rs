@@ -44,7 +44,7 @@ async fn a_read_only_role_keeps_its_grant_when_the_columns_change(site: &Site) {
     );
     nest.leave().await.unwrap();
 
-    let nest = site.nest(|it| it.view::<InEuros>()).await;
+    let nest = site.nest(|nest| nest.view::<InEuros>()).await;
     until_reported(&nest, &["orders", "other objects depend on it"]).await;
     site.sql("DROP VIEW mine").unwrap();
     site.until_sql("SELECT euros FROM shop_orders", "7").await;
@@ -85,7 +85,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
     let (lock, builder) =
         (hold(site, "SELECT pg_advisory_xact_lock(7)").await, hold(site, "COMMIT").await);
     let guide = std::fs::read_to_string("src/views.rs").unwrap().replace("/// ", "");
-    let create_index = guide.lines().find(|it| it.starts_with("CREATE INDEX")).unwrap();
+    let create_index = guide.lines().find(|line| line.starts_with("CREATE INDEX")).unwrap();
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
     let calls = async {
         site.until_sql(waiting, "4").await;
@@ -108,7 +108,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
 
 on!(postgres: a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed);
 async fn a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed(site: &Site) {
-    let nest = site.nest(|it| it.view::<Tag>()).await;
+    let nest = site.nest(|nest| nest.view::<Tag>()).await;
     place(&nest, 1, "ada", 5).await;
     nest.leave().await.unwrap();
     let copy = "INSERT INTO flock_birds SELECT flock, 'order-0', species, 1, status, slot, NULL, NULL, record FROM flock_birds";
@@ -135,7 +135,7 @@ async fn a_start_with_a_new_view_names_the_session_that_it_waits_for(site: &Site
     site.nest(no_views).await.leave().await.unwrap();
     // The lock of a `VACUUM` is in the way of the first view, and a writer in that of a later one.
     assert_refused_for("LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE").await;
-    let nest = site.nest(|it| it.view::<Tag>()).await;
+    let nest = site.nest(|nest| nest.view::<Tag>()).await;
     place(&nest, 1, "ada", 5).await;
     nest.leave().await.unwrap();
     assert_refused_for("UPDATE flock_birds SET stamp = stamp").await;
@@ -143,12 +143,12 @@ async fn a_start_with_a_new_view_names_the_session_that_it_waits_for(site: &Site
 
 on!(postgres: a_locked_or_refused_row_keeps_no_other_bird_out_of_a_view);
 async fn a_locked_or_refused_row_keeps_no_other_bird_out_of_a_view(site: &Site) {
-    let nest = site.nest(|it| it.view::<Tag>()).await;
+    let nest = site.nest(|nest| nest.view::<Tag>()).await;
     place_all(&nest, 0..20).await;
     nest.leave().await.unwrap();
     site.sql("ALTER TABLE flock_view_rows ADD CONSTRAINT picky CHECK (name <> 'order-1')").unwrap();
     let lock = hold(site, "SELECT FROM flock_birds WHERE name = 'order-0' FOR UPDATE").await;
-    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    let nest = site.nest(|nest| nest.view::<ByCustomer>()).await;
     site.until_sql("SELECT count(*) FROM shop_orders_partial", "18").await;
     assert_eq!(missing::<ByCustomer>(&nest).await, 2);
     drop(lock);

@@ -147,7 +147,7 @@ pub(crate) async fn place_all(nest: &Flock, ids: std::ops::Range<u32>) {
 }
 
 pub(crate) fn ids(rows: &[ByCustomer]) -> Vec<u32> {
-    rows.iter().map(|it| it.id).collect()
+    rows.iter().map(|row| row.id).collect()
 }
 
 /// Gives the flock `shop` these orders, as sleeping copies of order 0. That is faster than placing them.

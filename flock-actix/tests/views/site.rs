@@ -58,10 +58,10 @@ impl Site {
     pub(crate) fn sql(&self, sql: &str) -> Result<String, String> {
         let text = match self {
             Self::Memory(_) => panic!("the store in memory has no SQL"),
-            Self::Postgres(server) => server.query(sql).map_err(|it| format!("{it:#}"))?,
+            Self::Postgres(server) => server.query(sql).map_err(|error| format!("{error:#}"))?,
             Self::Sqlite(folder, SqliteClient::Program) => run_sqlite3(folder.path(), sql)?,
             Self::Sqlite(folder, SqliteClient::Library) => {
-                run_in_library(folder.path(), sql).map_err(|it| it.to_string())?
+                run_in_library(folder.path(), sql).map_err(|error| error.to_string())?
             }
         };
         let row = |line: &str| line.split('|').map(str::trim).collect::<Vec<_>>().join("|");
@@ -71,7 +71,7 @@ impl Site {
     pub(crate) async fn until_sql(&self, sql: &str, expected: &str) {
         wait_until(&format!("{sql} gives {expected}"), async || {
             tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-            self.sql(sql).is_ok_and(|it| it == expected)
+            self.sql(sql).is_ok_and(|output| output == expected)
         })
         .await;
     }
@@ -123,7 +123,7 @@ pub(crate) async fn missing<V: View>(nest: &Flock) -> u64 {
 }
 
 pub(crate) async fn until_reported(nest: &Flock, words: &[&str]) {
-    let is_it = |it: &Problem| words.iter().all(|word| it.to_string().contains(word));
+    let is_it = |problem: &Problem| words.iter().all(|word| problem.to_string().contains(word));
     wait_until(&format!("health says {words:?}"), async || {
         nest.health().problems.iter().any(is_it)
     })

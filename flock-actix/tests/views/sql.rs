@@ -74,7 +74,7 @@ pub(crate) fn everything(_: u32, order: &OrderState) -> Everything {
 on!(sqlite, sqlite3, postgres: each_field_is_a_column_of_its_type);
 async fn each_field_is_a_column_of_its_type(site: &Site) {
     const TEXT: &str = "'); DROP TABLE flock_birds; --\"\\u0000\0鳥🐦";
-    let nest = site.nest(|it| it.view::<Everything>()).await;
+    let nest = site.nest(|nest| nest.view::<Everything>()).await;
     place(&nest, 1, TEXT, 0).await;
     let state = OrderState { customer: TEXT.into(), ..OrderState::default() };
     assert_eq!(
@@ -156,7 +156,7 @@ async fn sql_fails_while_birds_are_missing_unless_it_accepts_a_part(site: &Site)
         ),
     ] {
         assert!(
-            failed.as_ref().is_err_and(|it| it.contains("is incomplete; missing birds: 2")),
+            failed.as_ref().is_err_and(|error| error.contains("is incomplete; missing birds: 2")),
             "{failed:?}"
         );
     }

@@ -16,7 +16,7 @@ async fn content(nest: &Flock) -> (Vec<i64>, Vec<u32>, u64) {
     let (orders, lines) =
         (nest.view::<ByCustomer>().all().await.unwrap(), nest.view::<Line>().all().await.unwrap());
     let tags = nest.view::<Tag>().count().await.unwrap();
-    (orders.iter().map(|it| it.cents).collect(), lines.iter().map(|it| it.number).collect(), tags)
+    (orders.iter().map(|order| order.cents).collect(), lines.iter().map(|line| line.number).collect(), tags)
 }
 
 #[track_caller]
@@ -80,7 +80,7 @@ async fn one_bad_row_costs_one_turn(site: &Site) {
     let nest = site.nest(all_views).await;
     place_all(&nest, 0..5).await;
     let longest: String =
-        (0..1020u32).map(|it| char::from(b'0' + (it.pow(3) % 10_007 % 70) as u8)).collect();
+        (0..1020u32).map(|number| char::from(b'0' + (number.pow(3) % 10_007 % 70) as u8)).collect();
     let customers =
         ["poison".into(), "x".repeat(9000), "a&".repeat(1001), "'\"\\\0\u{1f426}".into(), longest];
     let place =
@@ -122,10 +122,10 @@ fn other_map(_: u32, _: &str, is_set: &bool) -> OtherMap {
 
 on!(memory: a_view_that_does_not_fit_is_refused_with_the_cause);
 async fn a_view_that_does_not_fit_is_refused_with_the_cause(site: &Site) {
-    let nest = site.nest(|it| it.view::<OtherState>()).await;
+    let nest = site.nest(|nest| nest.view::<OtherState>()).await;
     assert_undone(order(&nest, 0).visit().await, "it takes a `u8`");
     nest.leave().await.unwrap();
-    let nest = site.nest(|it| it.view::<OtherMap>()).await;
+    let nest = site.nest(|nest| nest.view::<OtherMap>()).await;
     assert_undone(order(&nest, 0).tag("red".into()).await, "doesn't have the map \"tag\"");
     let namesakes = all_views(site.builder()).view::<InEuros>().local().await;
     assert!(matches!(namesakes, Err(StartError::BadView { view: "orders", .. })));
@@ -147,6 +147,6 @@ async fn a_commit_that_erases_many_rows_counts_as_huge(site: &Site) {
     order(&nest, 0).do_send(OrderKeepOneLineMessage { number: 7 });
     order(&nest, 1).do_send(OrderCancelMessage {});
     order(&nest, 2).do_send(OrderKeepOneLineMessage { number: 7 });
-    let is_it = |it: &Problem| matches!(it, Problem::CommitsHeldUp { birds: 2, .. });
+    let is_it = |problem: &Problem| matches!(problem, Problem::CommitsHeldUp { birds: 2, .. });
     eventually(async || nest.health().problems.iter().any(is_it)).await;
 }

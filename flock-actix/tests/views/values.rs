@@ -54,7 +54,7 @@ fn numbers(_: u32, _: &OrderState) -> Numbers {
 
 on!(sqlite, sqlite3, postgres: numbers_keep_their_digits_in_sql);
 async fn numbers_keep_their_digits_in_sql(site: &Site) {
-    let nest = site.nest(|it| it.view::<Numbers>()).await;
+    let nest = site.nest(|nest| nest.view::<Numbers>()).await;
     place(&nest, 1, "ada", 0).await;
     assert_eq!(filled::<Numbers>(&nest).await, [numbers(1, &OrderState::default())]);
     let column =
@@ -93,10 +93,10 @@ fn times(_: u32, _: &OrderState) -> Times {
 on!(sqlite: a_time_that_gets_no_column_stays_json_with_a_warning);
 async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
     let log = &*WARNINGS;
-    let nest = site.nest(|it| it.view::<Times>()).await;
+    let nest = site.nest(|nest| nest.view::<Times>()).await;
     let lines: Vec<_> =
-        log.lines_of_this_thread().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
-    let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
+        log.lines_of_this_thread().into_iter().filter(|line| line.contains("is JSON in SQL")).collect();
+    let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
     assert_eq!(fields, ["old", "maybe", "naive", "wrapped"]);
     assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
     place(&nest, 1, "ada", 0).await;
@@ -156,7 +156,7 @@ fn enums(_: u32, _: &OrderState) -> Enums {
 on!(sqlite, postgres: an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning);
 async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Site) {
     let log = &*WARNINGS;
-    let nest = site.nest(|it| it.view::<Enums>()).await;
+    let nest = site.nest(|nest| nest.view::<Enums>()).await;
     place(&nest, 1, "ada", 0).await;
     assert_eq!(filled::<Enums>(&nest).await, [enums(1, &OrderState::default())]);
     let texts = "SELECT status, key, renamed, refund FROM shop_enums
@@ -168,8 +168,8 @@ async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Sit
     }
 
     let lines: Vec<_> =
-        log.lines_of_this_thread().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
-    let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
+        log.lines_of_this_thread().into_iter().filter(|line| line.contains("is JSON in SQL")).collect();
+    let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
     assert_eq!(fields, ["plain", "maybe"]);
     assert!(lines[0].contains("::Status`") && lines[0].contains("`#[view_row(text)]`"));
 }

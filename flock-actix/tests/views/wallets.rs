@@ -24,7 +24,7 @@ impl Wallet {
     pub(crate) fn book(&mut self, cents: i64) -> Result<i64, String> {
         *self.cents.write() += cents;
         self.ledger.push(cents);
-        Some(*self.cents.read()).filter(|it| *it >= 0).ok_or("the wallet is overdrawn".into())
+        Some(*self.cents.read()).filter(|cents| *cents >= 0).ok_or("the wallet is overdrawn".into())
     }
 
     pub(crate) fn book_all(&mut self, amounts: std::ops::Range<i64>) {

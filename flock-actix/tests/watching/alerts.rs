@@ -101,7 +101,7 @@ const FAULTS: &[(&str, &[Series])] = &[
 fn each_alert_fires_during_its_fault_and_resolves_afterwards() {
     let rules = fs::read_to_string(docs("ops/alerts.yml")).unwrap();
     let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
-    assert_eq!(alerts.collect::<BTreeSet<_>>(), FAULTS.iter().map(|it| it.0).collect());
+    assert_eq!(alerts.collect::<BTreeSet<_>>(), FAULTS.iter().map(|fault| fault.0).collect());
     let test = |&(alert, series): &(&str, &[Series])| {
         scenario(series, &[("19m", &[]), ("39m", &[alert]), ("120m", &[])])
     };
@@ -165,13 +165,13 @@ async fn nests_export_the_made_up_series_from_their_start() {
     flock.eventually(PATIENCE, async || nest.metrics().await.contains("peer=")).await;
     // Missing birds are counted after the first scrape.
     flock.eventually(PATIENCE, async || nest.metrics().await.contains("missing_birds{")).await;
-    poll(|| nest.health(), |it| it.ready);
+    poll(|| nest.health(), |health| health.ready);
     let text = nest.metrics().await;
-    for (series, _) in FAULTS.iter().flat_map(|it| it.1).filter(|it| it.0.starts_with("flock_")) {
+    for (series, _) in FAULTS.iter().flat_map(|fault| fault.1).filter(|input| input.0.starts_with("flock_")) {
         let series = series.replace("instance='b'", "").replace('\'', "\"");
-        let words: Vec<_> = series.split(['{', ',', '}']).filter(|it| !it.is_empty()).collect();
+        let words: Vec<_> = series.split(['{', ',', '}']).filter(|word| !word.is_empty()).collect();
         let has_all = |line: &str| {
-            words.iter().all(|word| line.split(['{', ',', '}', ' ']).any(|it| it == *word))
+            words.iter().all(|word| line.split(['{', ',', '}', ' ']).any(|part| part == *word))
         };
         assert!(text.lines().any(has_all), "no nest exports {series}");
     }

@@ -47,7 +47,7 @@ async fn a_search_pages_through_the_birds_of_all_nests_in_the_order_of_their_nam
     while let Some(name) = after.as_str() {
         let page = api(nest, &format!("birds?name=USER-01&limit=20&after={name}"));
         assert_eq!(page["total"], 100);
-        found.extend(page["birds"].as_array().unwrap().iter().map(|it| it["name"].clone()));
+        found.extend(page["birds"].as_array().unwrap().iter().map(|bird| bird["name"].clone()));
         after = page["next"].clone();
     }
     assert_eq!(found, (100..200).map(|n| format!("user-{n:04}")).collect::<Vec<_>>());
@@ -71,7 +71,7 @@ async fn any_nest_says_what_a_bird_waits_for() {
     let flock = flock_with(2, 20).await;
     let (nest, (name, bird)) = (flock.nest(0), start_on::<Troubled>(&flock, 1, || ()).await);
     bird.do_send(Boom);
-    let bird = poll(|| api(nest, &format!("bird?name={name}")), |it| it["state"] == "retrying");
+    let bird = poll(|| api(nest, &format!("bird?name={name}")), |bird| bird["state"] == "retrying");
     assert_eq!(
         bird["waits_for"],
         json!(["its next hatch; the last one failed: the database is away"])
@@ -79,7 +79,7 @@ async fn any_nest_says_what_a_bird_waits_for() {
     assert!(bird["instances"][0]["restarts"].as_u64() >= Some(2), "{bird}");
     assert!(bird["events"].to_string().contains("boom"), "{bird}");
     for search in ["birds?state=retrying", "birds?species=troubled"] {
-        poll(|| api(nest, search), |it| it["total"] == 1 && it["birds"][0]["name"] == name);
+        poll(|| api(nest, search), |page| page["total"] == 1 && page["birds"][0]["name"] == name);
     }
 }
 
@@ -87,9 +87,9 @@ async fn any_nest_says_what_a_bird_waits_for() {
 async fn a_silent_nest_is_stale_and_an_old_nest_is_not_asked() {
     let flock = flock_with(2, 100).await;
     let nest = flock.nest(0);
-    let fresh = poll(|| api(nest, "nests")[1].clone(), |it| it["stale"] == false);
+    let fresh = poll(|| api(nest, "nests")[1].clone(), |peer| peer["stale"] == false);
     flock.partition(&[0], &[1]);
-    let stale = poll(|| api(nest, "nests")[1].clone(), |it| it["stale"] == true);
+    let stale = poll(|| api(nest, "nests")[1].clone(), |peer| peer["stale"] == true);
     assert!(stale["age_seconds"].as_f64() >= Some(0.5), "{stale}");
     assert!(stale["figures"]["birds"]["running"].as_u64() > Some(0), "{stale}");
     assert_eq!(stale["figures"]["birds"], fresh["figures"]["birds"]);
@@ -97,7 +97,7 @@ async fn a_silent_nest_is_stale_and_an_old_nest_is_not_asked() {
     flock.heal();
     let _old =
         lone("test").name("old").as_first_release().seeds([seed(nest)]).join().await.unwrap();
-    let old = poll(|| api(nest, "nests")[2].clone(), |it| it["birds"].as_u64() > Some(0));
+    let old = poll(|| api(nest, "nests")[2].clone(), |peer| peer["birds"].as_u64() > Some(0));
     assert_eq!(old["stale_reason"], "was built without the feature `http`");
 }
 
@@ -152,7 +152,7 @@ async fn a_stop_lists_the_reminders_that_it_deletes() {
     for name in ["clerk-1", "room-1"] {
         poll(
             || api(&web, &format!("bird?name={name}")),
-            |it| it["reminders"][0]["name"] == "lunch",
+            |bird| bird["reminders"][0]["name"] == "lunch",
         );
         assert_eq!(stop(&web, name), json!({ "done": true, "deleted_reminders": ["lunch"] }));
         events_until(&web, "", &format!("stop {name}: done; deleted reminders: lunch"));
@@ -190,7 +190,7 @@ async fn actions_change_the_flock_and_are_logged() {
     let birds_on = |at: usize| api(nest, "nests")[at]["figures"]["birds"]["running"].as_u64();
     ground(nest, "user-0001").await;
     poll(|| act(nest, "revive", "user-0001"), |status| *status == 200);
-    assert_eq!(["stop", "stop", "fly"].map(|it| act(nest, it, "user-0002")), [200, 404, 404]);
+    assert_eq!(["stop", "stop", "fly"].map(|action| act(nest, action, "user-0002")), [200, 404, 404]);
     events_until(flock.nest(1), "", "a client at 127.0.0.1 asked to stop user-0002: done");
     poll(|| act(nest, "drain", "nest-1"), |status| *status == 200);
     poll(|| birds_on(0), |birds| *birds == Some(49));

@@ -17,7 +17,7 @@ async fn put(nest: &Flock, cart: u8, item: &str) {
 }
 
 fn named(list: &Value, name: &str) -> Value {
-    list.as_array().unwrap().iter().find(|it| it["name"] == name).cloned().unwrap_or_default()
+    list.as_array().unwrap().iter().find(|entry| entry["name"] == name).cloned().unwrap_or_default()
 }
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn calls_are_counted_for_each_species_and_message() {
     assert!(timed > 0.0 && timed == value(nest, "flock_message_seconds_bucket counter Add +Inf"));
 
     let species = || named(&api(flock.nest(1), "species"), "counter");
-    let all = poll(species, |it| it["restarts"] == 1 && it["birds"]["running"] == 10);
+    let all = poll(species, |figures| figures["restarts"] == 1 && figures["birds"]["running"] == 10);
     assert_eq!(all["calls"], 602);
     assert_eq!(all["failures"], json!({ "crashed": 1, "no_such_bird": 1 }));
     assert_eq!(named(&all["messages"], "Boom")["failures"], json!({ "crashed": 1 }));
@@ -47,7 +47,7 @@ async fn calls_are_counted_for_each_species_and_message() {
         (0..100).for_each(|_| drop(counter(nest, "user-0001").send(Add(1)).at_once()));
         named(&species()["messages"], "Add")
     };
-    poll(add, |it| it["calls_per_second"].as_f64() > Some(0.0) && it["p99_seconds"].is_f64());
+    poll(add, |figures| figures["calls_per_second"].as_f64() > Some(0.0) && figures["p99_seconds"].is_f64());
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn a_sleeping_bird_shows_its_state_and_stays_asleep() {
     }
     let hatches = async || nest.counters().await.hatches + flock.nest(1).counters().await.hatches;
     let before = hatches().await;
-    let bird = poll(|| api(nest, "bird?name=cart-1"), |it| it["state"] == "asleep");
+    let bird = poll(|| api(nest, "bird?name=cart-1"), |bird| bird["state"] == "asleep");
     assert_eq!(bird["species"], "cart");
     let stored = &bird["stored"];
     assert_eq!(stored["state"], json!({ "last": "egg 21", "items": 21 }));
@@ -102,18 +102,18 @@ async fn a_state_needs_the_token_and_a_species_that_shows_it() {
 
     let stored = |nest, name| {
         let bird = || api(nest, &format!("bird?name={name}"));
-        poll(bird, |it| it["stored"].is_object())["stored"].take()
+        poll(bird, |bird| bird["stored"].is_object())["stored"].take()
     };
     assert_eq!(stored(&storeless, "cart-1")["state"]["last"], "eggs");
     let cart = stored(&open, "cart-1");
     assert_eq!(cart["withheld"], "the nest that serves this has no token");
     assert!(!cart.to_string().contains("eggs"), "{cart}");
     for nest in [&first, &storeless] {
-        let vault = poll(|| stored(nest, "vault-1"), |it| it["withheld"] == "its species hides it");
+        let vault = poll(|| stored(nest, "vault-1"), |shown| shown["withheld"] == "its species hides it");
         assert_eq!(vault["state"], Value::Null);
     }
     open.leave().await.unwrap();
-    poll(|| stored(&first, "vault-1"), |it| it["withheld"] == "no nest that is up has its species");
+    poll(|| stored(&first, "vault-1"), |shown| shown["withheld"] == "no nest that is up has its species");
 }
 
 #[tokio::test]
@@ -132,8 +132,8 @@ async fn nests_show_their_process_their_store_and_their_outboxes() {
         [&json!("vault-0"), &json!(2), &json!("Put")]
     );
 
-    let all = poll(figures, |it| {
-        it["store"]["commit_p99_seconds"].is_f64() && it["store"]["outbox_messages"] == 2
+    let all = poll(figures, |all| {
+        all["store"]["commit_p99_seconds"].is_f64() && all["store"]["outbox_messages"] == 2
     });
     assert_eq!((&all["app_version"], &all["store"]["problem"]), (&json!("2.7.1"), &Value::Null));
     assert_eq!(value(nest, "flock_app_info 2.7.1"), 1.0);
@@ -146,7 +146,7 @@ async fn nests_show_their_process_their_store_and_their_outboxes() {
     }
     flock.store().set_away(true);
     nest.by_id::<Cart>(2).unwrap().do_send(Put("milk".into()));
-    poll(figures, |it| it["store"]["problem"].is_string() && it["store"]["errors"] != 0);
+    poll(figures, |all| all["store"]["problem"].is_string() && all["store"]["errors"] != 0);
 }
 
 #[tokio::test]
@@ -154,7 +154,7 @@ async fn a_panic_shows_with_its_message_and_its_place() {
     let flock = TestFlock::with(1, shop).await;
     let nest = flock.nest(0);
     nest.by_id::<Cart>(1).unwrap().send(Boom).await.unwrap_err();
-    let line = 1 + include_str!("shop.rs").lines().position(|it| it.contains("tips over")).unwrap();
+    let line = 1 + include_str!("shop.rs").lines().position(|line| line.contains("tips over")).unwrap();
     let expected = format!(
         "panicked: the cart tips over (handling Boom, at flock-actix/tests/watching/shop.rs:{line}:9)"
     );

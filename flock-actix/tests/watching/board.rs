@@ -81,9 +81,9 @@ async fn shows_the_store(board: &mut Board, nest: &Flock) {
 async fn shows_a_crash(board: &mut Board, nest: &Flock) {
     ground(nest, "user-1").await;
     board.shows("Restarts", "panic", count(1.0));
-    poll(|| board.query("ALERTS{alertname='FlockBirdsGrounded'}"), |it| it.len() == 1);
+    poll(|| board.query("ALERTS{alertname='FlockBirdsGrounded'}"), |alerts| alerts.len() == 1);
     let groups = board.get("rules")["data"]["groups"].take();
-    for rule in groups.as_array().unwrap().iter().flat_map(|it| it["rules"].as_array().unwrap()) {
+    for rule in groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
     nest.stop("user-1").await.unwrap();
@@ -172,7 +172,7 @@ impl Board {
         let file: Value =
             serde_json::from_slice(&fs::read(docs("ops/grafana.json")).unwrap()).unwrap();
         let panels = file["panels"].as_array().unwrap().clone();
-        let unchecked = panels.iter().map(|it| it["title"].as_str().unwrap().into()).collect();
+        let unchecked = panels.iter().map(|panel| panel["title"].as_str().unwrap().into()).collect();
         let board = Self { prometheus, panels, unchecked };
         poll(|| board.query("flock_owned_names"), |nests| nests.len() == targets.len());
         board
@@ -182,14 +182,14 @@ impl Board {
     /// Like Grafana, this leaves out lines whose value is NaN.
     #[track_caller]
     fn shows(&mut self, title: &str, legend: &str, range: RangeInclusive<f64>) {
-        let panel = self.panels.iter().find(|it| it["title"] == title).expect("a panel");
+        let panel = self.panels.iter().find(|panel| panel["title"] == title).expect("a panel");
         let targets = panel["targets"].as_array().unwrap();
         let read = || {
             let lines: Vec<_> = targets.iter().flat_map(|target| self.lines(target)).collect();
-            let wanted = lines.iter().filter(|it| it.0.ends_with(legend) && !it.1.is_nan());
-            (title, wanted.map(|it| it.1).reduce(|a, b| a + b), &range, lines)
+            let wanted = lines.iter().filter(|line| line.0.ends_with(legend) && !line.1.is_nan());
+            (title, wanted.map(|line| line.1).reduce(|a, b| a + b), &range, lines)
         };
-        let (_, sum, ..) = poll(read, |(_, sum, ..)| sum.is_some_and(|it| range.contains(&it)));
+        let (_, sum, ..) = poll(read, |(_, sum, ..)| sum.is_some_and(|value| range.contains(&value)));
         println!("{title}, {legend}: {sum:?}");
         self.unchecked.remove(title);
     }

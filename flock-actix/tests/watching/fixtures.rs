@@ -26,7 +26,7 @@ pub(crate) async fn flock_with(nests: usize, birds: usize) -> TestFlock {
     flock.one_life_each(birds, PATIENCE).await;
     for nest in flock.nests() {
         flock.eventually(PATIENCE, async || nest.count().await == birds).await;
-        poll(|| nest.health(), |it| it.ready);
+        poll(|| nest.health(), |health| health.ready);
     }
     flock
 }

@@ -37,7 +37,7 @@ async fn a_leaving_nest_is_alive_but_not_ready_and_then_closes_its_port() {
     assert!(crate::common::at_once(nest.leave()).is_none());
     assert_eq!(probe(nest, "/ready"), (503, "not ready\nthis nest is leaving the flock\n".into()));
     assert_eq!(probe(nest, "/alive").0, 200);
-    let moves = poll(|| api(flock.nest(0), "moves"), |it| it["moving"] == 1);
+    let moves = poll(|| api(flock.nest(0), "moves"), |moves| moves["moving"] == 1);
     assert_eq!(
         (&moves["moves"][0]["reason"], &moves["moves"][0]["to"]),
         (&"leave".into(), &"nest-0".into())
@@ -70,7 +70,7 @@ async fn a_blocked_thread_is_reported_on_every_nest_while_it_lasts() {
     (0..2000).for_each(|_| bird.do_send(Ponder));
     let (status, text) = poll(|| probe(nest, "/ready"), |(_, text)| text.contains("blocked"));
     assert!(status == 200 && !text.contains(&name), "{text}");
-    poll(|| api(flock.nest(0), "cluster")["problems"].to_string(), |it| it.contains(&name));
+    poll(|| api(flock.nest(0), "cluster")["problems"].to_string(), |text| text.contains(&name));
     assert_eq!(value(nest, "flock_blocked_threads"), 1.0);
     assert_eq!(
         value(nest, "flock_queued_messages") + value(nest, "flock_overloaded_total"),

@@ -24,7 +24,7 @@ async fn with_a_failing_row() -> Flock {
 #[tokio::test]
 async fn the_metrics_count_the_rows_of_the_inbox() {
     let nest = with_a_failing_row().await;
-    poll(|| value(&nest, "flock_inbox_rows failing"), |it| *it == 1.0);
+    poll(|| value(&nest, "flock_inbox_rows failing"), |count| *count == 1.0);
     assert_eq!(value(&nest, "flock_inbox_rows"), 2.0);
     assert_eq!(value(&nest, "flock_inbox_rows_delivered_total"), 1.0);
     assert!(value(&nest, "flock_oldest_inbox_row_seconds") > 0.0);
@@ -49,6 +49,6 @@ async fn an_operator_drops_a_row_and_reads_the_log_of_its_bird() {
     browser.click("nav [href='#failing']");
     browser.click("[aria-label='Drop inbox row book of wallet-1']");
     browser.post("alert/accept", &json!({}));
-    poll(|| value(&nest, "flock_inbox_rows_delivered_total"), |it| *it == 2.0);
+    poll(|| value(&nest, "flock_inbox_rows_delivered_total"), |count| *count == 2.0);
     assert_eq!(items(&nest, 1).await[1200..], [1, 3]);
 }

@@ -127,7 +127,7 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
     encode(&mut text, &registry).unwrap();
     assert!(text.contains(r#"nest="a \"quoted\" name""#), "{text}");
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let exported: BTreeSet<_> = types.map(|it| it.replace(" counter", "_total counter")).collect();
+    let exported: BTreeSet<_> = types.map(|line| line.replace(" counter", "_total counter")).collect();
     let table = fs::read_to_string(docs("reference/metrics.md")).unwrap();
     let documented = table.lines().filter(|line| line.starts_with("| `flock_")).map(|row| {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
@@ -147,7 +147,7 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
                 format!("{name} counter"),
                 name.replace("_bucket", " histogram"),
             ];
-            assert!(kinds.iter().any(|it| exported.contains(it)), "{file} uses {name}");
+            assert!(kinds.iter().any(|kind| exported.contains(kind)), "{file} uses {name}");
         }
     }
 }
@@ -163,7 +163,7 @@ async fn each_outcome_of_calls_is_counted_from_0() {
     let lines = lines.filter(|line| line.starts_with(char::is_uppercase));
     let variants = lines.filter_map(|line| line.split([' ', '(', ',']).next());
     // A refused call is never made, and counts in `flock_transactions_total`.
-    let variants = variants.filter(|it| *it != "Transaction");
+    let variants = variants.filter(|variant| *variant != "Transaction");
     let variants: Vec<_> = variants.chain(["Ok", "Cancelled"]).collect();
     assert!(variants.len() > 20, "{variants:?}");
     for variant in variants {
@@ -193,7 +193,7 @@ async fn a_strict_openmetrics_parser_reads_the_metrics() {
     let peer = Flock::builder("test").name(r#"a "né\st"}"#).weight(0).seeds([seed(nest)]);
     let _peer = peer.join().await.unwrap();
     nest.by_id::<Room>(1).unwrap().send(Add(1)).await.unwrap();
-    let running = poll(|| fetch(&url(nest, "/metrics"), &[], "").1, |it| it.contains("peer="));
+    let running = poll(|| fetch(&url(nest, "/metrics"), &[], "").1, |text| text.contains("peer="));
     nest.leave().await.unwrap();
     for text in [running, nest.metrics().await] {
         let file = scratch("openmetrics").join("metrics.txt");
@@ -202,7 +202,7 @@ async fn a_strict_openmetrics_parser_reads_the_metrics() {
         let output = python(count).stdin(fs::File::open(file).unwrap()).output().unwrap();
         let samples = text.lines().filter(|line| !line.starts_with('#')).count();
         let [printed, error] =
-            [&output.stdout, &output.stderr].map(|it| str::from_utf8(it).unwrap());
+            [&output.stdout, &output.stderr].map(|bytes| str::from_utf8(bytes).unwrap());
         assert_eq!(printed.trim(), samples.to_string(), "{error}");
     }
 }

@@ -56,7 +56,7 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
     let (browser, flock) = (start_browser("sleepers"), TestFlock::with(1, sleepy).await);
     let nest = flock.nest(0);
     let gpu = sleepy(Flock::builder("test")).label("gpu").seeds([seed(nest)]).join().await.unwrap();
-    poll(|| gpu.health(), |it| it.ready);
+    poll(|| gpu.health(), |health| health.ready);
     gpu.start::<Troubled>("render", ()).on("gpu").await.unwrap();
     gpu.leave().await.unwrap();
     nest.start::<Counter>("dozer", 0).await.unwrap();

@@ -15,7 +15,7 @@ use crate::fixtures::{flock_with, ground, watched};
 async fn is_reported(nest: &Flock, events: &mut Events, words: &[&str]) {
     let has_all = |text: String| words.iter().all(|word| text.contains(word));
     until(events, |event| has_all(event.to_string()).then_some(())).await;
-    poll(|| nest.health().problems, |all| all.iter().any(|it| has_all(it.to_string())));
+    poll(|| nest.health().problems, |all| all.iter().any(|problem| has_all(problem.to_string())));
 }
 
 #[tokio::test]
@@ -24,8 +24,8 @@ async fn a_dead_nest_is_one_problem_until_it_is_back_or_forgotten() {
     let problems = |flock: &TestFlock, nests: &[&str]| {
         let read = || api(flock.nest(0), "cluster")["problems"].as_array().unwrap().clone();
         poll(read, |all| {
-            all.iter().map(|it| &it["nest"]).eq(nests)
-                && all.iter().all(|it| it["text"].as_str().unwrap().contains("this nest is down"))
+            all.iter().map(|problem| &problem["nest"]).eq(nests)
+                && all.iter().all(|problem| problem["text"].as_str().unwrap().contains("this nest is down"))
         });
     };
     flock.kill(2).await;
@@ -43,10 +43,10 @@ async fn grounded_birds_are_a_problem_of_their_nest_until_they_are_revived() {
     let (nest, (name, _)) = (flock.nest(0), start_on::<Counter>(&flock, 1, || 0).await);
     ground(nest, &name).await;
     let problems = || api(nest, "cluster")["problems"].clone();
-    let seen = poll(problems, |it| it.to_string().contains("grounded 1 bird,"));
+    let seen = poll(problems, |list| list.to_string().contains("grounded 1 bird,"));
     assert_eq!(seen[0]["nest"], "nest-1");
     nest.revive(&name).await.unwrap();
-    poll(problems, |it| *it == json!([]));
+    poll(problems, |list| *list == json!([]));
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn a_bird_that_loses_its_nest_names_the_missing_label_awake_or_asleep() {
     let nest = host(lone("test")).join().await.unwrap();
     let other = host(lone("test")).label("gpu").label("ssd").seeds([seed(&nest)]);
     let (mut events, other) = (nest.events(), other.join().await.unwrap());
-    poll(|| other.health(), |it| it.ready);
+    poll(|| other.health(), |health| health.ready);
     other.start::<Room>("room-1", 1).on("ssd").await.unwrap();
     other.start::<Counter>("awake", 0).on("gpu").await.unwrap();
     while other.alive("room-1").await.unwrap() {

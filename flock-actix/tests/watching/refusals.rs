@@ -23,7 +23,7 @@ async fn lone_nest(store: &MemoryStore, clock: &TestClock) -> Flock {
 #[track_caller]
 fn await_counts(nest: &Flock, counts: [u32; 3]) {
     let read = || api(nest, "jobs")["types"][0].clone();
-    poll(read, |it| json!([it["put_off"], it["retrying"], it["given_up"]]) == json!(counts));
+    poll(read, |figures| json!([figures["put_off"], figures["retrying"], figures["given_up"]]) == json!(counts));
 }
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn jobs_that_all_give_up_are_a_problem_from_the_third_until_one_succeeds()
     assert_eq!(problems(&nest), "");
 
     send(&nest, 2..3, Mail::Refused("401 for ada".into())).await;
-    let text = poll(|| problems(&nest), |it| it.contains("jobs of the type Mail don't succeed"));
+    let text = poll(|| problems(&nest), |text| text.contains("jobs of the type Mail don't succeed"));
     assert!(text.contains("3 attempts") && text.ends_with("Last error: 401 for ada"), "{text}");
     assert!(nest.metrics().await.contains("flock_job_attempts_without_success{type=\"Mail\"} 3"));
     let (status, public) = fetch(&url(&nest, "/ready"), &[], "");
@@ -52,11 +52,11 @@ async fn a_type_without_further_attempts_stops_being_a_problem_until_its_next_fa
     let clock = TestClock::default();
     let nest = lone_nest(&MemoryStore::new(), &clock).await;
     send(&nest, 0..3, Mail::Refused("401".into())).await;
-    poll(|| problems(&nest), |it| it.contains("3 attempts"));
+    poll(|| problems(&nest), |text| text.contains("3 attempts"));
     clock.set_ahead(Duration::from_mins(11));
     poll(|| problems(&nest), String::is_empty);
     send(&nest, 3..4, Mail::Refused("401".into())).await;
-    poll(|| problems(&nest), |it| it.contains("4 attempts"));
+    poll(|| problems(&nest), |text| text.contains("4 attempts"));
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn jobs_that_are_put_off_are_a_problem_while_they_pause_and_are_counted_as
     let clock = TestClock::default();
     let nest = lone_nest(&store, &clock).await;
     send(&nest, 0..5, Mail::Throttled("429".into())).await;
-    poll(|| problems(&nest), |it| it.contains("5 attempts"));
+    poll(|| problems(&nest), |text| text.contains("5 attempts"));
     clock.set_ahead(Duration::from_mins(50));
     assert!(problems(&nest).ends_with("Last error: 429"));
     nest.leave().await.unwrap();
@@ -75,7 +75,7 @@ async fn jobs_that_are_put_off_are_a_problem_while_they_pause_and_are_counted_as
     assert_eq!(nest.count().await, 0);
     assert_eq!(api(&nest, "failing")["work"], json!([]));
     clock.set_ahead(Duration::from_hours(2));
-    poll(|| problems(&nest), |it| it.contains("5 attempts"));
+    poll(|| problems(&nest), |text| text.contains("5 attempts"));
 }
 
 #[tokio::test]
@@ -86,8 +86,8 @@ async fn an_outage_on_three_nests_has_one_banner_with_the_sums() {
     send(nest, 0..40, Mail::Throttled(error.clone())).await;
     send(nest, 40..60, Mail::Failed(error.clone())).await;
     send(nest, 60..67, Mail::Refused(error.clone())).await;
-    let has_sums = |it: &Value| {
-        let causes = it["causes"].to_string();
+    let has_sums = |figures: &Value| {
+        let causes = figures["causes"].to_string();
         causes.contains("107 attempts") && causes.contains("work keeps failing in 20 birds")
     };
     let cluster = poll(|| api(nest, "cluster"), has_sums);

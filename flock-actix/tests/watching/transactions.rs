@@ -40,7 +40,7 @@ async fn transactions_are_counted_by_their_outcome() {
     own.read_transaction().run(async |tx| tx.call(own.book(1)).await).await.unwrap_err();
 
     let outcomes = ["committed", "repeated", "undone", "read", "refused", "shed", "failed"];
-    let counts = outcomes.map(|it| value(nest, &format!("flock_transactions_total {it}")));
+    let counts = outcomes.map(|outcome| value(nest, &format!("flock_transactions_total {outcome}")));
     assert_eq!(counts, [3.0, 2.0, 1.0, 1.0, 1.0, 0.0, 0.0]);
     assert!(value(nest, "flock_transaction_wait_seconds_count") >= 6.0);
     assert!(!nest.metrics().await.contains("wallet-1"), "labels contain no names of birds");
@@ -54,12 +54,12 @@ async fn the_waits_of_all_nests_for_a_bird_are_added_up_and_shown() {
     tokio::join!(from(0), from(1), from(0), from(1));
 
     let seconds: f64 =
-        flock.nests().map(|it| value(it, "flock_transaction_wait_seconds_sum")).sum();
+        flock.nests().map(|nest| value(nest, "flock_transaction_wait_seconds_sum")).sum();
     let birds = poll(
         || api(flock.nest(0), "cluster")["waited_for"].clone(),
-        |it| {
+        |waited_for| {
             // The list leaves out waits of less than a millisecond.
-            it[0]["seconds"].as_f64().is_some_and(|it| (it - seconds).abs() < 0.01)
+            waited_for[0]["seconds"].as_f64().is_some_and(|waited| (waited - seconds).abs() < 0.01)
         },
     );
     assert!(birds[0]["name"] == "wallet-1" && birds[1].is_null(), "{birds}");

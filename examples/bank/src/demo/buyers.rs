@@ -18,7 +18,7 @@ pub(super) fn run(cluster: &Cluster) -> Result<()> {
     ensure!(rush(cluster, 1)? == tickets, "a repeated request got another answer");
 
     check("tickets sold", TICKETS.into(), tickets.len() as i64)?;
-    let missing = (1..=TICKETS).filter(|number| !tickets.values().any(|it| it == number));
+    let missing = (1..=TICKETS).filter(|number| !tickets.values().any(|ticket| ticket == number));
     check("gaps in their numbers", 0, missing.count() as i64)?;
     let after = statements(cluster)?;
     let gain = |id: u32| after[id as usize].cents - before[id as usize].cents;

@@ -69,13 +69,13 @@ fn the_commands_print_what_the_readme_shows(database: &Database) -> Result<()> {
 fn script(client: &str) -> Result<String> {
     let (_, text) = README.split_once("## Run the servers yourself").context("no start")?;
     let (text, _) = text.split_once("## A million transfers").context("no end")?;
-    let blocks = text.split("```sh\n").skip(1).filter_map(|it| Some(it.split_once("```")?.0));
+    let blocks = text.split("```sh\n").skip(1).filter_map(|block| Some(block.split_once("```")?.0));
     let commands: String = blocks.collect();
 
     // An indented line continues a command, and the comments below a command are its output.
     let mut script = PRELUDE.to_owned();
     let commands = commands.replace("\n ", " ").replace("\n# ", "\0");
-    for line in commands.lines().filter(|it| !it.starts_with("sql()") || it.contains(client)) {
+    for line in commands.lines().filter(|line| !line.starts_with("sql()") || line.contains(client)) {
         script += &match line.split_once('\0') {
             Some((command, output)) => {
                 format!("step() {{ {command}; }}; prints '{}'\n", output.replace('\0', "\n"))

@@ -41,14 +41,14 @@ fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) 
             scope.spawn(|| load.repeat(|| load.transfer(&bank)));
         }
         scope.spawn(|| load.repeat(|| load.credit(database)));
-        let deployed = [RELEASE_2, RELEASE_1].into_iter().try_for_each(|it| bank.deploy(it, &load));
+        let deployed = [RELEASE_2, RELEASE_1].into_iter().try_for_each(|release| bank.deploy(release, &load));
         load.is_over.store(true, Ordering::Relaxed);
         deployed
     })?;
     assert_eq!(*load.failures.lock().unwrap(), [""; 0]);
 
     let lines = load.lines.into_inner()?;
-    let change = |account| lines.iter().filter(move |it| it.0 == account).map(|it| it.1);
+    let change = |account| lines.iter().filter(move |line| line.0 == account).map(|line| line.1);
     let row = |account| format!("{account}|{}", 10_000 + change(account).sum::<i64>());
     // On a slow machine, many credits still wait in the inbox.
     reach(lines.len(), || Ok(database.query(LINES)?.concat().parse()?))?;

@@ -58,7 +58,7 @@ fn an_answer_reaches_a_late_browser_and_outlives_the_nest_of_its_room() {
             assert!(answer.starts_with(draft), "a token is missing or repeated: {draft}");
             assert!(draft.starts_with(FIRST_SENTENCE), "the checkpoint is lost: {draft}");
         }
-        assert!(drafts.iter().any(|it| it == FIRST_SENTENCE), "the kill came too late");
+        assert!(drafts.iter().any(|draft| draft == FIRST_SENTENCE), "the kill came too late");
     }
 }
 
@@ -150,6 +150,6 @@ mod long {
             |all: Vec<usize>| if all.contains(&0) { all.iter().sum() } else { usize::MAX };
         reach(usize::MAX, || Ok(progress(tokens()?))).expect("a room gets no answer");
         let tokens = tokens().unwrap();
-        assert_eq!(tokens.iter().filter(|it| **it >= 40).count(), 4, "{tokens:?}");
+        assert_eq!(tokens.iter().filter(|count| **count >= 40).count(), 4, "{tokens:?}");
     }
 }

@@ -64,7 +64,7 @@ impl Scene {
         let browser = &self.bob.browser;
         browser.evaluate("void (window.other = open(location.href))");
         let status = "other.document.getElementById('status')?.className";
-        poll(|| browser.evaluate(status), |it| it == "live");
+        poll(|| browser.evaluate(status), |status| status == "live");
         browser.evaluate("other.close()");
         self.ada_says("Nice try.");
     }
@@ -76,7 +76,7 @@ impl Scene {
         self.bob_says("I didn't notice.");
         assert_ne!(self.ada.nest_of_room(), "nest-2");
         for lists in [self.ada.recorded_people(), self.bob.recorded_people()] {
-            assert!(lists.iter().all(|it| it == "Ada,Bob"), "the people flickered: {lists:?}");
+            assert!(lists.iter().all(|list| list == "Ada,Bob"), "the people flickered: {lists:?}");
         }
     }
 

@@ -53,7 +53,7 @@ impl Visitor {
 
     /// The nest that runs the room, as the page shows it.
     pub(crate) fn nest_of_room(&self) -> String {
-        let status = poll(|| self.browser.text("#status"), |it| it.contains("The room is on"));
+        let status = poll(|| self.browser.text("#status"), |text| text.contains("The room is on"));
         status.rsplit(' ').next().unwrap().to_owned()
     }
 

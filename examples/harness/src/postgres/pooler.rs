@@ -64,5 +64,5 @@ impl Drop for Pooler {
 fn program() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
-    folders.map(|it| it.join("pgbouncer")).find(|it| it.is_file())
+    folders.map(|folder| folder.join("pgbouncer")).find(|path| path.is_file())
 }

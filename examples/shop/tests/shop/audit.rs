@@ -61,11 +61,11 @@ fn kill_under_load(store: Option<String>) {
         let ledger = provider.ledger().clone();
         audit(&nests, &promises, &ledger)
     });
-    let count = |step| orders.values().filter(|it| it.step == step).count();
+    let count = |step| orders.values().filter(|order| order.step == step).count();
     let counts = [Step::Paid, Step::Cancelled, Step::SeatsTaken].map(count);
     let refunds = provider.ledger().refunds.len();
     println!("paid, cancelled and refused: {counts:?}; refunds: {refunds}");
-    assert!(counts.iter().all(|&it| it >= 3) && refunds > 0, "the load has missed a case");
+    assert!(counts.iter().all(|&count| count >= 3) && refunds > 0, "the load has missed a case");
 }
 
 /// Orders a seat in each of two shows. Pairs of buyers want the same seat in the second show.
@@ -87,7 +87,7 @@ fn buy(nests: &Nests, client: &Client, buyer: usize, turn: usize) -> (Uuid, &'st
         // The customer cancels between the charge and its webhook.
         "slow" => eventually(|| {
             let ledger = nests.sandbox.as_ref().unwrap().ledger();
-            ledger.charges.values().find(|it| it.order == order).map(drop).context("no charge")
+            ledger.charges.values().find(|charge| charge.order == order).map(drop).context("no charge")
         }),
         _ => {}
     }
@@ -129,8 +129,8 @@ fn audit(nests: &Nests, promises: &Promises, ledger: &Ledger) -> Result<BTreeMap
 /// Returns the cents that the provider has taken for this order, less its refunds.
 fn audit_money(id: Uuid, order: &OrderRow, ledger: &Ledger) -> Result<i64> {
     let (mut payments, mut net) = (BTreeMap::new(), 0);
-    for (name, charge) in ledger.charges.iter().filter(|(_, it)| it.order == id) {
-        let refunds = ledger.refunds.iter().filter(|it| *it == name).count();
+    for (name, charge) in ledger.charges.iter().filter(|(_, charge)| charge.order == id) {
+        let refunds = ledger.refunds.iter().filter(|refunded| *refunded == name).count();
         ensure!(refunds <= 1, "{name} was refunded {refunds} times");
         payments.insert(name.clone(), [Money::Kept, Money::Refunded][refunds]);
         net += if refunds == 0 { charge.cents } else { 0 };

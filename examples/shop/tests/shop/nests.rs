@@ -64,7 +64,7 @@ impl Nests {
         let mut servers = self.servers.lock().unwrap();
         change(&mut servers);
         if let Some(sandbox) = &self.sandbox {
-            let urls = servers.iter().map(|it| format!("{}/api/webhook", it.url));
+            let urls = servers.iter().map(|server| format!("{}/api/webhook", server.url));
             sandbox.send_webhooks_to(urls.collect());
         }
     }

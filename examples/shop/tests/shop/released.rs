@@ -39,8 +39,8 @@ async fn a_store_of_version_0_1_3_passes_the_check() -> Result<()> {
     let provider = Provider::new(&sandbox().url, PROVIDER_KEY)?;
     let report = shop::describe(nest, provider).check().await?;
     let faults = [Verdict::Unreadable, Verdict::Dropped, Verdict::Unchecked];
-    assert_eq!(faults.map(|it| report.birds_with(it)), [0; 3], "{report}");
-    assert_eq!(report.species.iter().map(|it| it.birds).sum::<u64>(), 7, "{report}");
+    assert_eq!(faults.map(|fault| report.birds_with(fault)), [0; 3], "{report}");
+    assert_eq!(report.species.iter().map(|species| species.birds).sum::<u64>(), 7, "{report}");
     Ok(())
 }
 
@@ -72,7 +72,7 @@ async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
     );
     assert_eq!(flock.by_id::<Customer>(ADA)?.email().await?.as_ref(), Some(to_ada));
     let orders = flock.view::<ByCustomer>().key(ADA).all().await?;
-    let steps: Vec<_> = orders.iter().map(|it| it.step).collect();
+    let steps: Vec<_> = orders.iter().map(|order| order.step).collect();
     assert_eq!(steps, [Step::Paid, Step::Expired, Step::Expired, Step::Cancelled]);
     assert_eq!(orders[3].payments, [("ch_late".into(), Money::Refunding)].into());
     let revenue = Database::open(&store)?.revenue().await?;
@@ -103,7 +103,7 @@ async fn the_office_of_version_0_1_3_reports_once_a_night() -> Result<()> {
     }
     // A reminder that was left beside the schedule would have no method.
     let report = describe(Flock::builder("test")).check().await?;
-    assert_eq!(report.species.iter().map(|it| it.birds).sum::<u64>(), 1, "{report}");
+    assert_eq!(report.species.iter().map(|species| species.birds).sum::<u64>(), 1, "{report}");
     assert_eq!(report.birds_with(Verdict::Unreadable), 0, "{report}");
     Ok(())
 }

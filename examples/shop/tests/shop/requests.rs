@@ -68,5 +68,5 @@ fn bad_requests_are_refused_and_change_nothing() {
     }
     assert_eq!(bob.page("orders").0.len(), 0);
     assert_eq!(ada.outcome(id), Step::Unpaid);
-    assert_eq!(ada.page("orders").0.iter().map(|it| it.id).collect::<Vec<_>>(), [id]);
+    assert_eq!(ada.page("orders").0.iter().map(|order| order.id).collect::<Vec<_>>(), [id]);
 }

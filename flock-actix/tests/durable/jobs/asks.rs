@@ -27,7 +27,7 @@ impl Show {
         assert!(seats != 13, "a bug for one message");
         assert!(self.diary.lines("broken").is_empty(), "a bug in the show");
         *self.seats.write() += seats;
-        Some(*self.seats.read()).filter(|it| *it <= 10).ok_or("sold out".into())
+        Some(*self.seats.read()).filter(|seats| *seats <= 10).ok_or("sold out".into())
     }
 
     fn seats(&self) -> u32 {
@@ -102,7 +102,7 @@ async fn theatre(more: fn(Builder) -> Builder) -> (TestFlock, Diary) {
 }
 
 async fn answer(fan: &BirdRef<Fan>, number: usize) -> Answer {
-    eventually(async || fan.answers().await.is_ok_and(|it| it.len() > number)).await;
+    eventually(async || fan.answers().await.is_ok_and(|answers| answers.len() > number)).await;
     fan.answers().await.unwrap().swap_remove(number)
 }
 
@@ -144,7 +144,7 @@ async fn an_ask_that_never_gives_up_goes_on_for_hours_and_is_parked_once_its_key
     flock.advance(24 * HOUR).await;
     assert_eq!(diary.lines("hold").len(), attempts);
     let problems =
-        || flock.nests().map(|it| format!("{:?}", it.health().problems)).collect::<String>();
+        || flock.nests().map(|nest| format!("{:?}", nest.health().problems)).collect::<String>();
     eventually(async || problems().contains("may have forgotten")).await;
     assert!(fan.give_up().await.unwrap());
     assert!(answer(&fan, 0).await.unwrap_err().may_have_run);
@@ -177,7 +177,7 @@ async fn an_ask_is_repeated_if_the_store_has_lost_its_effect_before_its_answer_w
     eventually(async || bench.problems().contains("fan-1 has waited longest")).await;
 
     bench.store.set(Commits::Fail);
-    let mut undo = Write::new(bench.store.row("hamlet").await.map(|it| it.stamp), older);
+    let mut undo = Write::new(bench.store.row("hamlet").await.map(|row| row.stamp), older);
     undo.changes = bench.store.last.lock().unwrap()[0].changes.clone();
     undo.changes.receipts.values_mut().for_each(|receipt| receipt.life = Duration::ZERO);
     assert_eq!(bench.store.memory.commit("test", &[undo]).await, Ok(vec![true]));

@@ -156,7 +156,7 @@ impl Bench {
 
     /// An empty `tenant` is none.
     pub(super) async fn request(&self, id: u64, policy: Policy, tenant: &str, act: Act) {
-        let tenant = Some(tenant.to_owned()).filter(|it| !it.is_empty());
+        let tenant = Some(tenant.to_owned()).filter(|name| !name.is_empty());
         self.assistant(id).request(policy, tenant, act).deadline(PATIENCE).await.unwrap().unwrap();
     }
 
@@ -171,8 +171,8 @@ impl Bench {
     /// The most attempts that have run at once, of the tenants that begin so.
     pub(super) fn peak(&self, tenant: &str) -> i32 {
         let lines = self.diary.lines("request");
-        let own = lines.iter().filter(|it| it.split(' ').nth(2).unwrap().starts_with(tenant));
-        let steps = own.map(|it| if it.contains("begins") { 1 } else { -1 });
+        let own = lines.iter().filter(|line| line.split(' ').nth(2).unwrap().starts_with(tenant));
+        let steps = own.map(|line| if line.contains("begins") { 1 } else { -1 });
         steps.fold((0, 0), |(now, peak), step| (now + step, peak.max(now + step))).1
     }
 }

@@ -65,7 +65,7 @@ impl Order {
     }
 
     fn charged(&mut self, done: Done<Charge>) -> Result<(), MethodError> {
-        let line = done.result.map_or_else(|it| it.why, |()| "paid".into());
+        let line = done.result.map_or_else(|error| error.why, |()| "paid".into());
         self.lines.write().push((line, self.clock.now()));
         self.lines.run("mail", Mail)?;
         Ok(())

@@ -31,8 +31,8 @@ async fn a_leave_lists_the_attempts_that_it_cuts_off_and_the_next_nest_counts_th
     let [long] = bench.taken(1).await;
     assert_eq!((&long.key, bench.runs("short")), (&cut.key, 1));
     let metrics = bench.flock.nests().next().unwrap().metrics().await;
-    let counts = metrics.lines().filter(|it| it.starts_with("flock_job_attempts_cut_off_total"));
-    assert_eq!(counts.filter(|it| it.ends_with(" 1")).count(), 1, "{metrics}");
+    let counts = metrics.lines().filter(|line| line.starts_with("flock_job_attempts_cut_off_total"));
+    assert_eq!(counts.filter(|line| line.ends_with(" 1")).count(), 1, "{metrics}");
 }
 
 #[simulated::test]
@@ -60,7 +60,7 @@ async fn the_log_warns_of_an_attempt_that_is_cut_off() {
     if !is_own_process(&[]) {
         return;
     }
-    let log = Log::of(|it| *it.level() == tracing::Level::WARN).installed();
+    let log = Log::of(|metadata| *metadata.level() == tracing::Level::WARN).installed();
     let bench = bench().await;
     bench.tell(1, [job(Kind::Usual, "long", [Act::Wait])]).await;
     bench.diary.has("run", 1).await;

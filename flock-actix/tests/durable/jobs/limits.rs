@@ -22,7 +22,7 @@ async fn three_nests_use_the_limits_of_the_flock_and_of_each_key_and_exceed_none
     }
     bench.diary.has("request ends", 60).await;
     assert_eq!([bench.peak(""), bench.peak("a")], [5, 2]);
-    assert!(["b", "c", "d"].iter().all(|it| bench.peak(it) <= 2));
+    assert!(["b", "c", "d"].iter().all(|key| bench.peak(key) <= 2));
 }
 
 #[simulated::test]
@@ -75,7 +75,7 @@ async fn no_minute_has_more_attempts_than_the_rates_allow_and_a_test_can_pass_th
     for (tenant, rate, all) in [("", 10, 40), ("a", 4, 16)] {
         let starts = bench.starts(tenant);
         assert_eq!(starts.len(), all);
-        assert!(starts.windows(rate + 1).all(|it| it[rate] - it[0] >= window), "{starts:?}");
+        assert!(starts.windows(rate + 1).all(|window_starts| window_starts[rate] - window_starts[0] >= window), "{starts:?}");
     }
 }
 
@@ -150,12 +150,12 @@ async fn a_job_that_is_put_off_uses_no_attempt_and_casts_no_doubt_until_it_is_to
     bench.request(1, Policy::Once, "a", Act::NotNow(30)).await;
     bench.request(2, Policy::Once, "b", Act::NotNow(u32::MAX)).await;
     bench.flock.advance(HOUR / 4).await;
-    assert!(bench.problems().lines().all(|it| it.contains("Once don't succeed")));
+    assert!(bench.problems().lines().all(|line| line.contains("Once don't succeed")));
     bench.flock.advance(HOUR).await;
     assert_eq!(bench.assistant(1).results().await.unwrap(), [(31, Ok(()))]);
-    let pauses: Vec<_> = bench.starts("a").windows(2).map(|it| it[1] - it[0]).collect();
+    let pauses: Vec<_> = bench.starts("a").windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(
-        pauses.iter().all(|it| (MINUTE..MINUTE * 5 / 4).contains(it)) && pauses[1] != pauses[2],
+        pauses.iter().all(|pause| (MINUTE..MINUTE * 5 / 4).contains(pause)) && pauses[1] != pauses[2],
         "{pauses:?}"
     );
     let failure = bench.assistant(2).results().await.unwrap().remove(0).1.unwrap_err();
@@ -187,8 +187,8 @@ async fn a_short_idle_time_leaves_no_slot_unused() {
     }
     bench.diary.has("request begins", 3).await;
     bench.diary.has("request begins", 6).await;
-    let gaps: Vec<_> = bench.starts("a").windows(3).map(|it| it[2] - it[0] - takes).collect();
-    assert!(gaps.iter().all(|it| *it < Duration::from_secs(2)), "{gaps:?}");
+    let gaps: Vec<_> = bench.starts("a").windows(3).map(|three| three[2] - three[0] - takes).collect();
+    assert!(gaps.iter().all(|gap| *gap < Duration::from_secs(2)), "{gaps:?}");
     bench.all_asleep().await;
 }
 

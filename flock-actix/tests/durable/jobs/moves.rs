@@ -42,7 +42,7 @@ async fn a_long_job_outlasts_a_join_while_its_bird_answers_and_the_next_job_runs
     assert_eq!(bench.buyer(moving).home().await.unwrap(), "nest-1");
     bench.diary.note("go next");
     for id in 0..16 {
-        assert!(bench.taken::<2>(id).await.iter().all(|it| it.result.is_ok()));
+        assert!(bench.taken::<2>(id).await.iter().all(|done| done.result.is_ok()));
     }
     assert_eq!(bench.runs(""), 32);
 }
@@ -148,7 +148,7 @@ async fn the_last_nest_lets_its_jobs_finish_before_it_leaves() {
     assert_eq!(bench.runs("next"), 0);
     bench.flock.restart_all().await;
     bench.diary.has("run next", 1).await;
-    assert!(bench.taken::<2>(1).await.iter().all(|it| it.result.is_ok()));
+    assert!(bench.taken::<2>(1).await.iter().all(|done| done.result.is_ok()));
 }
 
 #[simulated::test]
@@ -281,7 +281,7 @@ async fn a_build_that_can_not_run_a_job_keeps_it_and_says_why_and_a_renamed_type
     is_other.store(false, Ordering::SeqCst);
     bench.flock.restart_all().await;
     bench.flock.advance(HOUR).await;
-    let mut results = bench.taken::<3>(1).await.map(|it| (it.result.unwrap(), it.attempts));
+    let mut results = bench.taken::<3>(1).await.map(|done| (done.result.unwrap(), done.attempts));
     results.sort();
     assert_eq!(results, [("b".into(), 2), ("c".into(), 2), ("renamed a".to_owned(), 2)]);
 }

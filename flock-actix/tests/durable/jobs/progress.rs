@@ -60,7 +60,7 @@ impl Job for Flood {
         for number in 0..5000_u32 {
             attempt.report(number).await?;
         }
-        Ok(refused.into_iter().filter_map(|it| Some(it.err()?.to_string())).collect())
+        Ok(refused.into_iter().filter_map(|result| Some(result.err()?.to_string())).collect())
     }
 }
 
@@ -134,7 +134,7 @@ impl Chat {
     }
 
     fn answered(&mut self, done: Done<Answer>) {
-        *self.answer.write() = Some(done.result.unwrap_or_else(|it| it.why));
+        *self.answer.write() = Some(done.result.unwrap_or_else(|error| error.why));
     }
 
     fn number(&mut self, progress: JobProgress<Flood, u32>) {
@@ -163,7 +163,7 @@ async fn outcome(chat: &BirdRef<Chat>) -> String {
 }
 
 async fn until_draft_has(chat: &BirdRef<Chat>, letters: usize) {
-    eventually(async || chat.draft().await.is_ok_and(|it| it.len() >= letters)).await;
+    eventually(async || chat.draft().await.is_ok_and(|draft| draft.len() >= letters)).await;
 }
 
 #[simulated::test]
@@ -184,7 +184,7 @@ async fn a_follower_that_joins_in_mid_answer_sees_each_token_once_and_goes_back_
     until_draft_has(&chat, 5).await;
     let mut follower = chat.follow(ChatDraftMessage {}).await.unwrap();
     let mut texts = Vec::<String>::new();
-    while texts.last().is_none_or(|it| it != TEXT) {
+    while texts.last().is_none_or(|text| text != TEXT) {
         match follower.next().await {
             Some(Follow::Start { snapshot, .. }) => texts.push(snapshot),
             Some(Follow::Event(event)) if event.0 => texts.push(event.1.clone()),

@@ -46,7 +46,7 @@ async fn a_step_that_succeeds_costs_one_commit_and_leaves_the_row_in_its_old_for
     let step = |label| job(Kind::Usual, label, [Act::Succeed]);
     bench.tell(1, [step("a").then(step("b").then(step("c")))]).await;
     let taken: [Taken; 3] = bench.taken(1).await;
-    assert_eq!(taken.map(|it| it.result.unwrap()), ["a", "b", "c"]);
+    assert_eq!(taken.map(|done| done.result.unwrap()), ["a", "b", "c"]);
     assert_eq!(bench.metric("flock_store_rows_total{operation=\"written\"}").await, 4.0);
     let row = bench.store.row("buyer-1").await.unwrap();
     assert_eq!((row.record[0], row.wake_at), (1, None));
@@ -119,7 +119,7 @@ async fn a_unix_time_as_the_pause_is_logged() {
     eventually(async || bench.runs("monthly") == 1).await;
     bench.tell(1, [pause("parked", Duration::from_secs(1_800_000_000))]).await;
     log.wait_for("a pause of 20833 days").await;
-    let lines: Vec<_> = log.lines().into_iter().filter(|it| it.contains("a pause of")).collect();
+    let lines: Vec<_> = log.lines().into_iter().filter(|line| line.contains("a pause of")).collect();
     assert!(lines.len() == 1 && lines[0].contains("job=parked"), "{lines:?}");
 }
 

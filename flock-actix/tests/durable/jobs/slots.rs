@@ -37,7 +37,7 @@ async fn jobs_beyond_the_limit_wait_in_the_store_hold_up_no_other_type_and_all_f
         bench.diary.has("reminded", count).await;
     }
     let loaded = bench.store.loaded.lock().unwrap().clone();
-    assert!(!loaded.iter().any(|it| ["buyer-0", "buyer-5"].contains(&it.as_str())), "{loaded:?}");
+    assert!(!loaded.iter().any(|name| ["buyer-0", "buyer-5"].contains(&name.as_str())), "{loaded:?}");
     bench.tell(50, [job(Kind::Usual, "usual", [Act::Succeed])]).await;
     bench.diary.has("offer usual", 1).await;
     assert_eq!(bench.runs("narrow"), 2);
@@ -66,7 +66,7 @@ async fn a_sleeping_bird_that_waits_for_two_types_does_not_wait_for_ever_for_the
 async fn a_drained_nest_wakes_no_bird_for_its_free_slots() {
     let bench = Bench::with_buyers(2, |nest| nest.idle_after::<Buyer>(SOON)).await;
     bench.nest(1).set_weight(0).await.unwrap();
-    eventually(async || bench.nest(0).nests().await.iter().any(|it| it.weight == 0)).await;
+    eventually(async || bench.nest(0).nests().await.iter().any(|nest| nest.weight == 0)).await;
     crowd(&bench).await;
     for id in 5..=40 {
         bench.tell(id, [job(Kind::Narrow, "narrow", [Act::Wait])]).await;
@@ -79,7 +79,7 @@ async fn a_drained_nest_wakes_no_bird_for_its_free_slots() {
     }
     let mut loaded = bench.store.loaded.lock().unwrap().clone();
     // The nest reads the rows of its last 16 commits anyway, to notice a store that has gone back.
-    loaded.retain(|it| (5..=20).any(|id| it.as_str() == format!("buyer-{id}")));
+    loaded.retain(|name| (5..=20).any(|id| name.as_str() == format!("buyer-{id}")));
     assert_eq!(loaded, []);
     bench.diary.note("go narrow");
     bench.diary.has("offer narrow", 40).await;
@@ -103,7 +103,7 @@ async fn a_bird_with_a_full_list_runs_each_job_once() {
     let step = |n: usize| job(kinds[n % 4], "a", [Act::Succeed]);
     bench.tell::<64>(1, std::array::from_fn(|n| step(n).then(step(n + 1)))).await;
     bench.diary.has("offer a", 128).await;
-    assert!(bench.taken::<128>(1).await.iter().all(|it| it.result.is_ok() && it.attempts == 1));
+    assert!(bench.taken::<128>(1).await.iter().all(|done| done.result.is_ok() && done.attempts == 1));
 }
 
 #[simulated::test]
@@ -119,7 +119,7 @@ async fn a_bird_whose_row_is_locked_keeps_no_slot_from_other_birds() {
     stuck.await.unwrap().unwrap().unwrap();
     assert!(is_held(&mut Box::pin(bench.diary.has("run locked", 1))).await);
     bench.diary.note("go free");
-    assert!(bench.taken::<8>(1).await.iter().all(|it| it.attempts == 1 && it.result.is_ok()));
+    assert!(bench.taken::<8>(1).await.iter().all(|done| done.attempts == 1 && done.result.is_ok()));
 }
 
 #[simulated::test]

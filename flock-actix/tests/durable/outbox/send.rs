@@ -26,7 +26,7 @@ async fn numbers(bench: &Bench, id: u64) -> Vec<u64> {
 /// Waits until the store has no letter of this clerk. Only such a row has no `wake_at`.
 async fn is_tidy(bench: &Bench, id: u64) {
     let name = format!("clerk-{id}");
-    eventually(async || bench.store.row(&name).await.is_some_and(|it| it.wake_at.is_none())).await;
+    eventually(async || bench.store.row(&name).await.is_some_and(|row| row.wake_at.is_none())).await;
 }
 
 #[simulated::test]
@@ -155,7 +155,7 @@ async fn a_message_that_has_returned_is_never_handled_even_if_an_old_instance_se
     let with_letter = bench.store.row("clerk-1").await.unwrap();
     bench.store.set(Commits::Pass);
     sent.await.unwrap().unwrap();
-    until(&mut events, |it| matches!(it, Event::Undelivered { why, .. } if why.contains("is ill")))
+    until(&mut events, |event| matches!(event, Event::Undelivered { why, .. } if why.contains("is ill")))
         .await;
     let returned = [back(2, vec![Push(1)], false)];
     assert_eq!(settled(&sender).await.returned, returned);
@@ -238,7 +238,7 @@ async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its
     let bench = Bench::new(1).await;
     let mut events = bench.nest(0).events();
     tell(&bench.clerk(0, 1), [Send(NOBODY, vec![Push(1)]), Stop]).await;
-    until(&mut events, |it| matches!(it, Event::Undelivered { is_returned: true, .. })).await;
+    until(&mut events, |event| matches!(event, Event::Undelivered { is_returned: true, .. })).await;
     assert_eq!(bench.store.row("clerk-1").await.unwrap().status, Status::Stopped);
     assert_eq!(settled(&bench.clerk(0, 1)).await.returned, [back(NOBODY, vec![Push(1)], false)]);
 
@@ -246,7 +246,7 @@ async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its
     tell(&bench.clerk(0, 2), [Send(9, vec![Panic]), Send(9, vec![Push(1)]), Delete]).await;
     eventually(async || order(&bench.clerk(0, 2), pushes(9, 2..3)).await.is_ok()).await;
     bench.diary.note("9 is ill no more");
-    until(&mut events, |it| matches!(it, Event::Undelivered { is_returned: false, .. })).await;
+    until(&mut events, |event| matches!(event, Event::Undelivered { is_returned: false, .. })).await;
     assert_eq!(settled(&bench.clerk(0, 2)).await.returned, []);
     assert_eq!(numbers(&bench, 9).await, [1, 2]);
 }
@@ -281,5 +281,5 @@ async fn a_message_to_a_bird_of_another_species_returns_and_does_not_disturb_tha
     let vault = bench.nest(0).start::<Vault>("clerk-2", "ada".into()).await.unwrap();
     tell(&bench.clerk(0, 1), pushes(2, 1..2)).await;
     assert_eq!(settled(&bench.clerk(0, 1)).await.returned, [back(2, vec![Push(1)], false)]);
-    assert_eq!(vault.send(Deposit(1)).await.map(|it| it.1), Ok(1));
+    assert_eq!(vault.send(Deposit(1)).await.map(|answer| answer.1), Ok(1));
 }

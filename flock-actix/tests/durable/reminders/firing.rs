@@ -13,7 +13,7 @@ use crate::birds::*;
 use crate::till::*;
 
 async fn has_no_reminder(bench: &Bench, name: &str) {
-    eventually(async || bench.store.row(name).await.is_some_and(|it| it.wake_at.is_none())).await;
+    eventually(async || bench.store.row(name).await.is_some_and(|row| row.wake_at.is_none())).await;
 }
 
 #[simulated::test]
@@ -81,7 +81,7 @@ async fn a_handler_that_returns_an_error_is_tried_again_after_a_sleep_without_a_
     run(&bench.list(0, 1), [RemindWith(Duration::ZERO, job)]).await.unwrap();
     until(
         &mut events,
-        |it| matches!(it, Event::ReminderFailed { why, .. } if why.contains("paper")),
+        |event| matches!(event, Event::ReminderFailed { why, .. } if why.contains("paper")),
     )
     .await;
     has_no_reminder(&bench, "list-1").await;
@@ -132,7 +132,7 @@ async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand()
     bench.diary.has("fired", 1).await;
     eventually(async || {
         bench.nest(0).metrics().await.contains("queue=\"inbox\"} 1\n")
-            || bench.store.row("list-1").await.is_some_and(|it| it.wake_at.is_none())
+            || bench.store.row("list-1").await.is_some_and(|row| row.wake_at.is_none())
     })
     .await;
     bench.store.set(Commits::Pass);

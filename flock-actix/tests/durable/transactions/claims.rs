@@ -69,7 +69,7 @@ impl Bench {
 async fn one_of_many_gets_a_value_and_only_that_one_can_claim_it_again_or_release_it() {
     let mut shop = shop(3).await;
     let claims = join_all((0..30).map(|owner| shop.claim(ADA, owner))).await;
-    let winners = Vec::from_iter((0..30).filter(|it| claims[*it as usize].is_ok()));
+    let winners = Vec::from_iter((0..30).filter(|id| claims[*id as usize].is_ok()));
     let [winner] = winners[..] else { panic!("the winners are {winners:?}") };
     assert_eq!(shop.claim(ADA, winner).await, Ok(()));
     assert!(!shop.release(ADA, 99).await && !shop.release(BOB, winner).await);
@@ -264,7 +264,7 @@ async fn the_claims_of_an_owner_are_found_without_their_values() {
         shop.transact(async |tx| tx.claim("e-mail.0", value, 1).await).await.unwrap().unwrap();
     }
     let found = shop.nest(0).claims_of(MAIL, 1).await.unwrap();
-    assert_eq!(Vec::from_iter(found.iter().map(|it| it.as_str())), [ADAS_BIRD]);
+    assert_eq!(Vec::from_iter(found.iter().map(|name| name.as_str())), [ADAS_BIRD]);
 }
 
 #[simulated::test]
@@ -283,7 +283,7 @@ async fn claims_are_shown_only_once_they_are_used_and_never_stay_awake() {
     let are_shown = async || {
         let check = Flock::builder("test").store(shop.store.memory.clone()).check();
         let texts = [shop.nest(0).metrics().await, check.await.unwrap().to_string()];
-        texts.map(|it| it.contains("flock.claim"))
+        texts.map(|text| text.contains("flock.claim"))
     };
     assert_eq!(are_shown().await, [false; 2]);
     shop.claim(ADA, 1).await.unwrap();

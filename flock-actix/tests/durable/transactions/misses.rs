@@ -83,7 +83,7 @@ async fn carts_that_find_the_same_birds_in_different_orders_all_commit() {
     let cart = |n: u32| (0..20).map(move |line| (n + line * (1 + n % 40)) % 41);
     let carts = (0..24).map(|n| fill(shop.nest(n as usize % 3), n, move |_| cart(n)));
     let runs = Vec::from_iter(join_all(carts).await.into_iter().map(Result::unwrap));
-    assert!(runs.iter().all(|it| *it <= 21), "{runs:?}");
+    assert!(runs.iter().all(|count| *count <= 21), "{runs:?}");
     let coins = join_all((0..41).map(|id| shop.stored_coins(id))).await;
     assert_eq!(coins.into_iter().flatten().sum::<i64>(), 24 * 20);
 }

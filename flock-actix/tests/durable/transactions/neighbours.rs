@@ -128,7 +128,7 @@ async fn reads_write_nothing_after_an_orderly_leave() {
     let [a, b, unborn] = purses(bench.nest(0), [1, 2, 3]);
     pay("key", &a, &b, 1).await.unwrap().unwrap();
     let rows = bench.store.nests("test").await.unwrap();
-    let id = rows.iter().find(|it| it.row.name == "nest-1").unwrap().row.id;
+    let id = rows.iter().find(|listed| listed.row.name == "nest-1").unwrap().row.id;
     bench.nest(1).leave().await.unwrap();
     assert_eq!(unborn.coins().await, Ok(0));
     assert_eq!(bench.store.row("purse-3").await, None);

@@ -113,7 +113,7 @@ impl Purse {
     }
 
     fn paid(&mut self, done: Done<Payment>) {
-        self.diary.note(format!("paid: {:?}", done.result.map_err(|it| it.may_have_run)));
+        self.diary.note(format!("paid: {:?}", done.result.map_err(|error| error.may_have_run)));
     }
 
     pub(super) fn ring_soon(&mut self, ctx: &mut Context<Self>) {

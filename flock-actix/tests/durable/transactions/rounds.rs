@@ -67,7 +67,7 @@ async fn a_decline_writes_only_the_birds_that_it_has_called_and_the_one_with_its
     let shop = shop(2).await;
     let written = || {
         let writes = shop.store.last.lock().unwrap();
-        let mut names = Vec::from_iter(writes.iter().map(|it| it.row.name.to_string()));
+        let mut names = Vec::from_iter(writes.iter().map(|write| write.row.name.to_string()));
         names.sort();
         names
     };
@@ -81,8 +81,8 @@ async fn a_decline_writes_only_the_birds_that_it_has_called_and_the_one_with_its
 #[simulated::test(virtual_only)]
 async fn a_retry_that_waits_beside_its_first_attempt_has_no_effect() {
     let shop = shop(2).await;
-    let bought = shop.together(join_all([10, HOT, 10, HOT].map(|it| shop.buy(it, &[SELL])))).await;
-    assert_eq!(bought, [1, 2, 1, 2].map(|it| Ok(Ok(it))));
+    let bought = shop.together(join_all([10, HOT, 10, HOT].map(|id| shop.buy(id, &[SELL])))).await;
+    assert_eq!(bought, [1, 2, 1, 2].map(|number| Ok(Ok(number))));
     assert_eq!(shop.stored_coins(HOT).await, Some(2));
 }
 
@@ -115,7 +115,7 @@ async fn a_plain_field_skips_no_number_however_many_decline() {
     let bought = shop.round(&[&[Draw][..], &[Draw, Decline]].repeat(12)).await;
     assert!(bought.iter().all(Result::is_ok), "{bought:?}");
     assert_eq!(successes(&bought), Vec::from_iter(1..=12));
-    assert!(shop.closure_runs::<24>().iter().all(|it| *it <= 4), "{:?}", shop.closure_runs::<24>());
+    assert!(shop.closure_runs::<24>().iter().all(|runs| *runs <= 4), "{:?}", shop.closure_runs::<24>());
 }
 
 #[simulated::test(virtual_only)]
@@ -185,7 +185,7 @@ async fn a_member_gets_a_second_bird_that_is_never_free() {
 #[simulated::test(virtual_only)]
 async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
     let shop = shop(1).await;
-    let busy: [_; 100] = purses(shop.nest(0), std::array::from_fn(|it| it as u32));
+    let busy: [_; 100] = purses(shop.nest(0), std::array::from_fn(|index| index as u32));
     let crowd = join_all(busy.iter().zip(0..).map(async |(purse, number)| {
         for round in 0.. {
             let held = purse.transaction("test", format!("{round}"), &()).run(async |tx| {
@@ -199,7 +199,7 @@ async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
     }));
     let audit = async {
         sleep(SECOND).await;
-        let audit = busy.iter().fold(busy[0].read_transaction(), |all, it| all.with(it));
+        let audit = busy.iter().fold(busy[0].read_transaction(), |all, purse| all.with(purse));
         let begun = tokio::time::Instant::now();
         assert_eq!(audit.run(async |_| Outcome::Ok(())).await, Ok(Ok(())));
         begun.elapsed()

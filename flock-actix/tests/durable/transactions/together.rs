@@ -41,7 +41,7 @@ async fn all_that_a_turn_can_do_is_committed_or_undone_with_its_transaction() {
     assert_eq!(LogReader::<i64>::new(&host, "lines").last_page(9).await.unwrap().items, [7]);
     nest.view::<Coins>().filled().await.unwrap();
     let rows = nest.view::<Coins>().page(9).await.unwrap().rows;
-    assert_eq!(Vec::from_iter(rows.iter().map(|it| it.coins)), [-7, 7, 7]);
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| row.coins)), [-7, 7, 7]);
 }
 
 #[simulated::test]

@@ -168,7 +168,7 @@ async fn a_rush_of_transactions_is_shed_without_an_effect() {
         pay("key", &a, &b, 1).await
     }));
     let outcomes = outcomes.await;
-    assert!(outcomes.iter().all(|it| matches!(it, Ok(Ok(-1)) | Err(CallError::Busy))));
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Ok(-1)) | Err(CallError::Busy))));
     let shed = outcomes.iter().position(Result::is_err).expect("some were shed") as u32;
     let [payer] = purses(flock.nest(0), [2 * shed]);
     assert_eq!(payer.coins().wait_when_full().await, Ok(0));

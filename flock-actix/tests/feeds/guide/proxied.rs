@@ -80,7 +80,7 @@ impl Visit {
                 window.socket = connect('/boards/7/socket', { onEvent: (card) => got.push(card) });
             })",
         );
-        poll(|| browser.evaluate("socket.status"), |it| it == "live");
+        poll(|| browser.evaluate("socket.status"), |status| status == "live");
         Some(Self { browser, _nginx, folder })
     }
 

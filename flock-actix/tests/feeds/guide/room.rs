@@ -69,13 +69,13 @@ async fn the_stream_of_a_removed_member_ends_and_cannot_be_opened_again() {
         room.say("secret".into()).await.unwrap();
         let stream = soon(http::read_body(stream)).await;
         let items =
-            str::from_utf8(&stream).unwrap().lines().filter_map(|it| it.strip_prefix("data: "));
+            str::from_utf8(&stream).unwrap().lines().filter_map(|line| line.strip_prefix("data: "));
         let expected = [
             r#"{"start":{"snapshot":["bob"],"present":{}}}"#,
             r#"{"event":"hello"}"#,
             r#"{"end":"the bird has refused the follower"}"#,
         ];
-        assert_eq!(items.filter(|it| !it.contains("presence")).collect::<Vec<_>>(), expected);
+        assert_eq!(items.filter(|item| !item.contains("presence")).collect::<Vec<_>>(), expected);
         assert_eq!(http::call_service(&app, request()).await.status(), 403);
     }
 }

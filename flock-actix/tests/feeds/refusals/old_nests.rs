@@ -158,7 +158,7 @@ async fn a_removed_guest_on_an_old_nest_gets_the_error_and_then_the_end() {
     assert_eq!(old.pull(session).await, ["Closed", "opened with 0", "Joined(2)", "Stopped"]);
     let seen = items(&mut ada).await;
     assert_eq!(seen[..2], ["+bob=in", "start"]);
-    assert!(!seen[2..].iter().any(|it| it.contains("bob")), "{seen:?}");
+    assert!(!seen[2..].iter().any(|line| line.contains("bob")), "{seen:?}");
 }
 
 #[simulated::test]

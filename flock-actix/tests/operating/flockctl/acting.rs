@@ -51,7 +51,7 @@ async fn drain_waits_until_the_birds_have_gone_and_undrain_brings_them_back() {
         ctl.run("status")
             .out
             .lines()
-            .any(|it| it.starts_with("weight 0") && it.ends_with(" nest-2"))
+            .any(|line| line.starts_with("weight 0") && line.ends_with(" nest-2"))
     );
     assert_eq!(drained.local_birds().await.len(), 0);
 

@@ -62,7 +62,7 @@ async fn repair(store: &str) {
         old.ctl.ok(&format!("restore purse-{id} --copy {} --yes", copy["id"].as_str().unwrap()));
         let overwritten = copies(&old.ctl, id).remove(0);
         in_copies.extend(
-            overwritten["state"]["coins"].as_object().unwrap().keys().map(|it| (id, it.clone())),
+            overwritten["state"]["coins"].as_object().unwrap().keys().map(|key| (id, key.clone())),
         );
     }
     load.await_round().await;
@@ -82,8 +82,8 @@ async fn repair(store: &str) {
 
 /// Takes the release back, and returns the ids of the birds that the command lists.
 fn undo(ctl: &Ctl) -> Vec<u32> {
-    let run = ctl.until("undo-upgrade purse 2 --yes --json", |it| {
-        it.code == 7 && !it.out.contains("failed")
+    let run = ctl.until("undo-upgrade purse 2 --yes --json", |run| {
+        run.code == 7 && !run.out.contains("failed")
     });
     let report: Value = serde_json::from_str(&run.out).unwrap();
     let id = |left: &Value| left["name"].as_str().unwrap()["purse-".len()..].parse().unwrap();

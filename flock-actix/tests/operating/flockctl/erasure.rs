@@ -90,7 +90,7 @@ async fn an_erasure_fails_while_a_message_of_the_bird_is_on_its_way() {
     assert_eq!(traces(&store, ADDRESS), ["bird"]);
 
     let ctl = Ctl::of(&nest);
-    ctl.until("drop purse-0 --yes --json", |it| it.out.contains(r#""changed":1"#));
+    ctl.until("drop purse-0 --yes --json", |run| run.out.contains(r#""changed":1"#));
     ctl.ok("erase purse-0 --yes");
     assert_eq!(traces(&store, ADDRESS), [""; 0]);
 }

@@ -51,7 +51,7 @@ fn junk_records_and_entries_without_a_bird_are_imported_only_on_request() {
     let (folder, server) = (TempDir::new().unwrap(), postgres());
     let orphan = fixture(1).replace(r#"g-ada","key":"kr"#, r#"g-eve","key":"kr"#);
     let junk = orphan.replace(r#""record":"Aoel"#, r#""record":"AsHB"#);
-    for ctl in both(&folder, server.as_ref()).iter().map(|it| on(it)) {
+    for ctl in both(&folder, server.as_ref()).iter().map(|url| on(url)) {
         ctl.fails(&import(&folder, &orphan), 1, "line 7: no line before it has its bird, g-eve");
         ctl.fails(&import(&folder, &junk), 1, "line 2: the record of g-ada is damaged");
         ctl.ok(&(import(&folder, &junk) + " --accept-damaged"));
@@ -87,7 +87,7 @@ async fn an_export_waits_for_a_slow_pipe_although_the_server_ends_idle_transacti
     let export = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let idle = "SELECT count(*) FROM pg_stat_activity
                 WHERE state = 'idle in transaction' AND state_change < now() - interval '1 s'";
-    poll(|| server.query(idle).unwrap(), |it| it.trim() == "1");
+    poll(|| server.query(idle).unwrap(), |count| count.trim() == "1");
     assert!(export.wait_with_output().unwrap().status.success());
 }
 
@@ -122,9 +122,9 @@ async fn an_export_that_a_standby_ends_says_how_to_avoid_that() {
     let export = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let waiting = "SELECT count(*) FROM pg_stat_activity
                    WHERE state = 'idle in transaction' AND state_change < now() - interval '1 s'";
-    poll(|| standby.query(waiting).unwrap(), |it| it == "1");
+    poll(|| standby.query(waiting).unwrap(), |count| count == "1");
     primary.query("TRUNCATE flock_birds").unwrap();
-    poll(|| standby.query(waiting).unwrap(), |it| it == "0");
+    poll(|| standby.query(waiting).unwrap(), |count| count == "0");
     let export = export.wait_with_output().unwrap();
     let error = String::from_utf8_lossy(&export.stderr);
     assert!(!export.status.success() && error.contains("hot_standby_feedback"), "{error}");

@@ -49,7 +49,7 @@ impl Till {
     }
 
     fn charged(&mut self, done: Done<Charge>) {
-        self.log.write().push(format!("{:?}", done.result.map_err(|it| it.kind)));
+        self.log.write().push(format!("{:?}", done.result.map_err(|error| error.kind)));
     }
 
     /// Sets a reminder, and sends two messages, of which one returns.
@@ -129,10 +129,10 @@ async fn failing_jobs_of_sleeping_birds_are_seen_after_a_restart_and_can_be_retr
     let ctl = Ctl::of(flock.nest(0));
 
     let work = listed(&ctl, 5);
-    let first = work.iter().find(|it| it["bird"] == "till-1").unwrap();
+    let first = work.iter().find(|item| item["bird"] == "till-1").unwrap();
     assert_eq!((&first["id"], &first["attempts"]), (&json!(keys[0]), &json!(1)));
     assert!(
-        first["next_attempt_ms"].as_u64() > first["since_ms"].as_u64().map(|it| it + 86_000_000)
+        first["next_attempt_ms"].as_u64() > first["since_ms"].as_u64().map(|since| since + 86_000_000)
     );
     let text = ctl.ok("failing");
     assert_eq!(row(&text, "till-1")[1..5], ["job", "charge", "Charge", "1"]);
@@ -145,7 +145,7 @@ async fn failing_jobs_of_sleeping_birds_are_seen_after_a_restart_and_can_be_retr
         let metrics = nest.metrics().await;
         let gauge = metrics
             .lines()
-            .find_map(|it| it.strip_prefix("flock_failing_birds{species=\"till\"} "));
+            .find_map(|line| line.strip_prefix("flock_failing_birds{species=\"till\"} "));
         failing += gauge.unwrap().parse::<u32>().unwrap();
         assert!(nest.health().ready);
     }
@@ -177,14 +177,14 @@ async fn failing_reminders_messages_and_returns_are_in_the_same_list() {
     flock.advance(Duration::from_secs(520)).await;
     let work = listed(&ctl, 3);
     for (kind, error) in [("reminder", "down"), ("return", "down"), ("message", "no, thank you")] {
-        let it = work.iter().find(|it| it["kind"] == kind).unwrap();
-        assert!(it["error"].as_str().unwrap().contains(error), "{it}");
+        let found = work.iter().find(|item| item["kind"] == kind).unwrap();
+        assert!(found["error"].as_str().unwrap().contains(error), "{found}");
     }
     let status: Value = serde_json::from_str(&ctl.run("status --json").out).unwrap();
-    let till = status["calls"].as_array().unwrap().iter().find(|it| it["name"] == "till").unwrap();
+    let till = status["calls"].as_array().unwrap().iter().find(|species| species["name"] == "till").unwrap();
     for name in ["Due<()>", "Note", "Undelivered<Note>"] {
         let message =
-            till["messages"].as_array().unwrap().iter().find(|it| it["name"] == name).unwrap();
+            till["messages"].as_array().unwrap().iter().find(|message| message["name"] == name).unwrap();
         assert!(message["handled"].as_u64() >= Some(10) && message["calls"] == 0, "{message}");
     }
 

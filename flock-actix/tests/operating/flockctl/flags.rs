@@ -44,8 +44,8 @@ async fn birds_that_lose_answered_changes_are_named_before_and_until_they_are_un
 
         let nest = nest(&store, "first").await;
         let ctl = Ctl::of(&nest);
-        ctl.until("status", |it| {
-            it.out.contains("have lost answered changes in a restore. This concerns 3")
+        ctl.until("status", |run| {
+            run.out.contains("have lost answered changes in a restore. This concerns 3")
         });
         let flagged = ctl.run("flagged");
         assert_eq!(flagged.code, 7);
@@ -81,7 +81,7 @@ async fn flags_of_format_1_are_read() {
         ]);
         // This program has a type `Correct` without `downgrade`, and no view from which the bird is left out.
         let birds = |run: &Run| serde_json::from_str::<Value>(&run.out).unwrap()["birds"].clone();
-        Ctl::of(&nest).until("flagged --json", |it| birds(it) == flags);
+        Ctl::of(&nest).until("flagged --json", |run| birds(run) == flags);
         let repeat = purse(&nest, 1).put("c".into(), 1).once("credit").await;
         assert_eq!(repeat, Err(CallError::Discarded));
     }

@@ -71,13 +71,13 @@ async fn a_failing_row_is_counted_and_then_retried_or_dropped() {
             Some(path) => rusqlite::Connection::open(path).unwrap().execute_batch(rows).unwrap(),
             None => drop(server.as_ref().unwrap().query(rows).unwrap()),
         }
-        ctl.until("failing", |it| it.out.matches("overdrawn").count() == 2);
+        ctl.until("failing", |run| run.out.matches("overdrawn").count() == 2);
         assert_eq!(row(&ctl.ok("inbox"), "book")[..3], ["book", "3", "2"]);
 
         book_all(&nest, 1, 7..8).await;
         ctl.ok("retry wallet-1 --kind inbox");
         ctl.ok("drop wallet-2 --kind inbox --yes");
-        ctl.until("inbox", |it| it.out.contains("no row waits"));
+        ctl.until("inbox", |run| run.out.contains("no row waits"));
         assert_eq!([items(&nest, 1).await, items(&nest, 2).await], [vec![7, -5], vec![1]]);
     }
 }
@@ -94,7 +94,7 @@ async fn filled_file(folder: &TempDir) -> String {
         ('wallet-1', 'book', '{"cents": 2}')"#;
     let db = rusqlite::Connection::open(store.strip_prefix("sqlite:").unwrap()).unwrap();
     db.execute_batch(rows).unwrap();
-    Ctl::of(&nest).until("failing", |it| it.out.contains("overdrawn"));
+    Ctl::of(&nest).until("failing", |run| run.out.contains("overdrawn"));
     nest.leave().await.unwrap();
     store
 }
@@ -113,7 +113,7 @@ async fn logs_and_waiting_rows_move_with_their_store() {
             assert!(ctl.ok("failing").contains("overdrawn"));
             assert_eq!(ledger(&nest, 1).newest(9).await.unwrap().positions, 1000..1002);
             ctl.ok("drop wallet-1 --kind inbox --yes");
-            ctl.until("inbox", |it| it.out.contains("no row waits"));
+            ctl.until("inbox", |run| run.out.contains("no row waits"));
             assert_eq!(items(&nest, 1).await, [1000, 1001, 2]);
             assert_eq!(nest.view::<Entry>().count().await, Ok(3));
         }
@@ -124,9 +124,9 @@ async fn logs_and_waiting_rows_move_with_their_store() {
 async fn a_plain_export_has_the_values_as_json() {
     let folder = TempDir::new().unwrap();
     let export = on(&filled_file(&folder).await).ok("store export - --plain");
-    let lines: Vec<Value> = export.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
+    let lines: Vec<Value> = export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let all = |kind: &str, field: &str| -> Value {
-        lines.iter().filter(|it| it["type"] == kind).map(|it| it[field].clone()).collect()
+        lines.iter().filter(|line| line["type"] == kind).map(|line| line[field].clone()).collect()
     };
     assert_eq!(all("bird", "state"), json!([1, 501_501]));
     assert_eq!([all("entry", "key"), all("entry", "value")], [json!([1]), json!(["it's \0 ü"])]);

@@ -64,7 +64,7 @@ impl Customer {
         self.results.write().push(format!(
             "{} {:?}",
             done.attempts,
-            done.result.map_err(|it| it.kind)
+            done.result.map_err(|error| error.kind)
         ));
     }
 
@@ -99,7 +99,7 @@ async fn a_hung_job_is_found_and_ended_or_restarted_and_its_bird_keeps_its_remin
         nest.by_id::<Customer>(id).unwrap().notify(true).await.unwrap();
     }
     let keys = json!([{ "key": "acme", "running": 1, "waiting": 1 }]);
-    let all = figures(&ctl.until("jobs --json", |it| figures(it)["keys"] == keys));
+    let all = figures(&ctl.until("jobs --json", |run| figures(run)["keys"] == keys));
     assert_eq!(
         [&all["oldest_running"]["bird"], &all["oldest_waiting"]["bird"]],
         ["customer-1", "customer-2"]
@@ -115,7 +115,7 @@ async fn a_hung_job_is_found_and_ended_or_restarted_and_its_bird_keeps_its_remin
     assert_eq!(ctl.json("drop customer-1 --work hook --yes")["changed"], 1);
     assert_eq!(result(&nest, 1).await, "1 Err(Dropped)");
 
-    ctl.until("jobs --json", |it| figures(it)["oldest_running"]["bird"] == "customer-2");
+    ctl.until("jobs --json", |run| figures(run)["oldest_running"]["bird"] == "customer-2");
     ctl.fails("restart customer-2 --job other", 1, "no attempt at such a job runs");
     ctl.ok("restart customer-2 --job hook");
     assert_eq!(result(&nest, 2).await, "2 Ok(())");
@@ -141,7 +141,7 @@ async fn a_paused_type_begins_no_job_on_any_nest_through_a_restart() {
         assert!(is_told(&third));
         third.by_id::<Customer>(2).unwrap().notify(false).await.unwrap();
         let ctl = Ctl::of(&third);
-        ctl.until("jobs --json", |it| figures(it)["waiting"] == 2);
+        ctl.until("jobs --json", |run| figures(run)["waiting"] == 2);
         ctl.ok("jobs resume Webhook");
         assert_eq!([result(&third, 1).await, result(&third, 2).await], ["1 Ok(())"; 2]);
     }
@@ -163,14 +163,14 @@ async fn pauses_of_format_1_are_read() {
 #[tokio::test]
 async fn the_status_names_an_outage_once_and_the_list_counts_its_jobs() {
     let flock =
-        TestFlock::with(2, |it| it.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>()).await;
+        TestFlock::with(2, |nest| nest.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>()).await;
     let ctl = Ctl::of(flock.nest(0));
     send(flock.nest(0), 0..30, Mail::Throttled("no\x1b[2J".into())).await;
     send(flock.nest(0), 30..34, Mail::Refused("no\x1b[2J".into())).await;
-    let status = ctl.until("status", |it| it.out.contains("34 attempts"));
+    let status = ctl.until("status", |run| run.out.contains("34 attempts"));
     assert_eq!((status.code, status.out.matches("Last error: no").count()), (7, 1), "{status:?}");
     assert!(status.out.contains("nest-0, nest-1") && !status.out.contains('\x1b'), "{status:?}");
-    let list = ctl.until("jobs", |it| row(&it.out, "Mail").ends_with(&["30", "0", "4"]));
+    let list = ctl.until("jobs", |run| row(&run.out, "Mail").ends_with(&["30", "0", "4"]));
     assert!(list.out.contains("LAST ERROR") && !list.out.contains('\x1b'), "{list:?}");
 }
 

@@ -32,7 +32,7 @@ async fn status_nests_and_birds_describe_the_whole_flock() {
     let mut all = names("user", 1100);
     all.sort();
     let listed = ctl.json("birds --limit 5000")["birds"].take();
-    let listed: Vec<_> = listed.as_array().unwrap().iter().map(|it| &it["name"]).collect();
+    let listed: Vec<_> = listed.as_array().unwrap().iter().map(|entry| &entry["name"]).collect();
     assert_eq!(json!(listed), json!(all), "two pages of the API are one list");
     let cut = ctl.run("birds ER-109 --species counter --limit 2");
     assert_eq!((cut.out.lines().count(), &*cut.err), (3, "2 of 11 birds; --limit shows more\n"));
@@ -51,7 +51,7 @@ async fn a_bird_that_fails_can_be_found_looked_at_and_revived() {
     let status = ctl.until("status", |run| run.out.contains("Scream")).out;
     assert_eq!(row(&status, "diary "), ["diary", "Scream", "1", "1", "crashed"]);
     ctl.until("status", |run| {
-        run.out.split_once("have crashed").is_some_and(|(_, it)| it.contains("diary-a&b=ü"))
+        run.out.split_once("have crashed").is_some_and(|(_, rest)| rest.contains("diary-a&b=ü"))
     });
     let found = ctl.until("birds --state grounded", |run| run.out.lines().count() == 2).out;
     assert_eq!(row(&found, "diary-a&b=ü")[1], "diary");
@@ -136,7 +136,7 @@ async fn events_are_followed_across_streams_without_a_gap_or_a_repeat() {
     assert_eq!(seen, ["diary-1", "diary-2", "diary-3"]);
 
     let recent = ctl.ok("events --bird diary-2");
-    assert!(recent.contains("ouch") && recent.lines().all(|it| it.contains("diary-2")), "{recent}");
+    assert!(recent.contains("ouch") && recent.lines().all(|line| line.contains("diary-2")), "{recent}");
     handle.stop(false).await;
 }
 
@@ -154,6 +154,6 @@ fn the_manual_has_every_command() {
     let commands = help.split("Commands:\n").nth(1).unwrap().split("\n\n").next().unwrap().lines();
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<_> = names.filter(|name| !["", "help"].contains(name)).collect();
-    let missing: Vec<_> = names.iter().filter(|it| !page.contains(&format!(" `{it}`"))).collect();
+    let missing: Vec<_> = names.iter().filter(|name| !page.contains(&format!(" `{name}`"))).collect();
     assert!(names.len() > 10 && missing.is_empty(), "{missing:?} of {names:?}");
 }

@@ -45,7 +45,7 @@ impl Nest {
             .stdout(Stdio::piped());
         let mut nest = Self { process: command.spawn().unwrap(), ctl: Ctl::default() };
         let mut lines = BufReader::new(nest.process.stdout.as_mut().unwrap()).lines();
-        let url = lines.find_map(|line| line.ok().filter(|it| it.starts_with("http://")));
+        let url = lines.find_map(|line| line.ok().filter(|text| text.starts_with("http://")));
         nest.ctl =
             nest.ctl.with("FLOCK_URL", url.expect("the nest starts")).with("FLOCK_TOKEN", TOKEN);
         nest

@@ -49,7 +49,7 @@ async fn status_shows_a_stalled_outbox_and_resume_drops_its_first_message() {
     assert!(status.code == 7 && !status.out.contains('\x1b'), "{}", status.out);
     let shown = ctl.ok("bird depot-1");
     assert!(shown.contains("Map \"bins\"") && shown.contains("Map \"sent\""), "{shown}");
-    let tea = shown.lines().find(|it| it.contains("Accept") && it.contains("tea")).unwrap();
+    let tea = shown.lines().find(|line| line.contains("Accept") && line.contains("tea")).unwrap();
     let resume = format!("resume depot-1 depot-2 {}", tea.split_whitespace().nth(1).unwrap());
 
     ctl.fails(&resume, 8, "hint: add --yes");

@@ -117,7 +117,7 @@ async fn a_release_is_taken_back_except_for_the_birds_that_it_lists() {
             let run = ctl.run(&format!("undo-upgrade purse 2 --yes --json{options}"));
             let report: Value = serde_json::from_str(&run.out).unwrap();
             let left = report["left"].as_array().unwrap().iter();
-            let left = left.map(|it| format!("{} {}", it["name"], it["cause"]).replace('"', ""));
+            let left = left.map(|bird| format!("{} {}", bird["name"], bird["cause"]).replace('"', ""));
             (run.code, report["undone"].as_u64().unwrap(), left.collect::<Vec<_>>().join(", "))
         };
         let left = "purse-1 changed, purse-2 changed, purse-3 changed, purse-40 no_copy";
@@ -262,7 +262,7 @@ async fn a_busy_bird_is_restored_on_a_slow_store_but_not_from_a_stale_report() {
     ctl.ok(&format!("restore purse-0 --copy {copy} --yes"));
     is_over.store(true, Relaxed);
     futures_util::future::try_join_all(writers).await.unwrap();
-    let reasons: Vec<_> = copies(&ctl, 0).iter().map(|it| it["reason"].clone()).collect();
+    let reasons: Vec<_> = copies(&ctl, 0).iter().map(|copy| copy["reason"].clone()).collect();
     assert_eq!(reasons, ["upgrade from version 1 to 2", "restore", "upgrade from version 1 to 2"]);
 }
 
@@ -282,7 +282,7 @@ async fn copies_expire_as_the_setting_says() {
     upgraded_coins(&nest, 1).await;
 
     let ctl = Ctl::of(&nest);
-    ctl.until("copies purse-0", |it| it.out.contains("keeps no copy"));
+    ctl.until("copies purse-0", |run| run.out.contains("keeps no copy"));
     let copy = &copies(&ctl, 1)[0];
     let life = copy["expires_ms"].as_u64().unwrap() - copy["made_ms"].as_u64().unwrap();
     assert_eq!((life + 1_800_000) / 3_600_000, 14 * 24);

@@ -18,7 +18,7 @@ use crate::flockctl::views::shop;
 use crate::orders::*;
 
 fn names(page: &Value) -> Vec<&str> {
-    page["birds"].as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap()).collect()
+    page["birds"].as_array().unwrap().iter().map(|bird| bird["name"].as_str().unwrap()).collect()
 }
 
 #[tokio::test]
@@ -46,8 +46,8 @@ async fn sleeping_birds_are_listed_counted_and_searched_without_waking() {
         assert_eq!(names(&ctl.json("birds")), ["order-1", "order-2500"], "as released");
         assert_eq!(names(&ctl.json("birds --state stopped")), ["order-2"]);
         assert_eq!(row(&ctl.ok("birds ü'%"), "diary"), ["diary-Ü'%", "diary", "-", "asleep"]);
-        ctl.until("birds --state asleep --species order", |it| it.err.contains("50 of 2497 birds"));
-        let status = ctl.until("status", |it| it.out.contains("ASLEEP")).out;
+        ctl.until("birds --state asleep --species order", |run| run.err.contains("50 of 2497 birds"));
+        let status = ctl.until("status", |run| run.out.contains("ASLEEP")).out;
         assert_eq!(row(&status, "order ")[2..], ["2497", "1"]);
         assert_eq!(nest.count().await, 2);
     }
@@ -83,11 +83,11 @@ async fn a_nest_without_the_store_asks_one_that_has_it() {
     copy_order(store, 1..3).await;
     let gate = Flock::builder("shop").seeds([seed(&keeper)]).http("127.0.0.1:0").http_token(TOKEN);
     let gate = gate.bind("127.0.0.1:0").join().await.unwrap();
-    poll(|| api(&gate, "birds?stored=true&state=asleep"), |it| it["total"] == 2);
-    poll(|| api(&gate, "stored"), |it| it["species"][0]["asleep"] == 2);
-    poll(|| api(&gate, "views"), |it| it[0]["state"] == "complete");
+    poll(|| api(&gate, "birds?stored=true&state=asleep"), |page| page["total"] == 2);
+    poll(|| api(&gate, "stored"), |stored| stored["species"][0]["asleep"] == 2);
+    poll(|| api(&gate, "views"), |views| views[0]["state"] == "complete");
     Ctl::of(&gate)
-        .until("views remove tags -y", |it| it.code == 1 && it.err.contains("has no store"));
+        .until("views remove tags -y", |run| run.code == 1 && run.err.contains("has no store"));
 }
 
 #[derive(Hatch)]
@@ -106,7 +106,7 @@ impl Badge {
 
 #[tokio::test]
 async fn uuids_are_shown_as_uuids_and_wide_numbers_are_not() {
-    let nest = shop(MemoryStore::new(), |it| it.species::<Badge>()).await;
+    let nest = shop(MemoryStore::new(), |nest| nest.species::<Badge>()).await;
     let id = "9b2e41c6-07d3-4f5a-8c11-5d0e6a7f3b24";
     nest.by_id::<Badge>(1).unwrap().issue(id.parse().unwrap()).await.unwrap();
     let stored = poll(|| Ctl::of(&nest).json("bird badge-1")["stored"].take(), Value::is_object);
@@ -118,14 +118,14 @@ async fn uuids_are_shown_as_uuids_and_wide_numbers_are_not() {
 async fn status_suggests_staying_awake_only_while_most_calls_wake_their_bird() {
     for stays_awake in [false, true] {
         let store = MemoryStore::new();
-        let nest = shop(store.clone(), |it| if stays_awake { it.stay_awake() } else { it }).await;
+        let nest = shop(store.clone(), |nest| if stays_awake { nest.stay_awake() } else { nest }).await;
         place(&nest, 0, "ada", 1).await;
         copy_order(store, 1..101).await;
         for is_suggested in [!stays_awake, false] {
             for id in 1..101 {
                 order(&nest, id).cents().await.unwrap();
             }
-            Ctl::of(&nest).until("status", |it| it.out.contains("stay_awake()") == is_suggested);
+            Ctl::of(&nest).until("status", |run| run.out.contains("stay_awake()") == is_suggested);
         }
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn postgres() -> Option<Postgres> {
 
 /// An export without its views and checksums.
 pub(super) fn in_format_1(export: &str) -> String {
-    let lines = export.lines().filter(|it| !it.starts_with(r#"{"type":"view"#)).map(|line| {
+    let lines = export.lines().filter(|line| !line.starts_with(r#"{"type":"view"#)).map(|line| {
         match line.split_once(r#","views":"#) {
             Some((header, _)) => header.to_owned() + "}}}\n",
             None => line.rsplit_once(r#","sum":"#).unwrap().0.to_owned() + "}\n",

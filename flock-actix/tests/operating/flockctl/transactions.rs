@@ -100,8 +100,8 @@ async fn status_names_the_bird_that_transactions_wait_for() {
         read.await.unwrap().unwrap();
     };
     tokio::join!(hold(), hold());
-    Ctl::of(&nest).until("status", |it| {
-        it.out
+    Ctl::of(&nest).until("status", |run| {
+        run.out
             .split_once("Birds that transactions wait for")
             .is_some_and(|(_, table)| table.contains("\npurse-1 "))
     });

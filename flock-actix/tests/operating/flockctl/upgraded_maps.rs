@@ -64,7 +64,7 @@ macro_rules! release {
                             _ => self.pots.insert(pot, super::$value(cents)),
                         };
                     }
-                    self.pots.read().iter().map(|(pot, it)| (*pot, it.0)).collect()
+                    self.pots.read().iter().map(|(pot, value)| (*pot, value.0)).collect()
                 }
             }
         }
@@ -99,7 +99,7 @@ async fn pots(nest: &Flock, till: u32) -> BTreeMap<u32, u32> {
 fn undo(ctl: &Ctl, arguments: &str) -> Value {
     let run = ctl.run(&format!("undo-upgrade till {arguments} --yes --json"));
     let report: Value = serde_json::from_str(&run.out).unwrap();
-    let left: Vec<_> = report["left"].as_array().unwrap().iter().map(|it| &it["cause"]).collect();
+    let left: Vec<_> = report["left"].as_array().unwrap().iter().map(|bird| &bird["cause"]).collect();
     assert_eq!(run.code, if left.is_empty() { 0 } else { 7 });
     json!([report["undone"], left])
 }
@@ -153,8 +153,8 @@ async fn state_and_map_go_back_together_and_never_to_the_copy_of_an_earlier_cana
 async fn the_birds_with_copies_are_listed_and_a_large_copy_is_shown_whole() {
     let (folder, server) = (TempDir::new().unwrap(), postgres());
     for store in both(&folder, server.as_ref()) {
-        deploy!(first, &store, 0: [(1, 10)], 1: (1..=2100).map(|it| (it, it)));
-        deploy!(new_map, &store, 1: (1..=2100).map(|it| (it, 1)));
+        deploy!(first, &store, 0: [(1, 10)], 1: (1..=2100).map(|key| (key, key)));
+        deploy!(new_map, &store, 1: (1..=2100).map(|key| (key, 1)));
         let nest = nest::<first::Till>(&store).await;
         let ctl = Ctl::of(&nest);
         let listing = ctl.ok("copies --species till");
@@ -162,7 +162,7 @@ async fn the_birds_with_copies_are_listed_and_a_large_copy_is_shown_whole() {
         assert!(ctl.ok("copies till-1").contains("in part"));
 
         let copy = ctl.json(&format!("copies till-1 --copy {}", row(&listing, "till-1")[2]));
-        let entries = (1..=2100).map(|it| json!({ "map": "pots", "key": it, "value": it }));
+        let entries = (1..=2100).map(|key| json!({ "map": "pots", "key": key, "value": key }));
         assert!(copy["entries"] == Value::from_iter(entries));
         ctl.fails("copies till-1 --copy 123", 3, "no such copy");
         ctl.fails("copies --species wallet", 3, "no bird of the species");

@@ -30,7 +30,7 @@ async fn filled(nest: &Flock) -> u64 {
 async fn export(folder: &TempDir) -> String {
     let store = sqlite(folder, "source.db");
     shop(&store, all_views).await.leave().await.unwrap();
-    let nest = shop(&store, |it| it.view::<ByCustomer>().view::<Line>()).await;
+    let nest = shop(&store, |nest| nest.view::<ByCustomer>().view::<Line>()).await;
     place_all(&nest, 0..210).await;
     place(&nest, 0, "it's \0 ü&bob", i64::MAX).await;
     // More than one step of a removal takes, and than the next.
@@ -59,7 +59,7 @@ async fn views_are_listed_with_their_missing_and_failing_birds() {
             && text.matches("0 of 3").count() == 2
             && text.contains("1 of 3")
     };
-    let text = Ctl::of(&nest).until("views", |it| is_settled(&it.out)).out;
+    let text = Ctl::of(&nest).until("views", |run| is_settled(&run.out)).out;
     assert_eq!(row(&text, "lines")[2..].join(" "), "order complete 0 of 3 yes yes");
     assert_eq!(row(&text, "orders")[2..].join(" "), "order failing 1 of 3 yes yes");
     assert!(text.contains("order-1") && text.contains("poison"), "{text}");
@@ -79,7 +79,7 @@ async fn a_view_that_a_nest_has_is_removed_only_after_a_question_and_comes_back(
 
     assert_eq!(ctl.in_terminal("views remove orders", "y\n").0, 0);
     assert!(ctl.ok("events").contains("asked to remove-view orders: done"));
-    poll(|| api(&nest, "views"), |it| it[1]["name"] == "orders");
+    poll(|| api(&nest, "views"), |views| views[1]["name"] == "orders");
     assert_eq!(filled(&nest).await, 3);
 }
 
@@ -92,7 +92,7 @@ async fn a_nest_without_the_view_removes_all_its_rows_and_no_others() {
         let nest = shop(&store, no_views).await;
         Ctl::of(&nest).ok("views remove lines");
         let views =
-            poll(|| api(&nest, "views"), |it| it[0]["name"] == "orders" && it[1]["missing"] == 210);
+            poll(|| api(&nest, "views"), |views| views[0]["name"] == "orders" && views[1]["missing"] == 210);
         assert_eq!(
             (&views[1]["state"], &views[1]["in_use"]),
             (&json!("incomplete"), &json!(false))

@@ -16,8 +16,8 @@ const GUIDE: &str = concat!(
 
 /// The guide's only block of SQL that begins with these words.
 pub(super) fn guide(first_words: &str) -> &'static str {
-    let blocks = GUIDE.split("```sql\n").filter_map(|it| Some(it.split_once("```")?.0));
-    let found: Vec<_> = blocks.filter(|it| it.starts_with(first_words)).collect();
+    let blocks = GUIDE.split("```sql\n").filter_map(|block| Some(block.split_once("```")?.0));
+    let found: Vec<_> = blocks.filter(|block| block.starts_with(first_words)).collect();
     assert_eq!(found.len(), 1, "{first_words}");
     found[0]
 }

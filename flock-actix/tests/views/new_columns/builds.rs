@@ -94,5 +94,5 @@ pub(super) async fn set(nest: &Flock, id: u32, count: u32) {
 }
 
 async fn rows<V: View>(nest: &Flock) -> Vec<Value> {
-    nest.view::<V>().all().await.unwrap().iter().map(|it| json!(it)).collect()
+    nest.view::<V>().all().await.unwrap().iter().map(|row| json!(row)).collect()
 }

@@ -92,7 +92,7 @@ async fn run(site: &Site, host: Host) {
 async fn check(site: &Site, host: Host, name: &str) -> ViewReport {
     let report = host(site.builder()).check().await.unwrap();
     println!("{report}");
-    report.views.into_iter().find(|it| it.name == name).unwrap()
+    report.views.into_iter().find(|view| view.name == name).unwrap()
 }
 
 on!(memory, sqlite, postgres: the_check_offers_extends_only_for_new_options);

@@ -109,7 +109,7 @@ async fn a_table_stays_complete_while_a_list_comes_and_goes(site: &Site) {
     let new = nest::<Second>(site).await;
     set(&new, 2, 200).await;
     assert_eq!(new.view::<TillRow>().count().await, Ok(2));
-    assert!(filled::<ByCents>(&new).await.iter().map(|it| it.id).eq([2, 1]));
+    assert!(filled::<ByCents>(&new).await.iter().map(|row| row.id).eq([2, 1]));
     new.leave().await.unwrap();
 
     let old = nest::<First>(site).await;
@@ -160,7 +160,7 @@ async fn the_check_refuses_a_new_table_that_fails_for_a_stored_bird(site: &Site)
     let report = site.builder().species::<Fourth>().check().await.unwrap();
     assert_eq!(report.exit_code(), 2.into());
     let text = report.to_string();
-    assert!(["till-2", "`note`", "`#[table(skip)]`"].iter().all(|it| text.contains(it)), "{text}");
+    assert!(["till-2", "`note`", "`#[table(skip)]`"].iter().all(|word| text.contains(word)), "{text}");
 }
 
 /// The table `noted` before it gains the column `note`.

@@ -90,12 +90,12 @@ async fn a_table_is_sorted_by_id_and_each_list_by_its_columns() {
         place(flock.nest(0), id, customer, cents).await;
     }
     let nest = flock.nest(1);
-    assert!(filled::<OrderStateRow>(nest).await.iter().map(|it| it.id).eq([1, 2, 9, 10]));
-    assert!(filled::<OrdersByCents>(nest).await.iter().map(|it| it.id).eq([1, 10, 2, 9]));
+    assert!(filled::<OrderStateRow>(nest).await.iter().map(|row| row.id).eq([1, 2, 9, 10]));
+    assert!(filled::<OrdersByCents>(nest).await.iter().map(|row| row.id).eq([1, 10, 2, 9]));
 
     let of_ada = nest.view::<ByCustomer>().key("ada").rev();
     let first = of_ada.clone().page(2).await.unwrap();
-    assert!(first.rows.iter().map(|it| it.id).eq([9, 10]));
+    assert!(first.rows.iter().map(|row| row.id).eq([9, 10]));
     let rest = of_ada.after(first.next).all().await.unwrap();
     let flat = json!([{"id": 1, "cents": 3, "customer": "ada", "note": "", "status": "Open"}]);
     assert_eq!(json!(rest), flat);
@@ -167,5 +167,5 @@ async fn equal_rows_of_a_list_are_sorted_by_id(site: &Site) {
     for id in 0..12 {
         place(&nest, id, "ada", 5).await;
     }
-    assert!(filled::<ByCustomer>(&nest).await.iter().map(|it| it.id).eq(0..12));
+    assert!(filled::<ByCustomer>(&nest).await.iter().map(|row| row.id).eq(0..12));
 }

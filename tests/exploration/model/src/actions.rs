@@ -214,12 +214,12 @@ impl Step<'_> {
     }
 
     fn repeats(&self, into: &mut Vec<Action>, action: impl Fn(u8) -> Action) {
-        for (request, it) in self.config.requests.iter().enumerate() {
+        for (request, planned) in self.config.requests.iter().enumerate() {
             let ask = &self.world.asks[request];
             if ask.asked
                 && ask.answer.is_none()
-                && self.world.is_running(it.at)
-                && !self.is_frozen(it.at)
+                && self.world.is_running(planned.at)
+                && !self.is_frozen(planned.at)
             {
                 into.push(action(request as u8));
             }

@@ -352,8 +352,8 @@ impl Step<'_> {
     /// Checks that the result of an acknowledged request still holds.
     fn check_promise(&mut self, first: Id, request: usize) {
         let ask = self.world.asks[request];
-        let it = self.config.requests[request];
-        if ask.asked && ask.answer.is_none() && self.world.is_running(it.at) {
+        let planned = self.config.requests[request];
+        if ask.asked && ask.answer.is_none() && self.world.is_running(planned.at) {
             return self.fail("no deadlock", format!("request {request} is never answered"));
         }
         let Some((outcome, Some(op))) = ask.answer else { return };
@@ -369,7 +369,7 @@ impl Step<'_> {
             }
             return;
         }
-        match (it.wish, outcome) {
+        match (planned.wish, outcome) {
             (RequestKind::Start, Outcome::Started) => {
                 let birth = self.world.register.op(op).birth;
                 let over = self.world.register.is_over(birth);
@@ -380,8 +380,8 @@ impl Step<'_> {
                         by.writes() && by.birth != birth && by.covers >> op & 1 == 1
                     });
                 let lost = self.config.side != 0
-                    && (replaced || self.winner_birth(first, it.name).is_some());
-                if !over && !lost && !self.is_alive(first, it.name, birth) {
+                    && (replaced || self.winner_birth(first, planned.name).is_some());
+                if !over && !lost && !self.is_alive(first, planned.name, birth) {
                     self.fail(
                         "promises",
                         format!("request {request} was answered, but its bird is gone"),
@@ -393,13 +393,13 @@ impl Step<'_> {
                 let stopped = self.world.register.each(covers);
                 let is_back = stopped
                     .map(|(_, op)| op.birth)
-                    .any(|birth| self.is_alive(first, it.name, birth));
+                    .any(|birth| self.is_alive(first, planned.name, birth));
                 // A stopped bird may legitimately reappear after a partition. The other side may
                 // have resolved a conflict by writing a new record for the bird. The stop request
                 // removed only the old record.
                 let register = &self.world.register;
                 let rewritten = register
-                    .each(register.records(known, it.name))
+                    .each(register.records(known, planned.name))
                     .any(|(_, op)| op.kind == OpKind::Overwrite);
                 let excused = rewritten && self.config.profiles && !self.is_whole();
                 if is_back && !excused {

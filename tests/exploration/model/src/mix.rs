@@ -10,9 +10,9 @@ pub(crate) struct Mix(u64);
 impl Mix {
     /// The hash that identifies a state. It has 64 bits, so a collision is unlikely even among a
     /// hundred million states.
-    pub(crate) fn of(it: &impl Hash) -> u64 {
+    pub(crate) fn of(value: &impl Hash) -> u64 {
         let mut mix = Self::default();
-        it.hash(&mut mix);
+        value.hash(&mut mix);
         mix.finish()
     }
 }

@@ -128,6 +128,6 @@ impl Register {
         self.ops
             .iter()
             .filter(|op| !op.writes() || op.kind == OpKind::Mark)
-            .any(|op| self.each(op.covers).any(|(_, it)| it.birth == birth))
+            .any(|op| self.each(op.covers).any(|(_, other)| other.birth == birth))
     }
 }

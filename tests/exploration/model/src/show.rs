@@ -45,10 +45,10 @@ impl Model {
 fn news<'a>(before: Option<&World>, after: &'a World) -> Vec<(u8, u8, &'a Frame)> {
     let mut old: Vec<_> = before.map_or_else(Vec::new, |world| world.frames.clone());
     let mut fresh = Vec::new();
-    for it in &after.frames {
-        match old.iter().position(|other| other == it) {
+    for sent in &after.frames {
+        match old.iter().position(|other| other == sent) {
             Some(at) => drop(old.remove(at)),
-            None => fresh.push((it.0, it.1, &it.2)),
+            None => fresh.push((sent.0, sent.1, &sent.2)),
         }
     }
     fresh
@@ -154,7 +154,7 @@ fn told(frame: &Frame) -> String {
                 .enumerate()
                 .filter_map(|(name, listed)| Some((name, (*listed)?)));
             let listed: Vec<String> =
-                listed.map(|(name, it)| format!("{} {}", letter(name), life(it))).collect();
+                listed.map(|(name, instance)| format!("{} {}", letter(name), life(instance))).collect();
             format!(
                 "Seal {} knows {:b} lists [{}]{}",
                 view(seal.view),
@@ -163,21 +163,21 @@ fn told(frame: &Frame) -> String {
                 if seal.wanted { " wants yours" } else { "" }
             )
         }
-        Frame::Ready { view: it, .. } => format!("Ready {}", view(*it)),
-        Frame::Depart { name, life: it, carried } => {
+        Frame::Ready { view: ready, .. } => format!("Ready {}", view(*ready)),
+        Frame::Depart { name, life: instance, carried } => {
             let others = carried.others.len();
             let state = if carried.snapshot.is_some() || others > 0 {
                 format!(" with a state and {others} more")
             } else {
                 String::new()
             };
-            format!("Depart {} {}{state}", named(*name), life(*it))
+            format!("Depart {} {}{state}", named(*name), life(*instance))
         }
-        Frame::Hatched { name, life: it } => format!("Hatched {} {}", named(*name), life(*it)),
-        Frame::Refused { name, life: it, view: at } => {
-            format!("Refused {} {} in {}", named(*name), life(*it), view(*at))
+        Frame::Hatched { name, life: instance } => format!("Hatched {} {}", named(*name), life(*instance)),
+        Frame::Refused { name, life: instance, view: at } => {
+            format!("Refused {} {} in {}", named(*name), life(*instance), view(*at))
         }
-        Frame::Gone { name, life: it } => format!("Gone {} {}", named(*name), life(*it)),
+        Frame::Gone { name, life: instance } => format!("Gone {} {}", named(*name), life(*instance)),
         Frame::Ended(ended) => {
             let left = if ended.left.is_some() { " with a state" } else { "" };
             format!(
@@ -235,13 +235,13 @@ fn nest(world: &World, id: Id, names: usize) -> String {
 
 fn here(text: &mut String, name: usize, here: &Here) {
     let name = letter(name);
-    if let Some(Bird { life: it, phase, memory, .. }) = here.bird {
+    if let Some(Bird { life: instance, phase, memory, .. }) = here.bird {
         let phase = match phase {
             InstancePhase::Running => "runs",
             InstancePhase::Ending => "ends",
             InstancePhase::Departing => "departs",
         };
-        let _ = write!(text, " · {name} {phase} {} [{memory:b}]", life(it));
+        let _ = write!(text, " · {name} {phase} {} [{memory:b}]", life(instance));
     }
     if let Some(snap) = &here.snap {
         let to = snap.sent_to.map_or_else(String::new, |to| format!(" sent to {to}"));

@@ -70,9 +70,9 @@ impl Step<'_> {
         if self.owns(me, name) {
             carried.clone().into_all().for_each(|state| self.merge(me, name, state));
         }
-        carried.into_all().reduce(|all, it| Snapshot {
-            past: all.past | it.past | it.life,
-            memory: all.memory | it.memory,
+        carried.into_all().reduce(|all, part| Snapshot {
+            past: all.past | part.past | part.life,
+            memory: all.memory | part.memory,
             ..all
         })
     }

@@ -149,7 +149,7 @@ impl<'m> Step<'m> {
             // Also remove each bird's original record, even if a newer record has replaced it.
             // Another nest may receive this removal before the replacement, and would otherwise
             // keep the original record.
-            self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
+            self.world.register.each(covers).for_each(|(_, other)| op.covers |= 1 << other.birth);
         }
         let yields = kind == OpKind::Mark && self.follows(Rule::MarksLose);
         let register = Rc::make_mut(&mut self.world.register);

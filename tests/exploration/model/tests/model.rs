@@ -65,7 +65,7 @@ fn names_of_rules_and_configurations_are_unique() {
         assert_eq!(Rule::named(rule.name()), Some(*rule));
     }
     let mut names: Vec<&str> =
-        small().iter().chain(&flock_model::large()).chain(&vast()).map(|it| it.called).collect();
+        small().iter().chain(&flock_model::large()).chain(&vast()).map(|config| config.called).collect();
     let all = names.len();
     names.sort_unstable();
     names.dedup();
@@ -131,8 +131,8 @@ fn each_trap_of_rounds_is_found() {
     for &(trap, scene, property) in rounds::Trap::PROOFS {
         let model = rounds::Model { scene, trap: Some(trap) };
         let broken = model.explore(2_000_000).broken;
-        let broken = broken.inspect(|it| println!("{trap:?} in {}", model.tell(it)));
-        if broken.is_none_or(|it| it.violation.invariant != property.name()) {
+        let broken = broken.inspect(|found| println!("{trap:?} in {}", model.tell(found)));
+        if broken.is_none_or(|found| found.violation.invariant != property.name()) {
             missed.push(trap);
         }
     }

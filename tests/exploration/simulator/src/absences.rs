@@ -163,7 +163,7 @@ impl AbsenceScenario<'_> {
         }
         for _ in 0..STEPS {
             self.step();
-            self.tabs.retain(|it| self.world.posts[it.host].stage() == Stage::Up);
+            self.tabs.retain(|tab| self.world.posts[tab.host].stage() == Stage::Up);
             let pause = self.world.rng.below(2_000);
             self.world.run(pause);
         }
@@ -196,7 +196,7 @@ impl AbsenceScenario<'_> {
             30..=39 => world.posts[host].with_handle(async move |nest| {
                 _ = nest.by_id::<Table>(player % TABLES).expect("an id").recheck().await;
             }),
-            40..=64 => self.tabs.retain(|it| it.player != player),
+            40..=64 => self.tabs.retain(|tab| tab.player != player),
             _ => self.open_tab(player, host),
         }
     }
@@ -229,7 +229,7 @@ impl AbsenceScenario<'_> {
                         let request = table
                             .follow(TableAwayMessage {})
                             .present_as(player.to_string().as_str(), ());
-                        following = request.await.ok().map(|it| (it, ledger::now()));
+                        following = request.await.ok().map(|follower| (follower, ledger::now()));
                     }
                     Some((_, since)) if ledger::now() >= since + NOTICED_AFTER => {
                         truth.facts().last_seen[player] = ledger::now();
@@ -245,7 +245,7 @@ impl AbsenceScenario<'_> {
         let away = self.world.insist("L23", async move |nest| {
             Ok(nest.by_id::<Table>(player % TABLES)?.away().await?)
         })?;
-        let tabs = self.tabs.iter().filter(|it| it.player == player).count();
+        let tabs = self.tabs.iter().filter(|tab| tab.player == player).count();
         if away.contains(&player) != (tabs == 0) {
             ledger::broken(
                 "L23",

@@ -103,7 +103,7 @@ async fn add_and_query(nest: &Flock, build: Build, id: u64, notes: &RefCell<Note
             .borrow_mut()
             .answered
             .entry(id)
-            .and_modify(|it| *it = count.max(*it))
+            .and_modify(|highest| *highest = count.max(*highest))
             .or_insert(count);
     }
     let answered = notes.borrow().answered.clone();
@@ -114,8 +114,8 @@ async fn add_and_query(nest: &Flock, build: Build, id: u64, notes: &RefCell<Note
     };
     for rows in &views {
         for (id, count) in &answered {
-            let row = rows.iter().find(|it| it.id == *id);
-            if !row.is_some_and(|it| is_fresh(it, *count)) {
+            let row = rows.iter().find(|row| row.id == *id);
+            if !row.is_some_and(|row| is_fresh(row, *count)) {
                 return ledger::broken(
                     "I45",
                     format!("counter {id} has answered {count}, but its row is {row:?}"),
@@ -124,11 +124,11 @@ async fn add_and_query(nest: &Flock, build: Build, id: u64, notes: &RefCell<Note
         }
         let did = &mut notes.borrow_mut().did;
         did.queries += 1;
-        did.unfilled_queries += u64::from(!rows.iter().all(|it| build.has_all_columns(it)));
+        did.unfilled_queries += u64::from(!rows.iter().all(|row| build.has_all_columns(row)));
     }
 }
 
 fn is_fresh(row: &Seen, answered: u64) -> bool {
     let mut counts = [row.second, row.third].into_iter().flatten();
-    row.tens >= answered / 10 && counts.all(|it| it >= answered && it / 10 == row.tens)
+    row.tens >= answered / 10 && counts.all(|count| count >= answered && count / 10 == row.tens)
 }

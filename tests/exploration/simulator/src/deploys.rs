@@ -82,7 +82,7 @@ impl DeployScenario<'_> {
             let end = ledger::now() + 2_000 + self.world.rng.below(6_000);
             self.load_until(step, |_| ledger::now() >= end)?;
         }
-        self.world.run_until(PATIENCE, |_| self.hosts.iter().all(|it| it.open_requests.get() == 0));
+        self.world.run_until(PATIENCE, |_| self.hosts.iter().all(|host| host.open_requests.get() == 0));
         let transfers = Rc::<[_]>::from(self.transfers.clone());
         self.did.transfers = transfers.len() as u64;
         self.world.insist("I32", async move |nest| Ok(deploys::audit(&nest, &transfers).await?))?;
@@ -97,7 +97,7 @@ impl DeployScenario<'_> {
         }
         let post = self.world.posts[host].clone();
         self.hosts[host].is_draining = true;
-        self.load_until(step, |it| it.hosts[host].open_requests.get() == 0)?;
+        self.load_until(step, |deploy| deploy.hosts[host].open_requests.get() == 0)?;
         ledger::note(post.name(), format_args!("leaves for the build {:?}", step.build));
         post.leave();
         self.load_until(step, |_| post.stage() == Stage::Out)?;
@@ -124,7 +124,7 @@ impl DeployScenario<'_> {
     }
 
     fn transfer(&mut self, step: &Step) {
-        let Some(host) = self.world.some_up().filter(|it| !self.hosts[*it].is_draining) else {
+        let Some(host) = self.world.some_up().filter(|host| !self.hosts[*host].is_draining) else {
             return;
         };
         let transfer =

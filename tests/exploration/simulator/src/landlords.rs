@@ -42,7 +42,7 @@ impl Landlords {
 
     pub(super) fn step(&mut self) {
         let mut task = Context::from_waker(Waker::noop());
-        self.tasks.retain_mut(|it| it.as_mut().poll(&mut task).is_pending());
+        self.tasks.retain_mut(|task_future| task_future.as_mut().poll(&mut task).is_pending());
     }
 
     /// Lets the landlords begin no further round. Returns whether all have ended.
@@ -55,7 +55,7 @@ impl Landlords {
     pub(super) fn hatching_host(&self) -> Option<usize> {
         let (mut perches, names) = (ledger::perches(), self.shared.restarting.borrow());
         let nests = names.iter().find_map(|name| perches.remove(name))?;
-        self.shared.posts.iter().position(|it| it.stage() == Stage::Up && nests.contains(it.name()))
+        self.shared.posts.iter().position(|post| post.stage() == Stage::Up && nests.contains(post.name()))
     }
 }
 
@@ -161,7 +161,7 @@ impl Tenancy {
                 Ok(Ok(numbers)) if !numbers.starts_with(&self.kept) => {
                     format!("has {numbers:?} after it has answered {:?}", self.kept)
                 }
-                Ok(Ok(numbers)) if numbers.iter().any(|it| self.erased.contains(it)) => {
+                Ok(Ok(numbers)) if numbers.iter().any(|number| self.erased.contains(number)) => {
                     format!("has {numbers:?} after {:?} were erased", self.erased)
                 }
                 Ok(Ok(numbers)) => {
@@ -180,7 +180,7 @@ impl Tenancy {
     }
 
     fn post(&self) -> Option<&Post> {
-        let up: Vec<_> = self.shared.posts.iter().filter(|it| it.stage() == Stage::Up).collect();
+        let up: Vec<_> = self.shared.posts.iter().filter(|post| post.stage() == Stage::Up).collect();
         up.get(ledger::below(up.len().max(1) as u64) as usize).copied()
     }
 

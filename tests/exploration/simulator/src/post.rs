@@ -214,7 +214,7 @@ impl Post {
             let nest = nest.clone();
             let task = spawn_local(async move { act(nest).await });
             let holders = &mut post.0.state.borrow_mut().holders;
-            holders.retain(|it| !it.is_finished());
+            holders.retain(|holder| !holder.is_finished());
             holders.push(task);
         });
     }

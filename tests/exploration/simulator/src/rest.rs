@@ -54,7 +54,7 @@ impl ScenarioRunner<'_> {
     /// Ends all faults, and waits until every check passes.
     pub(super) fn rest(&mut self) {
         self.recover();
-        if !self.run_until(PATIENCE, |it| it.landlords.finish()) && !ledger::is_broken() {
+        if !self.run_until(PATIENCE, |world| world.landlords.finish()) && !ledger::is_broken() {
             return ledger::broken("L4", "a tenant doesn't answer".into());
         }
         let Some(looks) = self.until_in_order(amiss) else { return };
@@ -146,7 +146,7 @@ impl ScenarioRunner<'_> {
             let read = |diary| self.errand(user, Errand { diary, line: None, is_careful: true });
             let calls: Vec<u64> = (0..IDS).map(read).collect();
             let outcome = |number: &u64| ledger::call(*number).and_then(|call| call.outcome);
-            while calls.iter().any(|it| outcome(it).is_none()) && !ledger::is_broken() {
+            while calls.iter().any(|call| outcome(call).is_none()) && !ledger::is_broken() {
                 self.run(20);
                 if ledger::now() >= end {
                     ledger::broken("I7", format!("one of the calls {calls:?} hasn't ended"));
@@ -171,7 +171,7 @@ impl ScenarioRunner<'_> {
 
     /// Revives the grounded birds on demand, whose reminders and letters would wait otherwise.
     fn revive_guests(post: &Post, look: &Look) {
-        for (bird, _) in look.birds.iter().filter(|it| !is_listener(it.0) && it.1.1.is_some()) {
+        for (bird, _) in look.birds.iter().filter(|entry| !is_listener(entry.0) && entry.1.1.is_some()) {
             let bird = bird.clone();
             post.with_nest(move |nest| drop(spawn_local(nest.revive(&bird).into_future())));
         }
@@ -252,7 +252,7 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<Violation> {
         return Some(violation);
     }
     let (first, seen) = looks.iter().next()?;
-    if let Some((nest, look)) = looks.iter().find(|it| it.1.birds != seen.birds) {
+    if let Some((nest, look)) = looks.iter().find(|entry| entry.1.birds != seen.birds) {
         let what = differences(&seen.birds, &look.birds);
         return Some(("L2", format!("{first} and {nest} differ: {what}")));
     }
@@ -264,10 +264,10 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<Violation> {
         return Some(("I7", request));
     }
     // A nest with followers waits for events from each other nest with one call.
-    if let Some((nest, look)) = looks.iter().find(|it| it.1.pending_calls >= looks.len() as u64) {
+    if let Some((nest, look)) = looks.iter().find(|entry| entry.1.pending_calls >= looks.len() as u64) {
         return Some(("I7", format!("{nest} has {} pending calls", look.pending_calls)));
     }
-    let is_grounded = |bird: &str| seen.birds.get(bird).is_some_and(|it| it.1.is_some());
+    let is_grounded = |bird: &str| seen.birds.get(bird).is_some_and(|entry| entry.1.is_some());
     // No user calls a bird meanwhile, so reminders and letters must wake their birds themselves.
     misplaced(&seen.birds)
         .or_else(|| ledger::feeds_amiss(is_grounded))
@@ -285,7 +285,7 @@ fn misplaced(birds: &Birds) -> Option<Violation> {
             return Some(("I1", format!("{bird} runs on {lives:?}")));
         }
         let may_sleep =
-            lives.is_empty() && ["lodger", "diary", "tenant"].iter().any(|it| bird.starts_with(it));
+            lives.is_empty() && ["lodger", "diary", "tenant"].iter().any(|prefix| bird.starts_with(prefix));
         if lives != must && !may_sleep {
             return Some(("L3", format!("{bird} runs on {lives:?} instead of {must:?}")));
         }

@@ -59,7 +59,7 @@ impl ScenarioRunner<'_> {
         self.faults.isolate(&mut self.sim, loner, millis);
         self.run(7_000);
         if !self.rng.one_in(3) {
-            self.posts.iter().filter_map(Post::store).for_each(|it| it.suffer(Fault::Hangs, 4_000));
+            self.posts.iter().filter_map(Post::store).for_each(|store| store.suffer(Fault::Hangs, 4_000));
         }
         for _ in 0..25 {
             self.up().into_iter().for_each(|user| self.some_errand(user, diary));
@@ -70,7 +70,7 @@ impl ScenarioRunner<'_> {
 
     /// Waits for a durable bird to hatch under a name that was used before, and crashes its nest.
     fn crash_during_a_hatch(&mut self) {
-        self.run_until(4_000, |it| it.landlords.hatching_host().is_some());
+        self.run_until(4_000, |world| world.landlords.hatching_host().is_some());
         self.run(50);
         if let Some(victim) = self.landlords.hatching_host().filter(|_| self.up().len() > 2) {
             ledger::did(|did| did.crashed_hatches += 1);

@@ -46,9 +46,9 @@ impl ScenarioRunner<'_> {
         self.run(3_000);
         for host in self.up() {
             self.leave(host);
-            if self.run_until(PATIENCE, |it| it.posts[host].stage() == Stage::Out) {
+            if self.run_until(PATIENCE, |world| world.posts[host].stage() == Stage::Out) {
                 self.start(host);
-                self.run_until(PATIENCE, |it| it.posts[host].stage() == Stage::Up);
+                self.run_until(PATIENCE, |world| world.posts[host].stage() == Stage::Up);
             }
         }
         // New nests are in doubt for a while, and check each row once afterwards.
@@ -69,14 +69,14 @@ impl ScenarioRunner<'_> {
         self.write(diary, Line::Plain);
         self.run(500);
         let nests = ledger::perches().remove(&format!("diary-{diary}")).unwrap_or_default();
-        let Some(host) = self.posts.iter().position(|it| nests.contains(it.name())) else { return };
+        let Some(host) = self.posts.iter().position(|post| nests.contains(post.name())) else { return };
         self.faults.isolate(&mut self.sim, host, FROZEN_FOR);
         self.posts[host].freeze(FROZEN_FOR);
         // This read wakes the bird's task first, so that it runs before the control thread does.
         let read = Errand { diary, line: None, is_careful: false };
         self.errand(host, read);
         self.run(FROZEN_FOR - 1_000);
-        for user in self.up().into_iter().filter(|it| *it != host) {
+        for user in self.up().into_iter().filter(|other| *other != host) {
             self.errand(user, Errand { line: Some(Line::Plain(ledger::next_call())), ..read });
         }
         self.run(900);
@@ -89,14 +89,14 @@ impl ScenarioRunner<'_> {
     pub(super) fn strangers(&mut self) {
         // No pause, or the birds could notice the changes without a fresh read.
         self.stranger(0);
-        self.posts.iter().filter_map(Post::store).for_each(|it| it.suffer(Fault::Hangs, 10_000));
+        self.posts.iter().filter_map(Post::store).for_each(|store| store.suffer(Fault::Hangs, 10_000));
         // A write can hang beyond the fault, and its nest may refuse calls until a commit succeeds.
         self.stranger(store::HANG + REPEATED_WITHIN);
     }
 
     /// Reads the diaries `pause` milliseconds after the changes.
     fn stranger(&mut self, pause: u64) {
-        let Some(post) = self.some_up().map(|it| self.posts[it].clone()) else { return };
+        let Some(post) = self.some_up().map(|host| self.posts[host].clone()) else { return };
         let host = post.clone();
         ledger::set_stranger(true);
         let done = post.ask(async move |nest| {
@@ -129,7 +129,7 @@ impl ScenarioRunner<'_> {
         let since = ledger::now();
         let (lag, away) = (self.rng.below(2_500), 100 + self.rng.below(3_000));
         // One nest loses the store first, so that the letters for its diaries stay in their outboxes.
-        if let Some(first) = self.some_up().and_then(|it| self.posts[it].store()) {
+        if let Some(first) = self.some_up().and_then(|host| self.posts[host].store()) {
             first.suffer(Fault::Away, lag + 200);
         }
         self.exchange_letters();

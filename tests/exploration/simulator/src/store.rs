@@ -100,7 +100,7 @@ impl Server {
         let now = ledger::now();
         let next = || {
             let mut way = self.client.way();
-            way.operations.first_entry().filter(|it| it.key().0 <= now).map(|it| it.remove())
+            way.operations.first_entry().filter(|entry| entry.key().0 <= now).map(|entry| entry.remove())
         };
         while let Some(operation) = next() {
             operation(&mut self.tables);
@@ -155,12 +155,12 @@ impl Server {
 
     /// Some birds of these species whose rows have a reminder, a job or a message.
     pub(super) fn birds_with_work(&mut self, species: &[&str]) -> Vec<String> {
-        let due = species.iter().flat_map(|it| {
-            let query = DueQuery::new((*it).into(), 0..SLOTS, i64::MAX, None, 3);
+        let due = species.iter().flat_map(|name| {
+            let query = DueQuery::new((*name).into(), 0..SLOTS, i64::MAX, None, 3);
             let due = self.tables.apply(false, |rows| async move { rows.due(FLOCK, &query).await });
             due.expect("a store in memory doesn't fail")
         });
-        due.map(|it| it.name.to_string()).collect()
+        due.map(|wake_up| wake_up.name.to_string()).collect()
     }
 
     /// Inserts a row into the inbox, in a transaction that stays open.
@@ -176,9 +176,9 @@ impl Server {
         let drop_head = move |rows: MemoryStore| async move {
             let inbox = rows.inbox().expect("the store in memory has an inbox");
             let heads = inbox.heads(FLOCK, &Pick::Newest, usize::MAX).await?;
-            let head = heads.into_iter().find(|it| it.bird == bird);
+            let head = heads.into_iter().find(|head| head.bird == bird);
             inbox.apply(FLOCK, &Order::Erase(bird), 1).await?;
-            Ok(head.map(|it| it.args))
+            Ok(head.map(|head| head.args))
         };
         let args = self.tables.apply(true, drop_head).expect("a store in memory doesn't fail")?;
         ledger::note("store", format_args!("drops the row {args}"));
@@ -374,7 +374,7 @@ impl Store for Client {
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         let locked = self.way().locked.clone();
         if let Some(write) =
-            writes.iter().find(|it| Some(it.row.name.as_str()) == locked.as_deref())
+            writes.iter().find(|write| Some(write.row.name.as_str()) == locked.as_deref())
         {
             return Box::pin(async move {
                 sleep(Duration::from_millis(LOCK_WAIT)).await;
@@ -388,7 +388,7 @@ impl Store for Client {
             let batch = writes.clone();
             let accepted =
                 tables.apply(true, move |rows| async move { rows.commit(&flock, &batch).await })?;
-            writes.iter().zip(&accepted).for_each(|(write, it)| client.note_verdict(write, *it));
+            writes.iter().zip(&accepted).for_each(|(write, is_accepted)| client.note_verdict(write, *is_accepted));
             Ok(accepted)
         });
         Box::pin(async move {

@@ -277,7 +277,7 @@ impl JournalBird {
     fn new(title: String, bird: &Hatching) -> anyhow::Result<Self> {
         let nest = bird.nest().to_string();
         anyhow::ensure!(title != "gone", Gone);
-        anyhow::ensure!(title.strip_prefix("on-").is_none_or(|it| it == nest), "not on this nest");
+        anyhow::ensure!(title.strip_prefix("on-").is_none_or(|wanted| wanted == nest), "not on this nest");
         let (state, lines, feed) = (bird.state()?, bird.map()?, bird.feed()?);
         Ok(Self { title, nest, state, lines, index: None, feed, flock: bird.flock() })
     }
@@ -293,7 +293,7 @@ impl JournalBird {
     #[cfg(feature = "since-0-1-3")]
     fn jobs(&self) -> BTreeMap<String, JobSeen> {
         let all = self.state.jobs().into_iter();
-        all.map(|it| (it.key, JobSeen { attempts: it.attempts, is_running: it.is_running }))
+        all.map(|job| (job.key, JobSeen { attempts: job.attempts, is_running: job.is_running }))
             .collect()
     }
 
@@ -380,7 +380,7 @@ impl Handler<Read> for JournalBird {
             title: self.title.clone(),
             nest: self.nest.clone(),
             lines: self.lines.read().values().cloned().collect(),
-            index: self.index.iter().flat_map(|it| it.read().clone().into_keys()).collect(),
+            index: self.index.iter().flat_map(|index| index.read().clone().into_keys()).collect(),
             outbox: self.state.outbox_len(),
             jobs: self.jobs(),
             reminders: self.state.reminders().len(),

@@ -26,6 +26,6 @@ pub(crate) fn host(nest: Builder) -> Builder {
 }
 
 pub(crate) async fn query(flock: &Flock) -> Result<Vec<(u64, Option<usize>)>, String> {
-    let rows = flock.view::<Count>().all().await.map_err(|it| it.to_string())?;
-    Ok(rows.iter().map(|it| (it.lines, it.reminded)).collect())
+    let rows = flock.view::<Count>().all().await.map_err(|error| error.to_string())?;
+    Ok(rows.iter().map(|row| (row.lines, row.reminded)).collect())
 }

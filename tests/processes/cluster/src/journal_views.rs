@@ -40,8 +40,8 @@ pub(crate) fn host(nest: Builder) -> Builder {
 
 pub(crate) async fn query(flock: &Flock) -> Result<[Viewed; 2], String> {
     Ok([
-        read(flock, |it: Count| format!("{}: {}", it.journal, it.lines)).await?,
-        read(flock, |it: Line| format!("{}: {}", it.journal, it.text)).await?,
+        read(flock, |row: Count| format!("{}: {}", row.journal, row.lines)).await?,
+        read(flock, |row: Line| format!("{}: {}", row.journal, row.text)).await?,
     ])
 }
 

@@ -20,17 +20,17 @@ use crate::protocol::{Action, Outcome};
 pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
     let mut findings = Findings::default();
     for (bird, list) in lists.iter().enumerate() {
-        let entries: Vec<_> = history.entries.iter().filter(|it| it.call.bird == bird).collect();
+        let entries: Vec<_> = history.entries.iter().filter(|entry| entry.call.bird == bird).collect();
         check_numbers(&mut findings, bird, list, &entries);
         check_views(
             &mut findings,
             list,
             &entries,
-            history.sightings.iter().filter(|it| it.bird == bird),
+            history.sightings.iter().filter(|sighting| sighting.bird == bird),
         );
         check_freshness(&mut findings, history, &entries);
     }
-    for case in history.tenancies.iter().filter_map(|it| it.contradiction()) {
+    for case in history.tenancies.iter().filter_map(|tenancy| tenancy.contradiction()) {
         findings.add(Rule::Reused, case);
     }
     for (first, repeat) in &history.repeats {
@@ -109,7 +109,7 @@ fn check_freshness(findings: &mut Findings, history: &History, entries: &[&Recor
     by_end.sort_by_key(|(_, entry)| entry.time.end);
     let (mut ended, mut longest) = (by_end.into_iter().peekable(), None);
     for (length, entry) in by_start {
-        while let Some(earlier) = ended.next_if(|(_, it)| it.time.end < entry.time.start) {
+        while let Some(earlier) = ended.next_if(|(_, other)| other.time.end < entry.time.start) {
             longest = longest.filter(|(most, _)| *most >= earlier.0).or(Some(earlier));
         }
         let Some((most, earlier)) = longest else { continue };

@@ -154,7 +154,7 @@ impl<'a> Clients<'a> {
     }
 
     fn call_with_key(&self, places: [usize; 2], call: Call) {
-        let mut made = places.into_iter().filter_map(|it| Some(self.wait(self.begin(it, call)?)));
+        let mut made = places.into_iter().filter_map(|place| Some(self.wait(self.begin(place, call)?)));
         if let (Some(first), repeat) = (made.next(), made.next()) {
             lock(&self.history).add_keyed(first, repeat);
         }
@@ -247,9 +247,9 @@ impl<'a> Clients<'a> {
         let found = || {
             let history = lock(&self.history);
             // The entries without keys are roughly in the order of their ends.
-            let recent = history.entries.iter().rev().filter(|it| it.call.way != Way::Keyed);
-            let recent = recent.take_while(|it| it.time.end >= since);
-            Ok(recent.filter(|it| it.time.start >= since && is_wanted(it)).count())
+            let recent = history.entries.iter().rev().filter(|entry| entry.call.way != Way::Keyed);
+            let recent = recent.take_while(|entry| entry.time.end >= since);
+            Ok(recent.filter(|entry| entry.time.start >= since && is_wanted(entry)).count())
         };
         reach(count, found).with_context(|| {
             let last = lock(&self.history).entries.last().map(RecordedCall::to_string);

@@ -140,12 +140,12 @@ impl Cluster {
         let rows_read = || {
             PLACES
                 .into_iter()
-                .map(|it| self.nest(it).ask::<u64>(&Order::RowsRead))
+                .map(|place| self.nest(place).ask::<u64>(&Order::RowsRead))
                 .sum::<Result<u64>>()
         };
         retry(|| {
             let before = rows_read()?;
-            (0..BIRDS).filter(|it| is_resident(*it)).try_for_each(|it| self.list(it).map(drop))?;
+            (0..BIRDS).filter(|bird| is_resident(*bird)).try_for_each(|bird| self.list(bird).map(drop))?;
             ensure!(rows_read()? == before, "the nests keep asking the store");
             Ok(())
         })
@@ -178,7 +178,7 @@ impl Cluster {
     pub(crate) fn cut(&self, some: &[usize], others: &[usize]) -> Result<()> {
         for (side, beyond) in [(some, others), (others, some)] {
             let order = Order::Cut(self.names(beyond));
-            side.iter().try_for_each(|it| self.nest(*it).ask::<()>(&order))?;
+            side.iter().try_for_each(|place| self.nest(*place).ask::<()>(&order))?;
         }
         self.wait_for_flock(some)?;
         self.wait_for_flock(others)
@@ -274,7 +274,7 @@ impl Cluster {
 
     /// Reads them once all jobs have ended, or none has for a minute. The checker reports the rest.
     pub(crate) fn settled_ledger(&self) -> Result<Ledger> {
-        let ended = |it: Ledger| if it.is_settled() { usize::MAX } else { it.ended.len() };
+        let ended = |ledger: Ledger| if ledger.is_settled() { usize::MAX } else { ledger.ended.len() };
         let _ = reach(usize::MAX, || self.ledger().map(ended));
         self.ledger()
     }
@@ -294,7 +294,7 @@ impl Cluster {
         birds: Range<usize>,
         order: fn(usize) -> Order,
     ) -> Result<Vec<T>> {
-        let read = || birds.clone().map(|it| self.insist(&order(it))).collect::<Result<Vec<_>>>();
+        let read = || birds.clone().map(|bird| self.insist(&order(bird))).collect::<Result<Vec<_>>>();
         read().and_then(|_| read())
     }
 

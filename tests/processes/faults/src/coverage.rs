@@ -47,31 +47,31 @@ impl Coverage {
         all.show("acknowledged appends", count(&RecordedCall::is_acknowledged), MIN_ACKNOWLEDGED);
         all.show("answered reads", count(&is_answered_read), MIN_ACKNOWLEDGED / 2);
         let refused =
-            |it: &RecordedCall| is_append(it) && matches!(it.outcome, Outcome::Refused(_));
+            |entry: &RecordedCall| is_append(entry) && matches!(entry.outcome, Outcome::Refused(_));
         all.show("refused appends", count(&refused), 0);
-        let unknown = |it: &RecordedCall| is_append(it) && it.view().is_none() && !refused(it);
+        let unknown = |entry: &RecordedCall| is_append(entry) && entry.view().is_none() && !refused(entry);
         all.show("appends with an unknown outcome", count(&unknown), 0);
         all.show("panics after an append", count(&has_panicked), 1);
-        let is_fresh = |it: &RecordedCall| it.call.way == Way::Fresh && is_answered_read(it);
+        let is_fresh = |entry: &RecordedCall| entry.call.way == Way::Fresh && is_answered_read(entry);
         all.show("answered fresh reads", count(&is_fresh), 10 * MIN_EACH);
         let is_cut =
-            |it: &RecordedCall| history.cuts.iter().any(|cut| cut.contains(&it.time.start));
-        all.show("… of them during a cut", count(&|it| is_fresh(it) && is_cut(it)), 1);
-        let repeats = history.repeats.iter().filter(|it| matches!(it.1, Outcome::Answered { .. }));
+            |entry: &RecordedCall| history.cuts.iter().any(|cut| cut.contains(&entry.time.start));
+        all.show("… of them during a cut", count(&|entry| is_fresh(entry) && is_cut(entry)), 1);
+        let repeats = history.repeats.iter().filter(|repeat| matches!(repeat.1, Outcome::Answered { .. }));
         all.show("keyed appends that were answered twice", repeats.count() as u64, 5 * MIN_EACH);
-        let payees = history.transfers.iter().filter(|it| it.1).map(|it| it.0.payee);
+        let payees = history.transfers.iter().filter(|transfer| transfer.1).map(|transfer| transfer.0.payee);
         all.show("acknowledged transfers", payees.clone().count() as u64, 5 * MIN_EACH);
         all.show(
             "… of them to an account that doesn't exist",
-            payees.filter(|it| *it == ACCOUNTS).count() as u64,
+            payees.filter(|payee| *payee == ACCOUNTS).count() as u64,
             1,
         );
-        let starts_after = |end| history.tenancies.iter().map(|it| it.starts_after(end)).sum();
+        let starts_after = |end| history.tenancies.iter().map(|tenancy| tenancy.starts_after(end)).sum();
         all.show("starts of a name after its stop", starts_after(Letting::Stop), MIN_EACH);
         all.show("starts of a name after its deletion", starts_after(Letting::Delete), MIN_EACH);
-        let missed = history.tenancies.iter().map(|it| it.missed).sum();
+        let missed = history.tenancies.iter().map(|tenancy| tenancy.missed).sum();
         all.show("calls that missed such a bird during a freeze or a cut", missed, 0);
-        let events = history.sightings.iter().filter(|it| it.is_event && it.bird < BIRDS).count();
+        let events = history.sightings.iter().filter(|sighting| sighting.is_event && sighting.bird < BIRDS).count();
         all.show("events that followers got", events as u64, 10 * MIN_EACH);
         all.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
         all.show("idle ends", tally.idle_ends, 1);
@@ -80,14 +80,14 @@ impl Coverage {
             all.show(fault.text(), faults.get(&fault).copied().unwrap_or(0), 1);
         }
         for kind in Kind::ALL {
-            let panics = count(&|it| it.call.kind == kind && has_panicked(it));
+            let panics = count(&|entry| entry.call.kind == kind && has_panicked(entry));
             all.require(&format!("panics ({kind:?})"), panics, 1);
             for route in [Route::Local, Route::Remote, Route::Router] {
                 let is_here =
-                    |it: &RecordedCall| it.call.kind == kind && route_of(it) == Some(route);
-                let appends = count(&|it| is_here(it) && it.is_acknowledged());
+                    |entry: &RecordedCall| entry.call.kind == kind && route_of(entry) == Some(route);
+                let appends = count(&|entry| is_here(entry) && entry.is_acknowledged());
                 all.require(&format!("appends ({kind:?}, {route:?})"), appends, MIN_EACH);
-                let reads = count(&|it| is_here(it) && is_answered_read(it));
+                let reads = count(&|entry| is_here(entry) && is_answered_read(entry));
                 all.require(&format!("reads ({kind:?}, {route:?})"), reads, MIN_EACH);
             }
         }
@@ -97,24 +97,24 @@ impl Coverage {
     /// Adds what has happened to the clerks, which have stored these `lists`.
     pub(crate) fn with_clerks(mut self, history: &History, lists: &[Vec<u64>]) -> Self {
         let with = |is_it: fn(&Reply) -> bool| {
-            history.filings.iter().filter(move |it| it.1.iter().any(is_it)).map(|it| it.0)
+            history.filings.iter().filter(move |filing| filing.1.iter().any(is_it)).map(|filing| filing.0)
         };
-        let kept = with(|it| matches!(it, Reply::Ok(_)));
+        let kept = with(|reply| matches!(reply, Reply::Ok(_)));
         self.show("kept turns of methods", kept.clone().count() as u64, 5 * MIN_EACH);
         self.show(
             "… of them with a key",
-            kept.clone().filter(|it| it.is_keyed).count() as u64,
+            kept.clone().filter(|filing| filing.is_keyed).count() as u64,
             MIN_EACH,
         );
-        let failing = kept.filter(|it| it.fails_at_first).count() as u64;
+        let failing = kept.filter(|filing| filing.fails_at_first).count() as u64;
         self.show("… of them whose reminder and receiver failed at first", failing, MIN_EACH);
-        let returned = lists.iter().flat_map(|it| Step::Returned.filings(it));
+        let returned = lists.iter().flat_map(|list| Step::Returned.filings(list));
         self.show("messages that came back after an `Err`", returned.count() as u64, 1);
-        let undone = with(|it| matches!(it, Reply::Err(_) | Reply::OverLimit));
+        let undone = with(|reply| matches!(reply, Reply::Err(_) | Reply::OverLimit));
         for ending in Ending::FAILURES {
             for (is_keyed, how) in [(false, "without"), (true, "with")] {
                 let these =
-                    undone.clone().filter(|it| (it.ending, it.is_keyed) == (ending, is_keyed));
+                    undone.clone().filter(|filing| (filing.ending, filing.is_keyed) == (ending, is_keyed));
                 self.show(
                     &format!("undone turns {how} a key ({ending:?})"),
                     these.count() as u64,
@@ -123,9 +123,9 @@ impl Coverage {
             }
         }
         let repeats =
-            history.filings.iter().filter(|it| matches!(it.1[..], [Reply::Err(_), Reply::Err(_)]));
+            history.filings.iter().filter(|filing| matches!(filing.1[..], [Reply::Err(_), Reply::Err(_)]));
         self.show("keyed calls that got their `Err` twice", repeats.count() as u64, MIN_EACH);
-        let events = history.sightings.iter().filter(|it| it.is_event && CLERKS.contains(&it.bird));
+        let events = history.sightings.iter().filter(|sighting| sighting.is_event && CLERKS.contains(&sighting.bird));
         self.show("events that followers got from methods", events.count() as u64, 5 * MIN_EACH);
         self
     }
@@ -138,21 +138,21 @@ impl Coverage {
     ) -> Self {
         let mut show = |what, count: usize, least| self.show(what, count as u64, least);
         let results = |is_it: fn(&Result<u64, bool>) -> bool| {
-            ledger.ended.iter().filter(|it| is_it(&it.1)).count()
+            ledger.ended.iter().filter(|job| is_it(&job.1)).count()
         };
         show("jobs that have succeeded", results(Result::is_ok), 5 * MIN_EACH);
-        show("jobs that may have run", results(|it| *it == Err(true)), MIN_EACH);
-        show("jobs that have had no effect", results(|it| *it == Err(false)), 1);
+        show("jobs that may have run", results(|result| *result == Err(true)), MIN_EACH);
+        show("jobs that have had no effect", results(|result| *result == Err(false)), 1);
         show(
             "jobs with several requests",
-            provider.values().filter(|it| it.requests > 1).count(),
+            provider.values().filter(|seen| seen.requests > 1).count(),
             MIN_EACH,
         );
         let purchases = || history.purchases.iter();
-        show("undone turns with a job", purchases().filter(|it| it.0.is_undone).count(), MIN_EACH);
+        show("undone turns with a job", purchases().filter(|purchase| purchase.0.is_undone).count(), MIN_EACH);
         show(
             "results that were refused at first",
-            purchases().filter(|it| it.0.fails_at_first && it.1).count(),
+            purchases().filter(|purchase| purchase.0.fails_at_first && purchase.1).count(),
             3,
         );
         self
@@ -160,24 +160,24 @@ impl Coverage {
 
     pub(crate) fn with_views(mut self, history: &History, views: &[Vec<Row>]) -> Self {
         let count = |is_it: &dyn Fn(&Query) -> bool| {
-            history.queries.iter().filter(|it| is_it(it)).count() as u64
+            history.queries.iter().filter(|query| is_it(query)).count() as u64
         };
-        let is_complete = |it: &Query| matches!(it.found, Found::Rows(_));
-        let is_late = |it: &Query| history.rollbacks.iter().any(|time| time.end < it.time.start);
+        let is_complete = |query: &Query| matches!(query.found, Found::Rows(_));
+        let is_late = |query: &Query| history.rollbacks.iter().any(|time| time.end < query.time.start);
         for (subject, rows) in Subject::ALL.into_iter().zip(views) {
-            let is_here = |it: &Query| it.subject == subject && is_complete(it);
+            let is_here = |query: &Query| query.subject == subject && is_complete(query);
             self.show(&format!("complete queries ({subject:?})"), count(&is_here), 10 * MIN_EACH);
-            let late = count(&|it| is_here(it) && is_late(it));
+            let late = count(&|query| is_here(query) && is_late(query));
             self.show(&format!("… of them after a second deploy ({subject:?})"), late, MIN_EACH);
             self.show(&format!("rows at the end ({subject:?})"), rows.len() as u64, 1);
         }
-        let after = |is_it: fn(&Known) -> bool| count(&|it| is_complete(it) && is_it(&it.known));
-        let undone = after(|it| matches!(it, Known::Clerk { is_last_undone: true, .. }));
+        let after = |is_it: fn(&Known) -> bool| count(&|query| is_complete(query) && is_it(&query.known));
+        let undone = after(|known| matches!(known, Known::Clerk { is_last_undone: true, .. }));
         self.show("complete queries after an undone turn", undone, 5 * MIN_EACH);
-        let deleted = after(|it| matches!(it, Known::Tenant { erased, .. } if !erased.is_empty()));
+        let deleted = after(|known| matches!(known, Known::Tenant { erased, .. } if !erased.is_empty()));
         self.show("complete queries after a deletion", deleted, MIN_EACH);
-        self.show("queries of an incomplete view", count(&|it| it.found == Found::Incomplete), 1);
-        self.show("queries without nest or store", count(&|it| it.found == Found::Unavailable), 0);
+        self.show("queries of an incomplete view", count(&|query| query.found == Found::Incomplete), 1);
+        self.show("queries without nest or store", count(&|query| query.found == Found::Unavailable), 0);
         self
     }
 

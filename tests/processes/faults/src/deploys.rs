@@ -69,7 +69,7 @@ pub fn run(
     run.load.is_over.store(true, Relaxed);
     match outcome.map_err(anyhow::Error::downcast::<Fault>) {
         Ok(tally) => Ok(Ok(tally)),
-        Err(fault) => fault.map(|it| Err((it.check, it.what))),
+        Err(fault) => fault.map(|failure| Err((failure.check, failure.what))),
     }
 }
 
@@ -129,9 +129,9 @@ impl Run<'_> {
         let fired = || self.runtime.block_on(deploys::times_fired(&client, true));
         let before = retry(|| Ok(fired()?))?;
         let firings =
-            retry(|| Some(fired()?).filter(|it| *it > before).context("no time has fired since"))?;
+            retry(|| Some(fired()?).filter(|count| *count > before).context("no time has fired since"))?;
         self.load.is_over.store(true, Relaxed);
-        tasks.into_iter().try_for_each(|it| self.runtime.block_on(it))?;
+        tasks.into_iter().try_for_each(|task| self.runtime.block_on(task))?;
         self.load.check()?;
         let transfers = self.load.answered.lock().unwrap().clone();
         retry(|| Ok(self.runtime.block_on(deploys::audit(&client, &transfers))?))?;

@@ -33,7 +33,7 @@ pub(crate) fn check(
     // A nest in doubt compares its rows anyway.
     cluster.wait_for_trust()?;
     cluster.execute(
-        &TABLES.map(|it| format!("CREATE TABLE old_{it} AS SELECT * FROM {it};")).concat(),
+        &TABLES.map(|table| format!("CREATE TABLE old_{table} AS SELECT * FROM {table};")).concat(),
     )?;
     (0..BIRDS).try_for_each(|bird| append(cluster, bird, LOST).map(drop))?;
     pay(cluster, LOST)?;
@@ -55,7 +55,7 @@ pub(crate) fn check(
     let transfers = [transfers, &pay(cluster, LATER)?].concat();
     let mut books = cluster.settled_books()?;
     books.iter_mut().for_each(drop_stuck_transfers);
-    for (id, _) in books.iter().flat_map(|it| &it.lines).filter(|it| (LOST..STUCK).contains(&it.0))
+    for (id, _) in books.iter().flat_map(|book| &book.lines).filter(|line| (LOST..STUCK).contains(&line.0))
     {
         findings.add(Rule::Forgotten, format_args!("the lost transfer {id} is in a book"));
     }
@@ -67,8 +67,8 @@ pub(crate) fn check(
 fn fill_outboxes(cluster: &Cluster) -> Result<()> {
     cluster.nest(2).ask::<()>(&Order::SetLink(Link::Down))?;
     let open: Vec<_> =
-        transfers(STUCK).map(|it| cluster.nest(0).begin(&Order::Transfer(it))).collect();
-    open.into_iter().try_for_each(|it| it?.wait::<Result<(), String>>().map(drop))
+        transfers(STUCK).map(|transfer| cluster.nest(0).begin(&Order::Transfer(transfer))).collect();
+    open.into_iter().try_for_each(|pending| pending?.wait::<Result<(), String>>().map(drop))
 }
 
 /// A deposit that had left before the failover may arrive, although its payment is lost. The payer
@@ -82,11 +82,11 @@ fn drop_stuck_transfers(book: &mut Book) {
 
 fn go_back(cluster: &Cluster) -> Result<()> {
     cluster.set_links(Link::Down)?;
-    cluster.postgres.iter().try_for_each(|it| lock(it).restart())?;
-    let restore = |it| format!("DELETE FROM {it}; INSERT INTO {it} SELECT * FROM old_{it};");
+    cluster.postgres.iter().try_for_each(|server| lock(server).restart())?;
+    let restore = |table| format!("DELETE FROM {table}; INSERT INTO {table} SELECT * FROM old_{table};");
     cluster.execute(&TABLES.map(restore).concat())?;
     // As in a real failover, each nest sees an operation fail.
-    PLACES.into_iter().try_for_each(|it| cluster.nest(it).ask::<()>(&Order::UseStore))?;
+    PLACES.into_iter().try_for_each(|place| cluster.nest(place).ask::<()>(&Order::UseStore))?;
     cluster.set_links(Link::Sound)
 }
 
@@ -100,14 +100,14 @@ fn append(cluster: &Cluster, bird: usize, number: u64) -> Result<View> {
 
 fn pay(cluster: &Cluster, first_id: u64) -> Result<Vec<(Transfer, bool)>> {
     transfers(first_id)
-        .map(|it| cluster.insist(&Order::Transfer(it)).map(|()| (it, true)))
+        .map(|transfer| cluster.insist(&Order::Transfer(transfer)).map(|()| (transfer, true)))
         .collect()
 }
 
 /// Half of the accounts pay each of the others, which get no call that could make them notice a loss.
 fn transfers(first_id: u64) -> impl Iterator<Item = Transfer> {
     let pairs =
-        (0..ACCOUNTS / 2).flat_map(|payer| (ACCOUNTS / 2..ACCOUNTS).map(move |it| (payer, it)));
+        (0..ACCOUNTS / 2).flat_map(|payer| (ACCOUNTS / 2..ACCOUNTS).map(move |payee| (payer, payee)));
     pairs.zip(first_id..).map(|((payer, payee), id)| Transfer { id, payer, payee, cents: 1 })
 }
 

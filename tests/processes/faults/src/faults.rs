@@ -141,7 +141,7 @@ impl<'a> Faults<'a> {
             Fault::FreezeWriter => self.freeze_writer(place),
             Fault::KillAll => {
                 self.cluster.kill(&PLACES)?;
-                PLACES.into_iter().try_for_each(|it| self.cluster.refill(it, self.random.random()))
+                PLACES.into_iter().try_for_each(|place| self.cluster.refill(place, self.random.random()))
             }
         }
     }
@@ -202,7 +202,7 @@ impl<'a> Faults<'a> {
         cluster.heal()?;
         self.clients.note_cut(begun..self.clients.now());
         let reads: Vec<_> =
-            PLACES.into_iter().flat_map(|it| self.clients.begin_reads(it)).collect();
+            PLACES.into_iter().flat_map(|place| self.clients.begin_reads(place)).collect();
         self.clients.finish(reads);
         Ok(())
     }
@@ -211,7 +211,7 @@ impl<'a> Faults<'a> {
     fn roll_back(&self) -> Result<()> {
         let (cluster, number) = (self.cluster, self.clients.new_number());
         let [created, changed, deleted] =
-            ["created", "changed", "deleted"].map(|it| format!("{it}-{number}"));
+            ["created", "changed", "deleted"].map(|prefix| format!("{prefix}-{number}"));
         self.tell_tenant(&changed, Letting::Call(1))?;
         self.tell_tenant(&deleted, Letting::Call(1))?;
         let begun = self.clients.now();
@@ -248,7 +248,7 @@ impl<'a> Faults<'a> {
     /// Waits until some callers have given up. Others still wait for commits that will succeed.
     fn wait_for_failures(&self) -> Result<()> {
         let has_failed =
-            |it: &RecordedCall| matches!(it.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
+            |entry: &RecordedCall| matches!(entry.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
         let failed = self.clients.wait_for(8, self.clients.now(), has_failed);
         failed.context("calls don't fail without the store")
     }
@@ -262,7 +262,7 @@ impl<'a> Faults<'a> {
     fn wait_for_appends(&self, places: &[usize], count: usize) -> Result<()> {
         let since = self.clients.now();
         self.cluster.names(places).iter().try_for_each(|name| {
-            (self.clients.wait_for(count, since, |it| it.via == *name && it.is_acknowledged()))
+            (self.clients.wait_for(count, since, |entry| entry.via == *name && entry.is_acknowledged()))
                 .with_context(|| format!("{name} acknowledges too few appends"))
         })
     }
@@ -274,7 +274,7 @@ pub(crate) fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
     while begun.elapsed() < PATIENCE {
         nest.freeze()?;
         let locks = nest.write_locks()?;
-        let fits = if is_locking { locks.iter().any(|it| it == "FLOCK") } else { locks.is_empty() };
+        let fits = if is_locking { locks.iter().any(|kind| kind == "FLOCK") } else { locks.is_empty() };
         if fits {
             return Ok(());
         }

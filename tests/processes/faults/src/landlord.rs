@@ -77,8 +77,8 @@ impl Tenancy {
             }
             (Letting::Call(number), Told::List(list)) => {
                 !list.starts_with(&std::mem::replace(&mut kept, list.clone()))
-                    || list.iter().any(|it| erased.contains(it))
-                    || list.iter().filter(|it| *it == number).count() != 2
+                    || list.iter().any(|stored| erased.contains(stored))
+                    || list.iter().filter(|stored| *stored == number).count() != 2
             }
             (_, told) => *told == Told::NoSuchBird,
         })?;
@@ -87,7 +87,7 @@ impl Tenancy {
 
     /// How often the name got a new bird after this kind of end.
     pub(crate) fn starts_after(&self, end: Letting) -> u64 {
-        self.steps.windows(2).filter(|it| it[0].0 == end && it[1].1 == Told::Done).count() as u64
+        self.steps.windows(2).filter(|pair| pair[0].0 == end && pair[1].1 == Told::Done).count() as u64
     }
 }
 
@@ -120,7 +120,7 @@ mod tests {
             Tenancy { name: "tenant".into(), steps, missed: 0 }.contradiction().is_none()
         };
         let after =
-            |end| [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|it| is_right(end, Told::List(it)));
+            |end| [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|list| is_right(end, Told::List(list)));
         assert_eq!(after(Letting::Stop), [true, false, false]);
         assert_eq!(after(Letting::Delete), [false, true, false]);
         assert!(!is_right(Letting::Stop, Told::NoSuchBird));

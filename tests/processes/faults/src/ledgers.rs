@@ -82,7 +82,7 @@ pub fn run(program: &Path, store: Store) -> Result<(usize, usize)> {
         load.is_over.store(true, Relaxed);
         writers
             .into_iter()
-            .try_for_each(|it| it.join().expect("a writer doesn't panic"))
+            .try_for_each(|writer| writer.join().expect("a writer doesn't panic"))
             .and(faults)
     })?;
 

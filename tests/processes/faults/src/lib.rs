@@ -125,7 +125,7 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let (ledger, requests) = (cluster.settled_ledger()?, cluster.provider.seen());
     let (views, tenants) = (cluster.complete_views()?, cluster.insist(&Order::Tenants)?);
     history.sightings = cluster.take_sightings();
-    let clerks: Vec<_> = files.iter().map(|it| it.list.clone()).collect();
+    let clerks: Vec<_> = files.iter().map(|file| file.list.clone()).collect();
     let coverage =
         Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &clerks);
     let coverage = coverage.with_jobs(&history, &ledger, &requests).with_views(&history, &views);
@@ -152,7 +152,7 @@ fn coverage_so_far(
 ) -> anyhow::Result<Coverage> {
     let mut history = clients.history();
     history.sightings = cluster.sightings()?;
-    let clerks = CLERKS.map(|it| cluster.list(it)).collect::<anyhow::Result<Vec<_>>>()?;
+    let clerks = CLERKS.map(|clerk| cluster.list(clerk)).collect::<anyhow::Result<Vec<_>>>()?;
     Ok(Coverage::new(&history, plan.store, faults.counts(), cluster.tally()?)
         .with_clerks(&history, &clerks)
         .with_jobs(&history, &cluster.ledger()?, &cluster.provider.seen())

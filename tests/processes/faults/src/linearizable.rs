@@ -49,7 +49,7 @@ type Timed = (Range<Duration>, Operation);
 /// `lists` has the final list of each bird.
 pub(crate) fn check(history: &History, lists: &[Vec<u64>], findings: &mut Findings) {
     for (bird, list) in lists.iter().enumerate() {
-        let entries = history.entries.iter().filter(|it| it.call.bird == bird);
+        let entries = history.entries.iter().filter(|entry| entry.call.bird == bird);
         let views: Vec<_> = list
             .iter()
             .scan(View::default(), |view, number| {
@@ -72,7 +72,7 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>], findings: &mut Findin
             let part;
             (part, rest) = rest.split_at(rest.iter().take_while(overlaps).count().max(1));
             let before = view_of(length);
-            length += part.iter().filter(|(_, it)| matches!(it, Operation::Append(..))).count();
+            length += part.iter().filter(|(_, operation)| matches!(operation, Operation::Append(..))).count();
             if !is_linearizable(before, part, view_of(length.min(views.len()))) {
                 findings
                     .add(Rule::Linearizable, format_args!("bird {bird}, from {:?}", first.start));
@@ -93,17 +93,17 @@ fn operations(
         let seen = entry.view().filter(|_| !history.may_be_stale(entry));
         operations.extend(seen.map(|view| (entry.time.clone(), Operation::Read(view))));
         let Some((&number, &view)) =
-            entry.action().number().and_then(|it| after.get_key_value(&it))
+            entry.action().number().and_then(|number| after.get_key_value(&number))
         else {
             continue;
         };
         // Without an answer, the append has ended when any answer has shown it.
         let shown =
-            entries.iter().filter(|it| it.view().is_some_and(|it| it.length >= view.length));
+            entries.iter().filter(|other| other.view().is_some_and(|seen| seen.length >= view.length));
         let end = match entry.view() {
             Some(_) => entry.time.end,
             None => {
-                shown.map(|it| it.time.end).min().unwrap_or(Duration::MAX).max(entry.time.start)
+                shown.map(|other| other.time.end).min().unwrap_or(Duration::MAX).max(entry.time.start)
             }
         };
         operations.push((entry.time.start..end, Operation::Append(*number, *view)));
@@ -118,7 +118,7 @@ fn is_linearizable(before: View, part: &[Timed], after: View) -> bool {
         steps.push(((time.end, true), (client, Step::Response(*operation))));
     }
     steps.sort_by_key(|(time, _)| *time);
-    let alone = |it| [Step::Call(it), Step::Response(it)].map(|step| (part.len(), step));
+    let alone = |index| [Step::Call(index), Step::Response(index)].map(|step| (part.len(), step));
     let steps = steps.into_iter().map(|(_, step)| step);
     let steps = alone(Operation::Begin(before))
         .into_iter()

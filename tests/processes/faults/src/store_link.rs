@@ -53,7 +53,7 @@ impl StoreLink {
     }
 
     fn count_residents(&self, names: &[BirdName]) {
-        let residents = names.iter().filter(|it| it.as_str().starts_with("resident"));
+        let residents = names.iter().filter(|name| name.as_str().starts_with("resident"));
         lock(&self.state).residents_read += residents.count() as u64;
     }
 
@@ -83,11 +83,11 @@ impl StoreLink {
 
 impl Store for StoreLink {
     fn open(&self) -> StoreFuture<'_, ()> {
-        self.pass(|it| it.open())
+        self.pass(|store| store.open())
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
-        self.pass(|it| it.load(flock, names))
+        self.pass(|store| store.load(flock, names))
     }
 
     fn preview<'a>(
@@ -97,7 +97,7 @@ impl Store for StoreLink {
         bounds: Bounds,
     ) -> StoreFuture<'a, Vec<Preview>> {
         self.count_residents(names);
-        self.pass(move |it| it.preview(flock, names, bounds))
+        self.pass(move |store| store.preview(flock, names, bounds))
     }
 
     fn preview_with_keys<'a>(
@@ -108,12 +108,12 @@ impl Store for StoreLink {
         most_keys: usize,
     ) -> StoreFuture<'a, PreviewsWithKeys> {
         self.count_residents(names);
-        self.pass(move |it| it.preview_with_keys(flock, names, bounds, most_keys))
+        self.pass(move |store| store.preview_with_keys(flock, names, bounds, most_keys))
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
-            let accepted = self.pass(|it| it.commit(flock, writes)).await?;
+            let accepted = self.pass(|store| store.commit(flock, writes)).await?;
             if self.loses_confirmation() {
                 tokio::time::sleep(HANG).await;
                 return Err(StoreError::new(StoreErrorKind::OutcomeUnknown, "the link broke"));
@@ -129,7 +129,7 @@ impl Store for StoreLink {
         after: &'a [u8],
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
-        self.pass(|it| it.entries(flock, name, after, limit))
+        self.pass(|store| store.entries(flock, name, after, limit))
     }
 
     fn receipts<'a>(
@@ -137,11 +137,11 @@ impl Store for StoreLink {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
-        self.pass(|it| it.receipts(flock, wanted))
+        self.pass(|store| store.receipts(flock, wanted))
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
-        self.pass(|it| it.due(flock, query))
+        self.pass(|store| store.due(flock, query))
     }
 
     fn list<'a>(
@@ -151,23 +151,23 @@ impl Store for StoreLink {
         after: Option<&'a BirdName>,
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
-        self.pass(|it| it.list(flock, species, after, limit))
+        self.pass(|store| store.list(flock, species, after, limit))
     }
 
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
-        self.pass(|it| it.announce(self.listed_as(flock), nest))
+        self.pass(|store| store.announce(self.listed_as(flock), nest))
     }
 
     fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
-        self.pass(|it| it.withdraw(self.listed_as(flock), id))
+        self.pass(|store| store.withdraw(self.listed_as(flock), id))
     }
 
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
-        self.pass(|it| it.nests(self.listed_as(flock)))
+        self.pass(|store| store.nests(self.listed_as(flock)))
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        self.pass(|it| it.expire(flock, older_than))
+        self.pass(|store| store.expire(flock, older_than))
     }
 
     fn capabilities(&self) -> Capabilities {

@@ -49,14 +49,14 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
 
 fn coverage_of(history: &History, tally: Tally) -> Coverage {
     let answered = |is_it: fn(&Action) -> bool| {
-        history.records.iter().filter(|it| is_answered(it) && is_it(&it.operation.action)).count()
+        history.records.iter().filter(|record| is_answered(record) && is_it(&record.operation.action)).count()
     };
-    let is_declined = |it: &Action| matches!(it, Action::Transfer(it) if it.is_declined);
+    let is_declined = |action: &Action| matches!(action, Action::Transfer(action) if action.is_declined);
     let queries =
         |action: &Action| matches!(action, Action::Transfer(transfer) if transfer.queries);
-    let is_audit = |it: &Action| matches!(it, Action::Audit(_));
+    let is_audit = |action: &Action| matches!(action, Action::Audit(_));
     let is_call =
-        |it: &Action| matches!(it, Action::Append(_) | Action::Read(_) | Action::FreshRead(_));
+        |action: &Action| matches!(action, Action::Append(_) | Action::Read(_) | Action::FreshRead(_));
     let mut coverage = Coverage::default();
     for (what, count, least) in [
         ("answers to transactions with a key", answered(is_keyed_transaction), 100),
@@ -68,7 +68,7 @@ fn coverage_of(history: &History, tally: Tally) -> Coverage {
         ("samples of the sum in SQL", history.sums.len(), 10),
         (
             "events that followers got",
-            history.sightings.iter().filter(|it| it.is_event).count(),
+            history.sightings.iter().filter(|sighting| sighting.is_event).count(),
             10,
         ),
     ] {

@@ -43,9 +43,9 @@ fn transactions_are_whole_and_serializable_on_postgres() {
 
 fn check_transactions(store: Store) {
     let _core = Core::take();
-    let seconds = std::env::var("TRANSACTION_SECONDS").map_or(Ok(0), |it| it.parse());
+    let seconds = std::env::var("TRANSACTION_SECONDS").map_or(Ok(0), |text| text.parse());
     let at_least = Duration::from_secs(seconds.expect("TRANSACTION_SECONDS must be a number"));
-    let coverage = transactions::run(&plan(store, at_least), &|it| println!("{store:?}: {it}"));
+    let coverage = transactions::run(&plan(store, at_least), &|line| println!("{store:?}: {line}"));
     let coverage = coverage.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
     coverage.counts.iter().for_each(|(what, count)| println!("{store:?}: {count:>7} {what}"));
     assert_eq!(coverage.gaps, [""; 0], "too little has happened");

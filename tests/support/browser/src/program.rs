@@ -14,7 +14,7 @@ pub fn is_installed(program: &str) -> bool {
 /// Whether the command `trial` succeeds. Panics instead of returning false if `FLOCK_TESTS_REQUIRE`
 /// names the program.
 pub fn is_available(program: &str, trial: &mut Command) -> bool {
-    let found = trial.output().is_ok_and(|it| it.status.success());
+    let found = trial.output().is_ok_and(|output| output.status.success());
     if !found {
         let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
         assert!(!required.contains(program), "{program} is required, but isn't installed");
@@ -79,7 +79,7 @@ impl Server {
     #[track_caller]
     pub fn ends_well(mut self) {
         let status = poll(|| self.process.try_wait().unwrap(), Option::is_some);
-        assert!(status.is_some_and(|it| it.success()), "{status:?}");
+        assert!(status.is_some_and(|status| status.success()), "{status:?}");
     }
 }
 

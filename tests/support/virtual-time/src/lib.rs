@@ -10,7 +10,7 @@ use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
 pub fn test(arguments: TokenStream, function: TokenStream) -> TokenStream {
     let mut head: Vec<TokenTree> = function.into_iter().collect();
     let is_async =
-        |it: &TokenTree| matches!(it, TokenTree::Ident(word) if word.to_string() == "async");
+        |token: &TokenTree| matches!(token, TokenTree::Ident(word) if word.to_string() == "async");
     let is_virtual_only = arguments.to_string() == "virtual_only";
     let (Some(body), Some(keyword), true) =
         (head.pop(), head.iter().position(is_async), arguments.is_empty() || is_virtual_only)

@@ -86,7 +86,7 @@ impl Buyer {
         key: String,
         result: Result<u64, JobFailure>,
     ) -> Result<(), MethodError> {
-        self.ledger.write().ended.push((key.clone(), result.map_err(|it| it.may_have_run)));
+        self.ledger.write().ended.push((key.clone(), result.map_err(|error| error.may_have_run)));
         let fails = self.to_refuse.lock().remove(&key);
         if fails { Err("this is the first offer".into()) } else { Ok(()) }
     }

@@ -78,7 +78,7 @@ impl Clerk {
     }
 
     pub fn settled_files(&self) -> Result<Files, String> {
-        let maps = [&self.unnamed, &self.first, &self.second].map(|it| it.read().clone());
+        let maps = [&self.unnamed, &self.first, &self.second].map(|map| map.read().clone());
         match (self.state.outbox_len(), self.state.reminders().as_slice()) {
             (0, []) => Ok(Files { list: self.state.read().list.clone(), maps }),
             (messages, due) => Err(format!("{messages} messages are left, and {due:?}")),
@@ -125,7 +125,7 @@ impl Clerk {
         for (edit, map, key) in edits(number) {
             match edit {
                 Edit::Insert => _ = maps[map].insert(key, number),
-                Edit::Add => maps[map].get_mut(&key).into_iter().for_each(|mut it| *it += number),
+                Edit::Add => maps[map].get_mut(&key).into_iter().for_each(|mut value| *value += number),
                 Edit::Remove => _ = maps[map].remove(&key),
                 Edit::Clear => maps[map].clear(),
             }

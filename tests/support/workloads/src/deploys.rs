@@ -42,7 +42,7 @@ pub const STEPS: [Step; 5] = [
 /// Runs the new build's check against the store of `nest`, and fails unless a deploy is safe.
 pub async fn check_new_build(nest: Builder) -> anyhow::Result<Report> {
     let report = Build::New.add_to(nest, None).check().await?;
-    let is_kept = report.views.iter().map(|it| it.verdict).eq([ViewVerdict::Kept]);
+    let is_kept = report.views.iter().map(|view| view.verdict).eq([ViewVerdict::Kept]);
     anyhow::ensure!(is_kept && report.to_string().ends_with("reads all these values."), "{report}");
     Ok(report)
 }

@@ -130,7 +130,7 @@ impl Step {
 
     /// The filings of which a list has this step.
     pub fn filings(self, list: &[u64]) -> impl Iterator<Item = u64> {
-        list.iter().filter(move |it| *it % 10 == self as u64).map(|it| it / 10)
+        list.iter().filter(move |number| *number % 10 == self as u64).map(|number| number / 10)
     }
 }
 

@@ -42,6 +42,6 @@ impl Followers {
     }
 
     pub fn shown(&self, bird: usize) -> Option<View> {
-        self.0.borrow().iter().rfind(|it| it.bird == bird).map(|it| it.view)
+        self.0.borrow().iter().rfind(|sighting| sighting.bird == bird).map(|sighting| sighting.view)
     }
 }

@@ -95,7 +95,7 @@ impl Statement {
     }
 
     pub fn to_sql(&self, flock: &str) -> String {
-        let values: Vec<_> = self.rows().map(|it| format!("('{}')", it.join("', '"))).collect();
+        let values: Vec<_> = self.rows().map(|row| format!("('{}')", row.join("', '"))).collect();
         format!("INSERT INTO flock_inbox_{} VALUES {}", flock.replace('-', "_"), values.join(", "))
     }
 }
@@ -152,7 +152,7 @@ impl Books {
 
     /// Notes that the row with these arguments was removed from the inbox.
     pub fn on_dropped(&self, args: &str) {
-        let id = args.trim_matches(|it: char| !it.is_ascii_digit());
+        let id = args.trim_matches(|character: char| !character.is_ascii_digit());
         self.facts().dropped.insert(id.parse().expect("a row of a statement"));
     }
 
@@ -180,9 +180,9 @@ impl Books {
         let mut total = 0;
         for ledger in 0..LEDGERS {
             let lines = read(nest, ledger).await?;
-            let mut taken: Vec<_> = lines.iter().filter(|it| it.is_row).map(|it| it.id).collect();
+            let mut taken: Vec<_> = lines.iter().filter(|line| line.is_row).map(|line| line.id).collect();
             total += taken.len();
-            for Statement { ids, .. } in committed.iter().filter(|it| it.ledger == ledger) {
+            for Statement { ids, .. } in committed.iter().filter(|statement| statement.ledger == ledger) {
                 let own: Vec<_> = taken.extract_if(.., |id| ids.contains(id)).collect();
                 ensure!(
                     own.iter().copied().eq(ids.clone().filter(|id| !dropped.contains(id))),
@@ -207,16 +207,16 @@ impl Books {
                 ensure!(line.is_row || sent.remove(&line.id), "{line:?} is undone, or there twice");
                 let told = answered.remove(&line.id);
                 ensure!(
-                    told.is_none_or(|it| it == (ledger, position)),
+                    told.is_none_or(|answer| answer == (ledger, position)),
                     "{line:?} isn't at {told:?}"
                 );
             }
             let count: Option<u64> = nest.stored_state(&nest.by_id::<Ledger>(ledger)?).await?;
             ensure!(count.unwrap_or(0) == lines.len() as u64, "ledger {ledger} counts {count:?}");
             let rows = nest.view::<Recent>().key(ledger).all().await?;
-            let viewed: Vec<_> = rows.iter().map(|it| (it.position, it.id)).collect();
+            let viewed: Vec<_> = rows.iter().map(|row| (row.position, row.id)).collect();
             let newest = &lines[lines.len().saturating_sub(RECENT as usize)..];
-            let is_same = newest.iter().map(|it| (it.count, it.id)).eq(viewed.iter().copied());
+            let is_same = newest.iter().map(|line| (line.count, line.id)).eq(viewed.iter().copied());
             ensure!(is_same, "the view has {viewed:?} for {newest:?}");
         }
         ensure!(answered.is_empty(), "the answered calls {answered:?} are in no log");

@@ -54,7 +54,7 @@ impl Purchase {
 
 impl Ledger {
     pub fn is_settled(&self) -> bool {
-        self.started.iter().all(|(key, ..)| self.ended.iter().any(|it| it.0 == *key))
+        self.started.iter().all(|(key, ..)| self.ended.iter().any(|job| job.0 == *key))
     }
 }
 
@@ -120,16 +120,16 @@ mod tests {
         };
         assert_eq!(broken(|_, _| {}), []);
         assert_eq!(
-            broken(|_, it| _ = it.insert("x".into(), Seen::default())),
+            broken(|_, provider| _ = provider.insert("x".into(), Seen::default())),
             [Rule::JobCommitted]
         );
-        assert_eq!(broken(|it, _| _ = it.ended.pop()), [Rule::JobEnds]);
-        assert_eq!(broken(|it, seen| (*it, *seen) = Default::default()), [Rule::JobEnds]);
-        assert_eq!(broken(|it, _| it.ended.push(("c".into(), Ok(1)))), [Rule::OneResult]);
-        assert_eq!(broken(|it, _| it.ended[0].1 = Ok(2)), [Rule::OneResult]);
-        assert_eq!(broken(|it, _| it.ended[1].1 = Err(false)), [Rule::OneResult]);
+        assert_eq!(broken(|ledger, _| _ = ledger.ended.pop()), [Rule::JobEnds]);
+        assert_eq!(broken(|ledger, seen| (*ledger, *seen) = Default::default()), [Rule::JobEnds]);
+        assert_eq!(broken(|ledger, _| ledger.ended.push(("c".into(), Ok(1)))), [Rule::OneResult]);
+        assert_eq!(broken(|ledger, _| ledger.ended[0].1 = Ok(2)), [Rule::OneResult]);
+        assert_eq!(broken(|ledger, _| ledger.ended[1].1 = Err(false)), [Rule::OneResult]);
         assert_eq!(
-            broken(|_, it| it.entry("m".into()).or_default().requests = 2),
+            broken(|_, provider| provider.entry("m".into()).or_default().requests = 2),
             [Rule::AtMostOnce]
         );
     }

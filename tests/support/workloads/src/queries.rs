@@ -102,7 +102,7 @@ pub fn check(
     files: &[Files],
     findings: &mut Findings,
 ) {
-    let maps: Vec<_> = files.iter().map(|it| map_after_each_turn(&it.list)).collect();
+    let maps: Vec<_> = files.iter().map(|clerk| map_after_each_turn(&clerk.list)).collect();
     for query @ Query { subject, known, time, found } in queries {
         let is_right = match (found, known) {
             (Found::Rows(rows), &Known::Clerk { clerk, turns, .. }) => {
@@ -115,7 +115,7 @@ pub fn check(
                     && !rows.iter().any(|(_, _, number)| erased.contains(number))
             }
             (Found::Incomplete, _) => {
-                rollbacks.iter().any(|it| it.start <= time.end && time.start <= it.end)
+                rollbacks.iter().any(|rollback| rollback.start <= time.end && time.start <= rollback.end)
             }
             (Found::Unavailable, _) => true,
             (Found::Wrong(_), _) => false,
@@ -132,16 +132,16 @@ pub fn recompute(views: &[Vec<Row>], files: &[Files], tenants: &Tenants, finding
     for (subject, rows) in Subject::ALL.into_iter().zip(views) {
         let mut wanted: Vec<_> = match subject {
             Subject::Rents => {
-                tenants.iter().flat_map(|(it, list)| list_rows(it, list, 0)).collect()
+                tenants.iter().flat_map(|(tenant, list)| list_rows(tenant, list, 0)).collect()
             }
             Subject::Turns | Subject::Entries => (CLERKS.zip(files))
-                .flat_map(|(clerk, it)| clerk_rows(subject, clerk, &it.list, &it.maps[VIEWED_MAP]))
+                .flat_map(|(clerk, file)| clerk_rows(subject, clerk, &file.list, &file.maps[VIEWED_MAP]))
                 .collect(),
         };
         wanted.sort_unstable();
         if *rows != wanted {
             let [extra, absent] = [(rows, &wanted), (&wanted, rows)].map(|(these, those)| {
-                these.iter().filter(|it| !those.contains(it)).collect::<Vec<_>>()
+                these.iter().filter(|row| !those.contains(row)).collect::<Vec<_>>()
             });
             let case = format_args!("{subject:?} has {extra:?} instead of {absent:?}");
             findings.add(Rule::Recomputed, case);

@@ -24,8 +24,8 @@ pub fn check(
             let case = format_args!("clerk {clerk} has stored {maps:?} instead of {replayed:?}");
             findings.add(Rule::Unseen, case);
         }
-        for seen in sightings.iter().filter(|it| it.bird == clerk) {
-            if glances.get(seen.view.length).is_none_or(|it| it.list != seen.view) {
+        for seen in sightings.iter().filter(|sighting| sighting.bird == clerk) {
+            if glances.get(seen.view.length).is_none_or(|glance| glance.list != seen.view) {
                 findings.add(Rule::Followed, format_args!("{seen:?}"));
             }
         }
@@ -34,7 +34,7 @@ pub fn check(
             findings.add(Rule::Whole, format_args!("the order of clerk {clerk}'s deliveries"));
         }
         let steps = steps_by_filing(list, next);
-        for (filing, replies) in filings.iter().filter(|it| it.0.clerk == clerk) {
+        for (filing, replies) in filings.iter().filter(|entry| entry.0.clerk == clerk) {
             let steps = steps.get(&filing.id).map_or(&[][..], Vec::as_slice);
             let broken = judge_replies(filing, replies, list, &glances);
             for rule in broken.into_iter().chain(judge_steps(filing, replies, steps)) {
@@ -61,7 +61,7 @@ pub fn apply(number: u64, maps: &mut [Map; MAPS]) {
     for (edit, map, key) in edits(number) {
         match edit {
             Edit::Insert => _ = maps[map].insert(key, number),
-            Edit::Add => _ = maps[map].entry(key).and_modify(|it| *it += number),
+            Edit::Add => _ = maps[map].entry(key).and_modify(|value| *value += number),
             Edit::Remove => _ = maps[map].remove(&key),
             Edit::Clear => maps[map].clear(),
         }
@@ -95,10 +95,10 @@ fn judge_replies(
         return Some(Rule::SameAnswer);
     }
     replies.iter().find_map(|reply| match reply {
-        Reply::Ok(it) | Reply::Err(it) if glances.get(it.list.length) != Some(it) => {
+        Reply::Ok(glance) | Reply::Err(glance) if glances.get(glance.list.length) != Some(glance) => {
             Some(Rule::Unseen)
         }
-        Reply::Ok(it) if list.get(it.list.length) != Some(&Step::Called.number(filing.id)) => {
+        Reply::Ok(glance) if list.get(glance.list.length) != Some(&Step::Called.number(filing.id)) => {
             Some(Rule::Whole)
         }
         Reply::OverLimit if !matches!(filing.ending, Ending::Ok | Ending::Err) => None,
@@ -109,11 +109,11 @@ fn judge_replies(
 
 fn judge_steps(filing: &Filing, replies: &[Reply], steps: &[Step]) -> Option<Rule> {
     let is_undone =
-        filing.ending != Ending::Ok || replies.iter().any(|it| matches!(it, Reply::Err(_)));
+        filing.ending != Ending::Ok || replies.iter().any(|reply| matches!(reply, Reply::Err(_)));
     match steps {
         [] => None,
         _ if is_undone => Some(Rule::Unseen),
-        _ if replies.iter().all(|it| matches!(it, Reply::Refused(_))) => Some(Rule::Refused),
+        _ if replies.iter().all(|reply| matches!(reply, Reply::Refused(_))) => Some(Rule::Refused),
         [Step::Called, Step::Reminded, Step::Received, Step::Delivered] => None,
         [Step::Called, Step::Reminded, Step::Returned, Step::Delivered]
             if filing.fails_at_first =>
@@ -143,7 +143,7 @@ mod tests {
         let filings = [(filing, vec![reply(replay(&[]).0[0])])];
         let (mut all, mut findings) = (vec![Files::default(); CLERKS.len()], Findings::default());
         for (files, steps) in all.iter_mut().zip(steps) {
-            files.list = steps.iter().map(|it| it.number(7)).collect();
+            files.list = steps.iter().map(|step| step.number(7)).collect();
             files.maps = replay(&files.list).1;
         }
         spoil(&mut all[0]);

@@ -59,9 +59,9 @@ pub fn add_to(nest: Builder) -> Builder {
 /// Reads the rows of one bird, or of all.
 pub async fn query(flock: &Flock, subject: Subject, bird: Option<String>) -> Found {
     match subject {
-        Subject::Turns => read(flock, bird, |it: Turn| (it.clerk, it.place, it.number)).await,
-        Subject::Entries => read(flock, bird, |it: Entry| (it.clerk, it.value, it.key)).await,
-        Subject::Rents => read(flock, bird, |it: Rent| (it.tenant, it.place, it.number)).await,
+        Subject::Turns => read(flock, bird, |row: Turn| (row.clerk, row.place, row.number)).await,
+        Subject::Entries => read(flock, bird, |row: Entry| (row.clerk, row.value, row.key)).await,
+        Subject::Rents => read(flock, bird, |row: Rent| (row.tenant, row.place, row.number)).await,
     }
 }
 

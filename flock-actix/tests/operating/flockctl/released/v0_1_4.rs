@@ -55,7 +55,7 @@ async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
     assert_eq!(script.shapes.unseen().collect::<Vec<_>>(), ["/jobs/silent"]);
 
     script.shapes = Shapes::of(include_str!("v0_1_4.json"));
-    for line in export.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()) {
+    for line in export.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
         script.shapes.check(line["type"].as_str().unwrap(), &line);
     }
     restore(&mut script, &sqlite(&folder, "purses.db")).await;

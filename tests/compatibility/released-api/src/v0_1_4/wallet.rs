@@ -75,7 +75,7 @@ impl Wallet {
     }
 
     pub(super) fn at_least(&self, cents: i64) -> Option<i64> {
-        Some(self.cents.read().0).filter(|it| *it >= cents)
+        Some(self.cents.read().0).filter(|balance| *balance >= cents)
     }
 
     pub(super) fn export(&mut self) -> Result<(), MethodError> {

@@ -17,7 +17,7 @@ impl Step<'_> {
         if hold.late_call.is_some() && !hold.has_handed_over {
             next.chance.push(Action(Party::Bird(bird, Act::ReceiveLateCall)));
         }
-        if hold.round.is_none_or(|it| self.world.rounds[&it].phase == Phase::Orphaned) {
+        if hold.round.is_none_or(|queue| self.world.rounds[&queue].phase == Phase::Orphaned) {
             next.due.push(Action(Party::Bird(bird, Act::BecomeFree)));
         }
     }
@@ -34,7 +34,7 @@ impl Step<'_> {
 
     /// Returns what the method has read. `None` sends the member to another round.
     pub(super) fn run_method(&mut self, bird: usize, Call { member, kept }: Call) -> Option<Set> {
-        match self.world.hold(bird).open.map(|it| it.member) {
+        match self.world.hold(bird).open.map(|open| open.member) {
             Some(open) if open > member && !self.planted(Trap::UnnumberedCalls) => return None,
             Some(open) if open < member => self.end_turn(bird, kept),
             _ => {}
@@ -86,7 +86,7 @@ impl Step<'_> {
     pub(super) fn free(&mut self, bird: usize) {
         let drops_seals = !self.planted(Trap::KeptSeals);
         let bird = &mut self.world.birds[bird];
-        if bird.hold.take().is_some_and(|it| it.has_handed_over || (it.has_sealed && drops_seals)) {
+        if bird.hold.take().is_some_and(|hold| hold.has_handed_over || (hold.has_sealed && drops_seals)) {
             bird.memory = bird.row;
             bird.is_stale = false;
         }

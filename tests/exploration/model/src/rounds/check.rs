@@ -84,7 +84,7 @@ impl Step<'_> {
 
     pub(super) fn check_rest(&mut self) {
         let waiting = self.scene.all() - self.at(Stage::Done);
-        let held: Set = (0..BIRDS).filter(|&it| self.world.birds[it].hold.is_some()).collect();
+        let held: Set = (0..BIRDS).filter(|&bird| self.world.birds[bird].hold.is_some()).collect();
         if waiting != Set::NONE || held != Set::NONE {
             let what =
                 format!("the transactions {waiting:?} wait, and the birds {held:?} are held");

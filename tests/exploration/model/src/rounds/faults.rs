@@ -32,7 +32,7 @@ impl Step<'_> {
         }
         let mut offer = |fault| next.chance.push(Action(Party::Fault(fault)));
         for (number, bird) in self.world.birds.iter().enumerate() {
-            if bird.hold.is_some_and(|it| it.round.is_some()) {
+            if bird.hold.is_some_and(|hold| hold.round.is_some()) {
                 offer(Fault::LeaseEnds(number));
                 offer(Fault::RivalWrites(number));
             }
@@ -103,7 +103,7 @@ impl Step<'_> {
                 _ => self.end_transaction(who),
             }
         }
-        let queues = self.world.rounds.keys().copied().filter(|&it| scene.nest_of(it) == nest);
+        let queues = self.world.rounds.keys().copied().filter(|&queue| scene.nest_of(queue) == nest);
         for queue in Vec::from_iter(queues) {
             match self.world.round(queue) {
                 round if round.has_all_writes() => round.phase = Phase::Orphaned,

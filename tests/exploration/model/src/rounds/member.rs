@@ -27,7 +27,7 @@ impl Step<'_> {
         }
         let queue = self.running_in(who)?;
         let uncalled =
-            self.scene.plans[who].calls.iter().find(|it| !transaction.called().has(**it));
+            self.scene.plans[who].calls.iter().find(|bird| !transaction.called().has(**bird));
         match uncalled.filter(|_| !self.declines(who)) {
             Some(&bird) if transaction.unknown.has(bird) => {
                 (!self.finder_waits(queue, bird)).then_some(Act::Find(queue, bird))
@@ -85,7 +85,7 @@ impl Step<'_> {
 
     pub(super) fn send_call(&mut self, queue: Queue, member: usize, bird: usize) -> Call {
         let round = self.world.round(queue);
-        if self.scene.plans.iter().any(|it| it.finds.contains(&bird)) {
+        if self.scene.plans.iter().any(|plan| plan.finds.contains(&bird)) {
             round.last_caller[bird] = member as u8;
         }
         Call { member, kept: round.kept }
@@ -120,13 +120,13 @@ impl Step<'_> {
 
     fn has_turn(&self, queue: Queue, who: usize, bird: usize) -> bool {
         let round = self.world.rounds[&queue];
-        let earlier = (round.members - round.returned).each().filter(|&it| it < who).collect();
+        let earlier = (round.members - round.returned).each().filter(|&member| member < who).collect();
         !self.named_by(earlier).has(bird) || self.planted(Trap::OverlappingMembers)
     }
 
     fn declines(&self, who: usize) -> bool {
         let buyers = self.scene.scarce.and_then(|bird| self.world.transactions[who].seen[bird]);
-        buyers.is_some_and(|it| it != Set::NONE)
+        buyers.is_some_and(|members| members != Set::NONE)
     }
 
     /// A bird's first refusal may be chance. After another, the transaction waits for that bird.

@@ -26,12 +26,12 @@ impl Step<'_> {
             Phase::Taking if has_asked_all => offer(Act::Admit),
             Phase::Taking => {
                 let at_once = if self.planted(Trap::UnorderedWants) { usize::MAX } else { 1 };
-                let free = pending.take(at_once).filter(|&it| self.world.birds[it].hold.is_none());
+                let free = pending.take(at_once).filter(|&bird| self.world.birds[bird].hold.is_none());
                 free.map(Act::Take).for_each(offer);
             }
             Phase::Trying if has_asked_all => offer(Act::LookUpKeys),
             Phase::Trying => {
-                pending.filter(|&it| !self.try_waits(it)).map(Act::Try).for_each(offer)
+                pending.filter(|&bird| !self.try_waits(bird)).map(Act::Try).for_each(offer)
             }
             Phase::Running if round.returned == round.members => offer(Act::FreeUnusedBirds),
             Phase::Running => {}
@@ -72,7 +72,7 @@ impl Step<'_> {
     /// A try may wait for a round that needs no further bird.
     pub(super) fn try_waits(&self, bird: usize) -> bool {
         let hold = self.world.birds[bird].hold;
-        hold.is_some_and(|it| it.has_handed_over || self.planted(Trap::QueuingTries))
+        hold.is_some_and(|hold| hold.has_handed_over || self.planted(Trap::QueuingTries))
     }
 
     pub(super) fn ask_for(&mut self, queue: Queue, bird: usize) {
@@ -164,10 +164,10 @@ impl Step<'_> {
     /// Returns whether the store has accepted the group. A bird that is no longer held has fenced it off.
     pub(super) fn commit(&mut self, queue: Queue) -> bool {
         let needed = self.needed(queue);
-        if needed.each().any(|it| !self.world.holds(queue, it) || self.world.birds[it].is_stale) {
+        if needed.each().any(|bird| !self.world.holds(queue, bird) || self.world.birds[bird].is_stale) {
             return false;
         }
-        needed.each().for_each(|it| self.world.birds[it].row = self.world.birds[it].memory);
+        needed.each().for_each(|bird| self.world.birds[bird].row = self.world.birds[bird].memory);
         let round = self.world.rounds[&queue];
         for who in round.returned.each() {
             self.note_commit(who, round.kept.has(who));

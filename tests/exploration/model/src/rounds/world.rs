@@ -120,9 +120,9 @@ pub(super) struct Call {
 
 impl World {
     pub(super) fn first(scene: &Scene) -> Self {
-        let transactions = scene.plans.iter().map(|it| Transaction {
-            wanted: Set::of(it.wanted),
-            unknown: Set::of(it.finds),
+        let transactions = scene.plans.iter().map(|plan| Transaction {
+            wanted: Set::of(plan.wanted),
+            unknown: Set::of(plan.finds),
             ..Default::default()
         });
         Self {
@@ -144,7 +144,7 @@ impl World {
     }
 
     pub(super) fn holds(&self, queue: Queue, bird: usize) -> bool {
-        self.birds[bird].hold.is_some_and(|it| it.round == Some(queue))
+        self.birds[bird].hold.is_some_and(|hold| hold.round == Some(queue))
     }
 }
 

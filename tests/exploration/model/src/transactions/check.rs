@@ -82,9 +82,9 @@ impl Step<'_> {
                 "a second attempt has committed",
             );
         }
-        let is_current = group.writes.map(|it| it.seen.changes) == self.world.history.now();
+        let is_current = group.writes.map(|write| write.seen.changes) == self.world.history.now();
         self.require(is_current, Property::Serializability, "a commit builds on an outdated read");
-        self.world.history.push(group.writes.map(|it| it.row.changes));
+        self.world.history.push(group.writes.map(|write| write.row.changes));
     }
 
     pub(super) fn note_call(&mut self, bird: usize) {
@@ -95,7 +95,7 @@ impl Step<'_> {
 
     pub(super) fn note_read(&mut self, group: Group) {
         let has_existed =
-            self.world.history.moments.contains(&group.writes.map(|it| it.seen.changes));
+            self.world.history.moments.contains(&group.writes.map(|write| write.seen.changes));
         self.require(has_existed, Property::Serializability, "a read has mixed two moments");
     }
 
@@ -107,12 +107,12 @@ impl Step<'_> {
     pub(super) fn note_answer(&mut self, who: u8) {
         let committed = self.scene.plan(who).key.and_then(|key| self.world.history.committed[key]);
         self.require(committed.is_some(), Property::OncePerKey, "an answer has no commit");
-        self.world.history.answered |= committed.map_or(0, |it| 1 << it.who);
+        self.world.history.answered |= committed.map_or(0, |attempt| 1 << attempt.who);
     }
 
     pub(super) fn check(&mut self) {
         let now = self.world.history.now();
-        let is_whole = self.world.birds.map(|it| it.row.changes) == now;
+        let is_whole = self.world.birds.map(|bird| bird.row.changes) == now;
         self.require(is_whole, Property::Atomicity, "the rows have a part of a transaction");
         let promised = match self.scene.freshness {
             Freshness::FromCommit => Changes::MAX,
@@ -134,7 +134,7 @@ impl Step<'_> {
 
     /// A bird that isn't free has a due step, unless it waits for a coordinator that isn't done.
     pub(super) fn check_rest(&mut self) {
-        let are_done = self.world.coordinators.iter().all(|it| it.stage == Stage::Done);
+        let are_done = self.world.coordinators.iter().all(|coordinator| coordinator.stage == Stage::Done);
         self.require(are_done, Property::NoDeadlock, "a coordinator waits for ever");
     }
 }

@@ -59,33 +59,33 @@ impl Step<'_> {
     }
 
     pub(super) fn coordinator_acts(&mut self, who: u8, act: Act) {
-        let mut it = self.world.coordinators[usize::from(who)];
+        let mut coordinator = self.world.coordinators[usize::from(who)];
         if matches!(act, Act::TimesOut | Act::LosesVerdict | Act::Dies) {
             self.world.budget.faults -= 1;
         }
         match act {
-            Act::Takes(seat) => self.take(&mut it, seat),
-            Act::Collects(bird) => self.collect(&mut it, bird),
-            Act::Commits => match self.commit_group(it.group) {
-                true => it.enter(Stage::Telling(Verdict::Committed, 0)),
-                false => self.give_up(&mut it),
+            Act::Takes(seat) => self.take(&mut coordinator, seat),
+            Act::Collects(bird) => self.collect(&mut coordinator, bird),
+            Act::Commits => match self.commit_group(coordinator.group) {
+                true => coordinator.enter(Stage::Telling(Verdict::Committed, 0)),
+                false => self.give_up(&mut coordinator),
             },
             Act::TimesOut => {
-                self.world.late.push(it.group);
-                it.is_in_doubt = true;
+                self.world.late.push(coordinator.group);
+                coordinator.is_in_doubt = true;
             }
-            Act::GivesUp => self.give_up(&mut it),
-            Act::Tells => self.tell(&mut it, true),
-            Act::LosesVerdict => self.tell(&mut it, false),
-            Act::Answers => self.answer(&mut it),
+            Act::GivesUp => self.give_up(&mut coordinator),
+            Act::Tells => self.tell(&mut coordinator, true),
+            Act::LosesVerdict => self.tell(&mut coordinator, false),
+            Act::Answers => self.answer(&mut coordinator),
             Act::Dies => {
-                if it.stage == Stage::Committing && !it.is_overdue {
-                    self.world.late.push(it.group);
+                if coordinator.stage == Stage::Committing && !coordinator.is_overdue {
+                    self.world.late.push(coordinator.group);
                 }
-                self.repeat(&mut it);
+                self.repeat(&mut coordinator);
             }
         }
-        self.world.coordinators[usize::from(who)] = it;
+        self.world.coordinators[usize::from(who)] = coordinator;
     }
 
     /// The instance of this bird that still listens to the attempt.
@@ -94,17 +94,17 @@ impl Step<'_> {
         Seat::of(bird).find(|&seat| phases.contains(&self.world[seat].phase))
     }
 
-    fn take(&mut self, it: &mut Coordinator, seat: Seat) {
-        let Stage::Taking(taken) = it.stage else { return };
+    fn take(&mut self, coordinator: &mut Coordinator, seat: Seat) {
+        let Stage::Taking(taken) = coordinator.stage else { return };
         if !self.admits(seat) {
             return;
         }
-        if seat.bird == self.scene.home && self.finds_receipt(it.group.attempt) {
-            it.enter(Stage::Answering);
-            it.unconfirmed = [!self.planted(Trap::UncheckedRepeats); BIRDS];
+        if seat.bird == self.scene.home && self.finds_receipt(coordinator.group.attempt) {
+            coordinator.enter(Stage::Answering);
+            coordinator.unconfirmed = [!self.planted(Trap::UncheckedRepeats); BIRDS];
         } else {
-            self.world[seat].phase = Phase::Held(it.group.attempt);
-            it.stage = if taken == LAST { Stage::Collecting(0) } else { Stage::Taking(taken + 1) };
+            self.world[seat].phase = Phase::Held(coordinator.group.attempt);
+            coordinator.stage = if taken == LAST { Stage::Collecting(0) } else { Stage::Taking(taken + 1) };
         }
     }
 
@@ -114,60 +114,60 @@ impl Step<'_> {
         !was_early && self.scene.plan(attempt.who).key.is_some_and(|key| self.world.receipts[key])
     }
 
-    fn collect(&mut self, it: &mut Coordinator, bird: u8) {
-        let attempt = it.group.attempt;
-        let Some(seat) = self.held(attempt, bird) else { return self.give_up(it) };
+    fn collect(&mut self, coordinator: &mut Coordinator, bird: u8) {
+        let attempt = coordinator.group.attempt;
+        let Some(seat) = self.held(attempt, bird) else { return self.give_up(coordinator) };
         let commits = self.scene.plan(attempt.who).key.is_some();
         if commits {
-            it.group.writes[usize::from(bird)] = self.hand_over(seat, attempt);
+            coordinator.group.writes[usize::from(bird)] = self.hand_over(seat, attempt);
         } else if self.planted(Trap::UncheckedReads) || self.check_row(seat) {
-            it.group.writes[usize::from(bird)].seen.changes = self.world[seat].base.changes;
+            coordinator.group.writes[usize::from(bird)].seen.changes = self.world[seat].base.changes;
             self.world[seat].phase = Phase::Free;
         } else {
-            return self.give_up(it);
+            return self.give_up(coordinator);
         }
         if bird < LAST {
-            it.stage = Stage::Collecting(bird + 1);
+            coordinator.stage = Stage::Collecting(bird + 1);
         } else if commits {
-            it.stage = Stage::Committing;
+            coordinator.stage = Stage::Committing;
         } else {
-            self.note_read(it.group);
-            it.enter(Stage::Done);
+            self.note_read(coordinator.group);
+            coordinator.enter(Stage::Done);
         }
     }
 
-    fn give_up(&self, it: &mut Coordinator) {
-        let may_land = it.is_in_doubt && !self.planted(Trap::UnknownIsAborted);
-        it.enter(Stage::Telling(if may_land { Verdict::Unknown } else { Verdict::Aborted }, 0));
+    fn give_up(&self, coordinator: &mut Coordinator) {
+        let may_land = coordinator.is_in_doubt && !self.planted(Trap::UnknownIsAborted);
+        coordinator.enter(Stage::Telling(if may_land { Verdict::Unknown } else { Verdict::Aborted }, 0));
     }
 
-    fn tell(&mut self, it: &mut Coordinator, arrives: bool) {
-        let Stage::Telling(verdict, bird) = it.stage else { return };
-        match self.held(it.group.attempt, bird).filter(|_| arrives) {
+    fn tell(&mut self, coordinator: &mut Coordinator, arrives: bool) {
+        let Stage::Telling(verdict, bird) = coordinator.stage else { return };
+        match self.held(coordinator.group.attempt, bird).filter(|_| arrives) {
             Some(seat) => self.hear(seat, verdict),
-            None => it.unconfirmed[usize::from(bird)] = !self.planted(Trap::NoConfirmation),
+            None => coordinator.unconfirmed[usize::from(bird)] = !self.planted(Trap::NoConfirmation),
         }
         match verdict {
-            _ if bird < LAST => it.stage = Stage::Telling(verdict, bird + 1),
-            Verdict::Committed => it.stage = Stage::Answering,
-            Verdict::Aborted | Verdict::Unknown => self.repeat(it),
+            _ if bird < LAST => coordinator.stage = Stage::Telling(verdict, bird + 1),
+            Verdict::Committed => coordinator.stage = Stage::Answering,
+            Verdict::Aborted | Verdict::Unknown => self.repeat(coordinator),
         }
     }
 
-    fn answer(&mut self, it: &mut Coordinator) {
-        for (bird, is_unconfirmed) in self.world.birds.iter_mut().zip(it.unconfirmed) {
+    fn answer(&mut self, coordinator: &mut Coordinator) {
+        for (bird, is_unconfirmed) in self.world.birds.iter_mut().zip(coordinator.unconfirmed) {
             // With a rival, the message may reach the instance that won't survive.
             bird.instances[0].must_check |= is_unconfirmed && !bird.has_rival();
         }
-        self.note_answer(it.group.attempt.who);
-        it.enter(Stage::Done);
+        self.note_answer(coordinator.group.attempt.who);
+        coordinator.enter(Stage::Done);
     }
 
-    fn repeat(&self, it: &mut Coordinator) {
-        it.group.attempt.number += 1;
+    fn repeat(&self, coordinator: &mut Coordinator) {
+        coordinator.group.attempt.number += 1;
         let may_repeat =
-            it.group.attempt.number < self.scene.attempts[usize::from(it.group.attempt.who)];
-        it.enter(if may_repeat { Stage::Taking(0) } else { Stage::Done });
+            coordinator.group.attempt.number < self.scene.attempts[usize::from(coordinator.group.attempt.who)];
+        coordinator.enter(if may_repeat { Stage::Taking(0) } else { Stage::Done });
     }
 }
 

@@ -25,11 +25,11 @@ impl Step<'_> {
         let budget = self.world.budget;
         (0..self.world.late.len() as u8).for_each(|at| offer(true, Act::LateCommitArrives(at)));
         offer(budget.pauses > 0, Act::TimePasses);
-        for (bird, it) in (0..).zip(&self.world.birds) {
-            offer(it.may_expire, Act::MarkerExpires(bird));
+        for (bird, state) in (0..).zip(&self.world.birds) {
+            offer(state.may_expire, Act::MarkerExpires(bird));
             offer(budget.faults > 0, Act::Kills(Seat { bird, is_rival: false }));
-            offer(budget.rivals > 0 && !it.has_rival(), Act::RivalAppears(bird));
-            Seat::of(bird).for_each(|seat| offer(it.has_rival(), Act::PartitionLeaves(seat)));
+            offer(budget.rivals > 0 && !state.has_rival(), Act::RivalAppears(bird));
+            Seat::of(bird).for_each(|seat| offer(state.has_rival(), Act::PartitionLeaves(seat)));
         }
     }
 
@@ -73,10 +73,10 @@ impl Step<'_> {
             bird.owes_fence = [false; 2];
         }
         let has_limit = !self.planted(Trap::LateGroups);
-        for it in &mut self.world.coordinators {
-            it.is_overdue = has_limit
+        for coordinator in &mut self.world.coordinators {
+            coordinator.is_overdue = has_limit
                 && matches!(
-                    it.stage,
+                    coordinator.stage,
                     Stage::Taking(1..) | Stage::Collecting(_) | Stage::Committing
                 );
         }

@@ -146,7 +146,7 @@ impl Diaries {
 
     /// Forgets a line that the store has lost. Its key, letter or reminder may take effect again.
     pub(super) fn lose(&mut self, diary: u64, line: Line) {
-        self.histories.entry(diary).or_default().retain(|it| *it != line);
+        self.histories.entry(diary).or_default().retain(|other| *other != line);
         self.written.remove(&line);
         if let Line::Sent(number, _) = line {
             self.lost_letters.insert(number);
@@ -161,7 +161,7 @@ impl Diaries {
         }
         for &line in lines.iter().skip(history.len()) {
             // The repeat of a keyed call sends a lost letter anew.
-            let may_repeat = matches!(line, Line::Received(it) if self.lost_letters.contains(&it));
+            let may_repeat = matches!(line, Line::Received(letter) if self.lost_letters.contains(&letter));
             if history.contains(&line) && !may_repeat {
                 return Err(("I24", format!("{line:?} took effect twice")));
             }
@@ -233,7 +233,7 @@ impl Diaries {
             Line::Sent(number, receiver) if receiver == to => Some(number),
             _ => None,
         });
-        let sent: Vec<u64> = sent.filter(|it| !self.lost_letters.contains(it)).collect();
+        let sent: Vec<u64> = sent.filter(|number| !self.lost_letters.contains(number)).collect();
         let kept = sent.iter().filter(|number| !self.has(from, Line::Returned(**number)));
         let kept: Vec<u64> = kept.copied().collect();
         let got = lines(to).filter_map(|line| match *line {
@@ -253,7 +253,7 @@ impl Diaries {
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let sent = pairs.map(|(from, to)| self.check_letters(from, to)).sum::<Result<_, _>>()?;
         let is_letter =
-            |line: &Line| matches!(line, Line::Received(it) if !self.lost_letters.contains(it));
+            |line: &Line| matches!(line, Line::Received(letter) if !self.lost_letters.contains(letter));
         match self.count(is_letter) == sent {
             true => Ok(sent),
             false => Err("a letter has arrived, although its turn wasn't committed".into()),

@@ -91,7 +91,7 @@ impl Books {
     }
 
     pub(super) fn count(&self, orders: Range<u64>, outcome: Outcome) -> u64 {
-        self.pages().outcomes.range(orders).filter(|(_, it)| **it == outcome).count() as u64
+        self.pages().outcomes.range(orders).filter(|(_, found)| **found == outcome).count() as u64
     }
 
     pub(super) fn uncharged(&self) -> Option<u64> {
@@ -100,7 +100,7 @@ impl Books {
 
     pub(super) fn hatched_although_refused(&self) -> Option<u64> {
         let pages = self.pages();
-        pages.hatched.iter().copied().find(|it| pages.outcomes.get(it) == Some(&Outcome::Refused))
+        pages.hatched.iter().copied().find(|order| pages.outcomes.get(order) == Some(&Outcome::Refused))
     }
 
     fn pages(&self) -> MutexGuard<'_, Pages> {

@@ -80,7 +80,7 @@ impl Chat {
     }
 
     pub(super) fn cancel(&mut self) {
-        if let Some(job) = self.state.jobs().into_iter().find(|it| it.is_running) {
+        if let Some(job) = self.state.jobs().into_iter().find(|job| job.is_running) {
             self.state.cancel_job(&job.name);
             self.state.write().cancelled.insert(job.name);
         }
@@ -96,7 +96,7 @@ impl Chat {
             .state
             .jobs()
             .iter()
-            .any(|it| it.name == *name && it.is_running && it.attempts == *attempt)
+            .any(|job| job.name == *name && job.is_running && job.attempts == *attempt)
             && !self.state.read().cancelled.contains(name);
         let last = self.last.insert(name.clone(), (*attempt, *value));
         let is_next = match is_first {

@@ -57,7 +57,7 @@ impl Model {
 
     pub(super) fn on_freeze(&self, host: &str, millis: u64) {
         let mut state = self.state();
-        let earlier = state.excused_until.get(host).map_or(0, |it| it.saturating_sub(AFTERMATH));
+        let earlier = state.excused_until.get(host).map_or(0, |until| until.saturating_sub(AFTERMATH));
         let until = earlier.max(ledger::now()) + millis + AFTERMATH;
         state.excused_until.insert(host.into(), until);
         state.unsettled_until = state.unsettled_until.max(until);
@@ -65,7 +65,7 @@ impl Model {
     }
 
     pub(super) fn running_for(&self, tenant: u64) -> usize {
-        self.state().running.iter().filter(|it| it.tenant == tenant).count()
+        self.state().running.iter().filter(|request| request.tenant == tenant).count()
     }
 
     pub(super) fn begin(&self, host: &str, tenant: u64) -> Running {
@@ -73,14 +73,14 @@ impl Model {
         let request = Request { host: host.into(), tenant, since: now };
         let state = &mut *self.state();
         state.running.push(request.clone());
-        let counts = |it: &&Request| {
-            state.excused_until.get(&it.host).is_none_or(|until| it.since >= *until)
+        let counts = |request: &&Request| {
+            state.excused_until.get(&request.host).is_none_or(|until| request.since >= *until)
         };
         let all = state.running.iter().filter(counts).count();
-        let own = state.running.iter().filter(counts).filter(|it| it.tenant == tenant).count();
+        let own = state.running.iter().filter(counts).filter(|request| request.tenant == tenant).count();
         state.starts.extend(counts(&&request).then_some(now));
         // The scenario's clock is coarser than that of the nests.
-        state.starts.retain(|it| it + PERIOD > now + 10);
+        state.starts.retain(|start| start + PERIOD > now + 10);
         let rate = if now < state.unsettled_until { 2 * RATE } else { RATE };
         if all > IN_FLOCK || own > PER_KEY || state.starts.len() > rate {
             let starts = state.starts.len();
@@ -100,6 +100,6 @@ impl Model {
 impl Drop for Running {
     fn drop(&mut self) {
         let running = &mut self.0.state().running;
-        running.iter().position(|it| *it == self.1).map(|at| running.remove(at));
+        running.iter().position(|request| *request == self.1).map(|at| running.remove(at));
     }
 }

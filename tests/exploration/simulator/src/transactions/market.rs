@@ -169,13 +169,13 @@ impl Market<'_> {
                 places.push(self.begin(host, Action::Transfer(transfer), Manner::Waits));
             }
         }
-        places.into_iter().try_for_each(|it| self.expect_answer(it))
+        places.into_iter().try_for_each(|place| self.expect_answer(place))
     }
 
     pub(super) fn wait_for_callers(&mut self) -> Option<()> {
         let end = ledger::now() + DEADLINE + PROMPTLY;
         while !ledger::is_broken() {
-            self.running.retain_mut(|it| it.try_recv() == Err(TryRecvError::Empty));
+            self.running.retain_mut(|receiver| receiver.try_recv() == Err(TryRecvError::Empty));
             match self.running.len() {
                 0 => return Some(()),
                 _ if ledger::now() < end => self.world.run(50),
@@ -203,11 +203,11 @@ impl Market<'_> {
         let mut did = self.did;
         did.erasures = self.erased.count();
         did.sums = history.sums.len() as u64;
-        did.events = history.sightings.iter().filter(|it| it.is_event).count() as u64;
+        did.events = history.sightings.iter().filter(|sighting| sighting.is_event).count() as u64;
         for record in &history.records {
             match record.operation.action {
                 _ if !matches!(record.outcome, Outcome::Answered(_)) => did.unknown += 1,
-                Action::Transfer(it) if it.is_declined => did.declined += 1,
+                Action::Transfer(transfer) if transfer.is_declined => did.declined += 1,
                 Action::Transfer(_) => did.transfers += 1,
                 Action::Redeem { .. } => did.deletions += 1,
                 Action::Audit(_) => did.audits += 1,

@@ -76,7 +76,7 @@ pub(super) async fn check(nest: Flock) -> anyhow::Result<()> {
     let read = player(&nest, 0).read_transaction().deadline(WITHIN).run(async |tx| {
         let mut used = Vec::new();
         for id in 0..PLAYERS {
-            used.extend(tx.call(player(&nest, id).nickname()).await.map(|it| (it, id)));
+            used.extend(tx.call(player(&nest, id).nickname()).await.map(|nickname| (nickname, id)));
         }
         used.sort_unstable();
         let mut claimed = Vec::new();

@@ -171,7 +171,7 @@ impl Market<'_> {
         match self.world.rng.below(6) {
             0..=1 => {
                 let post = self.world.rng.pick(&self.world.posts);
-                post.and_then(Post::store).inspect(|it| it.detain_commits());
+                post.and_then(Post::store).inspect(|store| store.detain_commits());
             }
             2 => {
                 let purse = self.world.rng.below(PURSES as u64);

@@ -241,7 +241,7 @@ impl Market<'_> {
         let home = |purse| {
             self.call(Action::Append(purse))?;
             let writer = self.store().last_writer(&format!("purse-{purse}"))?;
-            self.world.posts.iter().position(|it| it.name() == writer)
+            self.world.posts.iter().position(|post| post.name() == writer)
         };
         (0..PURSES).map(home).collect()
     }
@@ -250,15 +250,15 @@ impl Market<'_> {
     fn pick_purses(&mut self, fit: fn(usize, usize) -> bool) -> Option<(Transfer, usize)> {
         let homes = self.homes()?;
         let mut all = (0..PURSES).flat_map(|to| (0..to).map(move |from| between(from, to)));
-        all.find(|it| fit(homes[it.from], homes[it.to])).map(|it| (it, homes[it.to]))
+        all.find(|transfer| fit(homes[transfer.from], homes[transfer.to])).map(|transfer| (transfer, homes[transfer.to]))
     }
 
     /// Runs a transfer until its commit is on the way, and keeps that from the store.
     fn detain(&mut self, transfer: Transfer, manner: Manner) -> Option<()> {
         self.world.posts[COORDINATOR].store()?.detain_commits();
         self.begin(COORDINATOR, Action::Transfer(transfer), manner);
-        let is_detained = |it: &Server| it.detained_commits() > 0;
-        self.world.run_until(1_000, |it| it.store.iter().any(is_detained)).then_some(())
+        let is_detained = |server: &Server| server.detained_commits() > 0;
+        self.world.run_until(1_000, |world| world.store.iter().any(is_detained)).then_some(())
     }
 
     /// Lets the detained commit arrive while both birds are awake. If it is accepted, only the payee notices.

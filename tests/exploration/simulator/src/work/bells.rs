@@ -63,16 +63,16 @@ pub(super) async fn stored(nest: &Flock) -> anyhow::Result<Vec<Vec<Ring>>> {
 
 /// Outside the `calm` times, a fault may make a bell miss some times.
 pub(super) fn check(rings: &[Ring], calm: &[Range<u64>]) -> Result<(), String> {
-    if let Some(ring) = rings.iter().find(|it| it.due % PERIOD != 0 || it.at < it.due) {
+    if let Some(ring) = rings.iter().find(|ring| ring.due % PERIOD != 0 || ring.at < ring.due) {
         return Err(format!("{ring:?} is early, or isn't in the schedule"));
     }
-    if let Some(pair) = rings.windows(2).find(|it| it[0].due >= it[1].due) {
+    if let Some(pair) = rings.windows(2).find(|pair| pair[0].due >= pair[1].due) {
         return Err(format!("a time has fired again: {pair:?}"));
     }
     let mut times = calm
         .iter()
-        .flat_map(|it| (it.start.next_multiple_of(PERIOD)..it.end).step_by(PERIOD as usize));
-    match times.find(|time| rings.iter().all(|it| it.due != *time)) {
+        .flat_map(|period| (period.start.next_multiple_of(PERIOD)..period.end).step_by(PERIOD as usize));
+    match times.find(|time| rings.iter().all(|ring| ring.due != *time)) {
         Some(time) => Err(format!("the time {time} ms hasn't fired, although all was calm")),
         None => Ok(()),
     }

@@ -64,7 +64,7 @@ impl Builds {
     }
 
     pub(super) fn running_on(&self, host: &str) -> Build {
-        self.hosts.borrow().get(host).map_or_else(Build::default, |it| it.running)
+        self.hosts.borrow().get(host).map_or_else(Build::default, |builds| builds.running)
     }
 
     fn install(&self, host: &str, build: Build) {

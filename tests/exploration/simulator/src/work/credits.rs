@@ -130,9 +130,9 @@ pub(super) fn check(
     for (wallet, statement) in (0..).zip(statements) {
         let mut lines = BTreeMap::new();
         let mut balance = 0;
-        for (credit, told) in credits.iter().filter(|it| it.0.wallet == wallet) {
+        for (credit, told) in credits.iter().filter(|entry| entry.0.wallet == wallet) {
             let outcome = outcome_at_wallet(credit, *told, asked)?;
-            let times = statement.credits.iter().filter(|it| it.0 == credit.id).count();
+            let times = statement.credits.iter().filter(|entry| entry.0 == credit.id).count();
             if !outcome.allows(times) || (credit.is_declined && times > 0) {
                 return Err(format!(
                     "{credit:?} was told {outcome:?}, and took effect {times} times"
@@ -172,8 +172,8 @@ fn outcome_at_wallet(credit: &Credit, told: Outcome, asked: &Asked) -> Result<Ou
     if !matches!(credit.way, Way::AskedBy(_)) {
         return Ok(told);
     }
-    let begun = asked.begun.iter().filter(|it| **it == credit.id).count();
-    let ended: Vec<_> = asked.ended.iter().filter(|it| it.0 == credit.id).map(|it| it.1).collect();
+    let begun = asked.begun.iter().filter(|id| **id == credit.id).count();
+    let ended: Vec<_> = asked.ended.iter().filter(|entry| entry.0 == credit.id).map(|entry| entry.1).collect();
     match ended[..] {
         [] if begun == 0 && told.allows(0) => Ok(Outcome::Refused),
         // No scenario lasts as long as an ask is repeated, so none may give up.

@@ -55,7 +55,7 @@ async fn catch_up(nest: &Flock) -> anyhow::Result<()> {
     for rings in bells::stored(nest).await? {
         let last = rings.last();
         ensure!(
-            last.is_some_and(|it| it.due + bells::PERIOD > ledger::now()),
+            last.is_some_and(|ring| ring.due + bells::PERIOD > ledger::now()),
             "a bell last rang as {last:?}"
         );
     }

@@ -41,7 +41,7 @@ pub(super) fn play(
     for round in 0..ROUNDS {
         let host = world.some_up()?;
         let healthy = HEALTHY.start + world.rng.below(HEALTHY.end - HEALTHY.start);
-        for bird in Trouble::ALL.map(|it| it as u64).into_iter().chain([healthy]) {
+        for bird in Trouble::ALL.map(|trouble| trouble as u64).into_iter().chain([healthy]) {
             visit(&world.posts[host], street, bird, round * 100 + bird);
         }
         visits.push((round * 100 + healthy, ledger::now()));

@@ -74,7 +74,7 @@ async fn read(nest: &Flock, wallets: u64) -> anyhow::Result<End> {
         }
     }
     end.balances =
-        nest.view::<Balance>().all().await?.iter().map(|it| (it.wallet, it.cents)).collect();
+        nest.view::<Balance>().all().await?.iter().map(|row| (row.wallet, row.cents)).collect();
     end.tenants = tenants::stored(nest).await?;
     end.rings = bells::stored(nest).await?;
     for id in 0..BUYERS {
@@ -118,7 +118,7 @@ impl End {
         if let Err(what) = credits::check_patches(&history.patches, &self.statements) {
             ledger::broken("I30", what);
         }
-        let balances = (0..).zip(self.statements.iter().map(|it| it.balance));
+        let balances = (0..).zip(self.statements.iter().map(|statement| statement.balance));
         let balances: BTreeMap<_, _> = balances.filter(|(_, cents)| *cents > 0).collect();
         if balances != self.balances {
             ledger::broken(
@@ -126,38 +126,38 @@ impl End {
                 format!("the view has {:?} instead of {balances:?}", self.balances),
             );
         }
-        if let Some(what) = self.rings.iter().find_map(|it| bells::check(it, &history.calm).err()) {
+        if let Some(what) = self.rings.iter().find_map(|rings| bells::check(rings, &history.calm).err()) {
             ledger::broken("I31", what);
         }
     }
 
     fn count(&self, History { filings, credits, queries, did, .. }: &mut History) {
-        let replies = || filings.iter().flat_map(|it| &it.1);
-        let is_answer = |it: &&Reply| matches!(it, Reply::Ok(_) | Reply::Err(_));
-        let steps = |step: Step| count(self.files.iter().flat_map(|it| step.filings(&it.list)));
+        let replies = || filings.iter().flat_map(|filing| &filing.1);
+        let is_answer = |reply: &&Reply| matches!(reply, Reply::Ok(_) | Reply::Err(_));
+        let steps = |step: Step| count(self.files.iter().flat_map(|files| step.filings(&files.list)));
         did.kept_turns = steps(Step::Called);
         did.undone_turns =
-            count(replies().filter(|it| matches!(it, Reply::Err(_) | Reply::OverLimit)));
-        did.repeats = count(filings.iter().filter(|it| it.1.iter().filter(is_answer).count() > 1));
+            count(replies().filter(|reply| matches!(reply, Reply::Err(_) | Reply::OverLimit)));
+        did.repeats = count(filings.iter().filter(|filing| filing.1.iter().filter(is_answer).count() > 1));
         did.deliveries = steps(Step::Delivered);
         did.returns = steps(Step::Returned);
-        did.events = count(self.sightings.iter().filter(|it| it.is_event));
+        did.events = count(self.sightings.iter().filter(|sighting| sighting.is_event));
         for (key, result) in &self.ledger.ended {
-            match (result, self.requests.get(key).and_then(|it| it.receipt)) {
+            match (result, self.requests.get(key).and_then(|seen| seen.receipt)) {
                 (Ok(_), _) => did.jobs += 1,
                 (Err(_), Some(_)) => did.jobs_failed_after_effect += 1,
                 (Err(_), None) => did.jobs_failed_before_effect += 1,
             }
         }
-        did.jobs_repeated = count(self.requests.values().filter(|it| it.requests > 1));
+        did.jobs_repeated = count(self.requests.values().filter(|seen| seen.requests > 1));
         did.asks = count(self.asked.ended.iter());
         did.firings = count(self.rings.iter().flatten());
-        did.queries = count(queries.iter().filter(|it| matches!(it.found, Found::Rows(_))));
-        did.incomplete_queries = count(queries.iter().filter(|it| it.found == Found::Incomplete));
+        did.queries = count(queries.iter().filter(|query| matches!(query.found, Found::Rows(_))));
+        did.incomplete_queries = count(queries.iter().filter(|query| query.found == Found::Incomplete));
         did.rows = count(self.views.iter().flatten());
         did.upgraded_credits =
-            count(self.statements.iter().flat_map(|it| &it.credits).filter(|it| it.1));
-        did.stranded_calls = count(credits.iter().filter(|it| it.1 == Outcome::Stranded));
+            count(self.statements.iter().flat_map(|statement| &statement.credits).filter(|credit| credit.1));
+        did.stranded_calls = count(credits.iter().filter(|credit| credit.1 == Outcome::Stranded));
     }
 }
 
@@ -185,7 +185,7 @@ fn awake_within_budget(
     for host in world.up() {
         let birds = world.ask(host, async |nest| Ok(nest.local_birds().await));
         let birds = birds.map_or_else(|why| fail("L4", why.to_string()), Some)?;
-        let ids = birds.iter().filter_map(|it| it.as_str().strip_prefix("wallet-")?.parse().ok());
+        let ids = birds.iter().filter_map(|name| name.as_str().strip_prefix("wallet-")?.parse().ok());
         let awake = count(ids.filter(|id| balances.contains_key(id)));
         if awake as usize * BALLAST > TIGHT_BUDGET {
             return fail("L13", format!("{} keeps {birds:?} awake", world.posts[host].name()));

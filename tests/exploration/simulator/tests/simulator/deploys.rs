@@ -30,6 +30,6 @@ fn each_check_finds_its_mistake() {
     ] {
         let broken = run_deploy_scenario(1, Some(mistake)).broken;
         println!("{mistake:?}: {broken:?}");
-        assert_eq!(broken.map(|it| it.invariant), Some(invariant));
+        assert_eq!(broken.map(|violation| violation.invariant), Some(invariant));
     }
 }

@@ -28,7 +28,7 @@ fn assert_finds(story: Story, invariant: &str, bugs: &[Bug]) {
         for bug in [None].into_iter().chain(bugs.iter().copied().map(Some)) {
             let result = story.run(seed, bug);
             println!("{story:?}, seed {seed}, {bug:?}: {:?}", result.broken);
-            let violated = result.broken.map(|it| it.invariant);
+            let violated = result.broken.map(|violation| violation.invariant);
             assert_eq!(violated, bug.and(Some(invariant)), "{}", result.trace);
         }
     }

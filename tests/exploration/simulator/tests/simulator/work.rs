@@ -36,7 +36,7 @@ fn no_scenario_with_work_violates_an_invariant() {
 
 /// Checks that a scenario finds the bug, and that another process replays that run from its seed.
 fn find(bug: Bug) {
-    let planted = BUGS.iter().find(|it| it.bug == bug).expect("the bug is listed");
+    let planted = BUGS.iter().find(|planted| planted.bug == bug).expect("the bug is listed");
     let (seed, result) = first_that_shows(planted, run_work_scenario);
     let words = [&seed.to_string(), "--work", &format!("{bug:?}")];
     let story =

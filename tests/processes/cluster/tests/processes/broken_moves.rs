@@ -26,7 +26,7 @@ fn two(birds: &[String], bytes: usize) -> (Nests, CallLedger) {
     nests.start_tallies("nest-0", birds, bytes);
     let mut call_ledger = CallLedger::default();
     let first = nests.raise_once("nest-0", birds, PATIENCE);
-    assert!(first.iter().all(|it| it.told.is_ok()), "{first:?}");
+    assert!(first.iter().all(|answer| answer.told.is_ok()), "{first:?}");
     call_ledger.note(first);
     (nests, call_ledger)
 }

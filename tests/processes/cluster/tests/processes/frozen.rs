@@ -46,7 +46,7 @@ fn freeze_for_five_seconds() -> Result<(), String> {
     freeze(frozen);
     let mut suspected_after = None;
     while stopped.elapsed() < Duration::from_secs(5) {
-        if awake.iter().all(|by| seen(by).is_some_and(|it| it.up && it.suspected)) {
+        if awake.iter().all(|by| seen(by).is_some_and(|peer| peer.up && peer.suspected)) {
             suspected_after.get_or_insert_with(|| stopped.elapsed());
         }
         std::thread::sleep(Duration::from_millis(20));

@@ -22,7 +22,7 @@ fn first_calls_from_nests_of_both_builds_start_each_bird_once() {
     let rooms = rooms("both", 60);
     let visit = || Command::Room(RoomCommand::Visit(rooms.clone()));
     let pending = BOTH.map(|nest| nests.nest(nest).begin(visit()));
-    let [one, other] = pending.map(|it| all_ok::<Visited>(it.wait()));
+    let [one, other] = pending.map(|request| all_ok::<Visited>(request.wait()));
     let homes = nests.one_life_each(&rooms, SOON);
     assert_both_run_some(homes.values());
     for room in &rooms {
@@ -35,7 +35,7 @@ fn first_calls_from_nests_of_both_builds_start_each_bird_once() {
         assert_eq!(stopped.failed, []);
         nests.one_life_each(&[], SOON);
         let visited = ask::<Visited>(&nests, caller, RoomCommand::Visit(rooms.clone()));
-        assert!(visited.values().all(|it| it.visits == 1), "not started anew: {visited:?}");
+        assert!(visited.values().all(|bird| bird.visits == 1), "not started anew: {visited:?}");
         nests.one_life_each(&rooms, SOON);
     }
 }
@@ -101,7 +101,7 @@ fn nests_of_both_builds_place_birds_by_each_others_labels() {
         let rooms = rooms("labelled", 30);
         let start_on = |label: &str| RoomCommand::StartOn(rooms.clone(), label.to_owned());
         let refused: Outcomes<()> = nests.nest(other).ask(Command::Room(start_on("nowhere")));
-        assert!(refused.values().all(|it| *it == Err("NoEligibleNest".into())), "{refused:?}");
+        assert!(refused.values().all(|result| *result == Err("NoEligibleNest".into())), "{refused:?}");
 
         ask::<()>(&nests, other, start_on(first));
         let homes = nests.one_life_each(&rooms, SOON);
@@ -126,8 +126,8 @@ fn the_live_page_of_each_build_shows_the_nests_and_birds_of_the_other() {
     for ((nest, other), version) in BOTH_WAYS.into_iter().zip(versions) {
         let address: String = nests.nest(nest).ask(Command::HttpAddress);
         await_json(&address, "nests", |all| {
-            let seen = all.as_array().into_iter().flatten().find(|it| it["name"] == other);
-            seen.is_some_and(|it| it["figures"]["version"] == version && it["labels"][0] == other)
+            let seen = all.as_array().into_iter().flatten().find(|entry| entry["name"] == other);
+            seen.is_some_and(|entry| entry["figures"]["version"] == version && entry["labels"][0] == other)
         });
         await_json(&address, "birds?state=running", |found| found["total"] == rooms.len());
         let (room, _) = homes.iter().find(|(_, home)| *home == other).expect("it runs no bird");
@@ -193,7 +193,7 @@ pub(crate) fn await_json(address: &str, route: &str, wanted: impl Fn(&Value) -> 
     let client = ureq::Agent::config_builder().proxy(None).build().new_agent();
     eventually(SOON, || {
         let response = client.get(format!("http://{address}/api/{route}")).call();
-        let text = response.and_then(|it| it.into_body().read_to_string());
+        let text = response.and_then(|response| response.into_body().read_to_string());
         let text = text.map_err(|error| format!("{route}: {error}"))?;
         let is_wanted = serde_json::from_str(&text).is_ok_and(|json| wanted(&json));
         if is_wanted { Ok(()) } else { Err(format!("{route}: {text}")) }

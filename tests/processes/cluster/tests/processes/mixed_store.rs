@@ -49,11 +49,11 @@ fn keys_maps_and_reminders_pass_to_the_other_build_after_a_kill() {
         pair.kill(victim);
         let reminded = format!("tea on {heir}");
         for bird in &birds {
-            pair.until(heir, bird, Read, |it: &Journal| it.reminded.contains(&reminded));
+            pair.until(heir, bird, Read, |journal: &Journal| journal.reminded.contains(&reminded));
             assert_eq!(["a", "b", "c"].map(|line| pair.write(heir, bird, line)), [1, 2, 3]);
             let reused = pair.ask::<u64>(heir, bird, Write { key: "a".into(), line: "z".into() });
             assert!(
-                reused.as_ref().is_err_and(|it| it.starts_with("the key was already used")),
+                reused.as_ref().is_err_and(|error| error.starts_with("the key was already used")),
                 "{reused:?}"
             );
             assert_eq!(pair.read(heir, bird).lines, ["a", "b", "c"]);
@@ -65,14 +65,14 @@ fn keys_maps_and_reminders_pass_to_the_other_build_after_a_kill() {
 fn outboxes_deliver_once_and_in_order_between_the_builds_and_across_a_move() {
     both_ways_on_each_store(|pair, leaver, heir| {
         let (mut pair, birds) = pair.with_birds(leaver, heir);
-        let others = |bird| birds.iter().filter(move |it| *it != bird);
+        let others = |bird| birds.iter().filter(move |other| *other != bird);
         let post_all = |pair: &Pair, round| {
             for from in &birds {
                 others(from).for_each(|to| pair.post(heir, from, to, &format!("{from}: {round}")));
             }
         };
         let await_lines = |pair: &Pair, count| {
-            let is_settled = |it: &Journal| it.outbox == 0 && it.lines.len() >= count;
+            let is_settled = |journal: &Journal| journal.outbox == 0 && journal.lines.len() >= count;
             birds.iter().for_each(|bird| pair.until(heir, bird, Read, is_settled));
         };
         birds.iter().for_each(|from| pair.post(leaver, from, "journal-gone", "hello"));
@@ -85,7 +85,7 @@ fn outboxes_deliver_once_and_in_order_between_the_builds_and_across_a_move() {
         for bird in &birds {
             let lines = pair.read(heir, bird).lines;
             let from = |sender: &str| -> Vec<_> {
-                lines.iter().filter_map(|it| it.strip_prefix(&format!("{sender}: "))).collect()
+                lines.iter().filter_map(|line| line.strip_prefix(&format!("{sender}: "))).collect()
             };
             assert_eq!(from("returned"), ["hello"]);
             others(bird).for_each(|sender| assert_eq!(from(sender), ["1", "2", "3"], "{bird}"));
@@ -102,8 +102,8 @@ fn followers_on_both_builds_see_events_presence_a_move_and_an_end() {
             BOTH.into_iter().for_each(|nest| pair.tell(nest, bird, Follow(nest.into())));
             pair.write(leaver, bird, "b");
             for nest in BOTH {
-                pair.until(nest, bird, JournalCommand::Followed, |it: &Followed| {
-                    it.lines == ["a", "b"] && it.present.len() == 2
+                pair.until(nest, bird, JournalCommand::Followed, |followed: &Followed| {
+                    followed.lines == ["a", "b"] && followed.present.len() == 2
                 });
             }
         }
@@ -117,11 +117,11 @@ fn followers_on_both_builds_see_events_presence_a_move_and_an_end() {
         let stopped = Some(FollowError::Stopped.to_string());
         for bird in &birds {
             pair.write(heir, bird, "c");
-            pair.until(heir, bird, JournalCommand::Followed, |it: &Followed| {
-                it.lines == ["a", "b", "c"] && it.present.keys().eq([heir])
+            pair.until(heir, bird, JournalCommand::Followed, |followed: &Followed| {
+                followed.lines == ["a", "b", "c"] && followed.present.keys().eq([heir])
             });
             pair.tell(heir, bird, Stop);
-            pair.until(heir, bird, JournalCommand::Followed, |it: &Followed| it.end == stopped);
+            pair.until(heir, bird, JournalCommand::Followed, |followed: &Followed| followed.end == stopped);
         }
     });
 }
@@ -181,12 +181,12 @@ fn each_build_takes_over_a_store_that_only_the_other_has_written() {
         pair.join(reader);
         // Only the letter and the reminder wake these birds.
         eventually(SOON, || match pair.nests.census() {
-            awake if [&receiver, "journal-reminded"].iter().all(|it| awake.contains_key(*it)) => {
+            awake if [&receiver, "journal-reminded"].iter().all(|name| awake.contains_key(*name)) => {
                 Ok(())
             }
             awake => Err(format!("only {awake:?} are awake")),
         });
-        pair.until(reader, &receiver, Read, |it: &Journal| it.lines == ["letter"]);
+        pair.until(reader, &receiver, Read, |journal: &Journal| journal.lines == ["letter"]);
         assert_eq!(["a", "b"].map(|line| pair.write(reader, "kept", line)), [1, 2]);
         for (bird, lines) in [("stopped", &["a"][..]), ("deleted", &[])] {
             assert_is_free(&pair, reader, bird);

@@ -56,7 +56,7 @@ pub(super) fn inject(
             (cluster.wait_for_flock(&PLACES).and_then(|()| load.wait_for_round(&PLACES)))
                 .with_context(|| format!("after {what}"))?;
             *counts.entry(fault).or_default() += 1;
-            let rounds = faults.iter().map(|it| counts.get(it).copied().unwrap_or(0)).min();
+            let rounds = faults.iter().map(|fault| counts.get(fault).copied().unwrap_or(0)).min();
             let is_due = rounds >= Some(1) && load.now() >= plan.at_least;
             if is_due && (rounds > Some(SPARE_ROUNDS) || gaps()?.is_empty()) {
                 return Ok(counts);
@@ -99,11 +99,11 @@ impl Victim<'_> {
                 cluster.refill(place, keeps_name)?;
                 cluster.set_links(Link::Sound)
             }
-            Fault::Deploy => PLACES.into_iter().try_for_each(|it| cluster.deploy(it, true)),
+            Fault::Deploy => PLACES.into_iter().try_for_each(|place| cluster.deploy(place, true)),
             Fault::Outage => self.stop_store(),
             Fault::KillAll => {
                 cluster.kill(&PLACES)?;
-                PLACES.into_iter().try_for_each(|it| cluster.refill(it, keeps_name))
+                PLACES.into_iter().try_for_each(|place| cluster.refill(place, keeps_name))
             }
         }
     }

@@ -92,7 +92,7 @@ impl<'a> Load<'a> {
         while !self.is_over.load(Relaxed) {
             let ids = [(); CROWD].map(|()| self.next_id.fetch_add(1, Relaxed));
             let crowd = ids.map(|id| Operation::on_hot_purse(id, self.seed << 32 ^ id));
-            let retry = crowd.iter().rfind(|it| it.has_key());
+            let retry = crowd.iter().rfind(|operation| operation.has_key());
             thread::scope(|scope| {
                 for operation in crowd.iter().chain(retry) {
                     scope.spawn(move || self.operate(place, operation));
@@ -133,7 +133,7 @@ impl<'a> Load<'a> {
 
     /// Waits until each of these nests has answered a round of further transactions.
     pub(super) fn wait_for_round(&self, places: &[usize]) -> Result<()> {
-        let goals = self.answered.each_ref().map(|it| it.load(Relaxed) + ROUND);
+        let goals = self.answered.each_ref().map(|count| count.load(Relaxed) + ROUND);
         places.iter().try_for_each(|place| self.wait_for(&self.answered[*place], goals[*place]))
     }
 
@@ -145,7 +145,7 @@ impl<'a> Load<'a> {
     fn wait_for(&self, count: &AtomicUsize, goal: usize) -> Result<()> {
         reach(goal, || Ok(count.load(Relaxed))).with_context(|| {
             let history = lock(&self.history);
-            let last = history.records.iter().rfind(|it| !is_answered(it));
+            let last = history.records.iter().rfind(|record| !is_answered(record));
             format!("transactions are missing; the last failure: {last:?}")
         })
     }

@@ -75,13 +75,13 @@ pub async fn audit(nest: &Flock, transfers: &[Transfer]) -> Result<(), Fault> {
     for (id, euros) in &expected {
         let account = nest.by_id::<Account>(*id).expect("the id is valid");
         let found =
-            account.statement().deadline(DEADLINE).await.or_else(|it| Check::Calls.fails(it))?;
+            account.statement().deadline(DEADLINE).await.or_else(|error| Check::Calls.fails(error))?;
         if found != [*euros; 2] {
             return Check::Balances.fails(format!("account {id} has {found:?}, not {euros}"));
         }
     }
-    let rows = nest.view::<Balance>().all().await.or_else(|it| Check::Queries.fails(it))?;
-    let rows: BTreeMap<_, _> = rows.iter().map(|it| (it.account, it.euros)).collect();
+    let rows = nest.view::<Balance>().all().await.or_else(|error| Check::Queries.fails(error))?;
+    let rows: BTreeMap<_, _> = rows.iter().map(|row| (row.account, row.euros)).collect();
     if rows != expected {
         return Check::Balances.fails(format!("the view has {rows:?}, not {expected:?}"));
     }
@@ -91,11 +91,11 @@ pub async fn audit(nest: &Flock, transfers: &[Transfer]) -> Result<(), Fault> {
 /// Returns how often the schedule has fired. A busy machine `may_miss` a time, but none fires twice.
 pub async fn times_fired(nest: &Flock, may_miss: bool) -> Result<usize, Fault> {
     let office = nest.bird::<Office>("office").expect("the name is valid");
-    let times = office.times().deadline(DEADLINE).await.or_else(|it| Check::Calls.fails(it))?;
+    let times = office.times().deadline(DEADLINE).await.or_else(|error| Check::Calls.fails(error))?;
     let is_next = |pair: &[SystemTime]| {
         pair[1].duration_since(pair[0]).is_ok_and(|gap| gap == PERIOD || (may_miss && gap > PERIOD))
     };
-    match times.windows(2).find(|it| !is_next(it)) {
+    match times.windows(2).find(|pair| !is_next(pair)) {
         Some(pair) => Check::Times.fails(format!("these times follow each other: {pair:?}")),
         None if times.is_empty() => Check::Times.fails("the schedule has never fired"),
         None => Ok(times.len()),

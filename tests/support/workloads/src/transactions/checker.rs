@@ -45,7 +45,7 @@ pub fn check(history: &History, settled: &Settled) -> Vec<(Anomaly, String)> {
     checker.check_effects(settled);
     checker.check_numbers(history, settled);
     let cycle = checker.dependencies().cycle();
-    checker.found.extend(cycle.map(|it| (Anomaly::Cycle, it)));
+    checker.found.extend(cycle.map(|text| (Anomaly::Cycle, text)));
     checker.found
 }
 
@@ -93,9 +93,9 @@ struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     fn new(settled: &Settled) -> Self {
-        let list = |id| settled.purses.get(&id).map(|it| it.list.clone()).unwrap_or_default();
+        let list = |id| settled.purses.get(&id).map(|purse| purse.list.clone()).unwrap_or_default();
         let mut lists: BTreeMap<_, _> = (0..PURSES).map(|id| (id, List::new(list(id)))).collect();
-        lists.insert(TILL, List::new(settled.numbers.iter().map(|it| it.0).collect()));
+        lists.insert(TILL, List::new(settled.numbers.iter().map(|entry| entry.0).collect()));
         let mut stored = BTreeMap::<u64, BTreeSet<usize>>::new();
         let mut found = Vec::new();
         for (bird, list) in &lists {
@@ -118,10 +118,10 @@ impl<'a> Checker<'a> {
             runs.began = runs.began.min(began);
             match &record.outcome {
                 Outcome::Answered(seen) => {
-                    if operation.has_key() && runs.answer.is_some_and(|it| it.1 != seen) {
+                    if operation.has_key() && runs.answer.is_some_and(|answer| answer.1 != seen) {
                         self.found.push((Anomaly::Twice, format!("another answer: {record:?}")));
                     }
-                    if runs.answer.is_none_or(|it| record.ended < it.0) {
+                    if runs.answer.is_none_or(|answer| record.ended < answer.0) {
                         runs.answer = Some((record.ended, seen));
                     }
                 }
@@ -151,11 +151,11 @@ impl<'a> Checker<'a> {
     fn check_reads(&mut self, history: &History) {
         for record in &history.records {
             let Outcome::Answered(seen) = &record.outcome else { continue };
-            for (bird, _) in seen.iter().filter(|it| !self.lists[&it.0].begins_with(it.1)) {
+            for (bird, _) in seen.iter().filter(|entry| !self.lists[&entry.0].begins_with(entry.1)) {
                 self.found.push((Anomaly::AbortedRead, format!("of bird {bird}: {record:?}")));
             }
         }
-        for seen in history.sightings.iter().filter(|it| !self.lists[&it.bird].begins_with(it.view))
+        for seen in history.sightings.iter().filter(|sighting| !self.lists[&sighting.bird].begins_with(sighting.view))
         {
             self.found.push((Anomaly::AbortedRead, format!("by a follower: {seen:?}")));
         }
@@ -163,11 +163,11 @@ impl<'a> Checker<'a> {
 
     /// What was paid into a voucher is still there, or in the one purse that has redeemed it.
     fn check_vouchers(&mut self, settled: &Settled) {
-        let is_fund = |it: &Runs| matches!(it.operation.action, Action::Fund { .. });
+        let is_fund = |runs: &Runs| matches!(runs.operation.action, Action::Fund { .. });
         let mut paid: BTreeSet<_> =
             self.stored.keys().filter(|id| self.runs.get(id).is_some_and(is_fund)).collect();
-        let open = settled.purses.range(PURSES..).flat_map(|it| &it.1.list);
-        for id in open.chain(settled.purses.values().flat_map(|it| &it.redeemed)) {
+        let open = settled.purses.range(PURSES..).flat_map(|entry| &entry.1.list);
+        for id in open.chain(settled.purses.values().flat_map(|purse| &purse.redeemed)) {
             if !paid.remove(id) {
                 self.found.push((Anomaly::Half, format!("{id} is unpaid, or in two places")));
             }
@@ -195,7 +195,7 @@ impl<'a> Checker<'a> {
         }
         for effect in &settled.effects {
             let payee = due.remove(&(effect.id, effect.job.is_some()));
-            if !payee.is_some_and(|it| self.lists[&it].has_after(effect.seen, effect.id)) {
+            if !payee.is_some_and(|id| self.lists[&id].has_after(effect.seen, effect.id)) {
                 self.found.push((Anomaly::Effect, format!("no commit has caused {effect:?}")));
             }
         }
@@ -206,12 +206,12 @@ impl<'a> Checker<'a> {
     }
 
     fn check_numbers(&mut self, history: &History, settled: &Settled) {
-        if let Some((place, (id, number))) = (0..).zip(&settled.numbers).find(|it| it.1.1 != it.0) {
+        if let Some((place, (id, number))) = (0..).zip(&settled.numbers).find(|entry| entry.1.1 != entry.0) {
             self.found.push((Anomaly::Gap, format!("{id} has the number {number}, not {place}")));
         }
-        let last: i64 = settled.purses.values().map(|it| it.balance).sum();
+        let last: i64 = settled.purses.values().map(|purse| purse.balance).sum();
         let mut sums = history.sums.iter().copied().chain([last]).enumerate();
-        if let Some((sample, sum)) = sums.find(|it| it.1 != 0) {
+        if let Some((sample, sum)) = sums.find(|entry| entry.1 != 0) {
             self.found.push((Anomaly::Sum, format!("the sum is {sum} in sample {sample}")));
         }
     }
@@ -219,12 +219,12 @@ impl<'a> Checker<'a> {
     fn dependencies(&self) -> Dependencies {
         let mut graph = Dependencies::default();
         self.add_real_time(&mut graph);
-        for pair in self.lists.values().flat_map(|it| it.ids.windows(2)) {
+        for pair in self.lists.values().flat_map(|list| list.ids.windows(2)) {
             graph.add(Node::Operation(pair[0]), Edge::WriteWrite, Node::Operation(pair[1]));
         }
         for (id, runs) in &self.runs {
             let Some((_, seen)) = runs.answer else { continue };
-            for (bird, view) in seen.iter().filter(|it| self.lists[&it.0].begins_with(it.1)) {
+            for (bird, view) in seen.iter().filter(|entry| self.lists[&entry.0].begins_with(entry.1)) {
                 let (before, after) = self.lists[bird].ids.split_at(view.length);
                 if let Some(writer) = before.last() {
                     graph.add(Node::Operation(*writer), Edge::WriteRead, Node::Operation(*id));
@@ -238,7 +238,7 @@ impl<'a> Checker<'a> {
     }
 
     fn add_real_time(&self, graph: &mut Dependencies) {
-        let moments: BTreeSet<_> = self.runs.values().filter_map(|it| Some(it.answer?.0)).collect();
+        let moments: BTreeSet<_> = self.runs.values().filter_map(|runs| Some(runs.answer?.0)).collect();
         for (earlier, later) in moments.iter().zip(moments.iter().skip(1)) {
             graph.add(Node::Moment(*earlier), Edge::RealTime, Node::Moment(*later));
         }

@@ -40,7 +40,7 @@ fn purse(flock: &Flock, id: usize) -> BirdRef<Purse> {
 
 /// The number may differ in each attempt.
 fn third_purse(Transfer { from, to, .. }: Transfer, number: usize) -> usize {
-    let others = Vec::from_iter((0..PURSES).filter(|it| ![from, to].contains(it)));
+    let others = Vec::from_iter((0..PURSES).filter(|id| ![from, to].contains(id)));
     others[number % others.len()]
 }
 
@@ -87,7 +87,7 @@ impl Client<'_> {
     async fn transfer(&self, transfer: Transfer) -> Answer {
         let payer = purse(self.flock, transfer.from);
         let payee = purse(self.flock, transfer.to);
-        let consulted = transfer.consults.map(|it| purse(self.flock, it));
+        let consulted = transfer.consults.map(|id| purse(self.flock, id));
         let till = self.flock.by_id::<Till>(0usize).ok().filter(|_| transfer.is_numbered);
         payer
             .transaction("transfer", self.id.to_string(), &transfer)
@@ -169,7 +169,7 @@ impl Client<'_> {
     }
 
     async fn audit(&self, ids: &[usize]) -> Answer {
-        let birds: Vec<_> = ids.iter().map(|it| purse(self.flock, *it)).collect();
+        let birds: Vec<_> = ids.iter().map(|id| purse(self.flock, *id)).collect();
         birds[0]
             .read_transaction()
             .with_all(birds.iter().filter(|_| self.names_birds()))
@@ -188,7 +188,7 @@ impl Client<'_> {
 /// The sum of all balances in the view, if it can be read.
 pub async fn sum(flock: &Flock) -> Option<i64> {
     let rows = flock.view::<Balance>().all().await.ok()?;
-    Some(rows.iter().map(|it| it.balance).sum())
+    Some(rows.iter().map(|row| row.balance).sum())
 }
 
 /// Reads all birds from the store, when no operation runs any more. Fails while a purse has a job or a

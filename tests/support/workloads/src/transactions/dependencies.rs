@@ -37,7 +37,7 @@ impl Dependencies {
                 if let Some((edge, next)) = self.0.get_mut(&node).and_then(Vec::pop) {
                     path.push((node, edge));
                     if !on_path.insert(next) {
-                        return Some(describe(path.into_iter().skip_while(|it| it.0 != next)));
+                        return Some(describe(path.into_iter().skip_while(|step| step.0 != next)));
                     }
                     node = next;
                 } else {

@@ -97,11 +97,11 @@ impl Operation {
     pub fn on_hot_purse(id: u64, seed: u64) -> Self {
         let mut operation = Self::random(id, seed);
         match &mut operation.action {
-            Action::Transfer(it) => {
-                if it.from != 0 && it.consults != Some(0) {
-                    it.to = 0;
+            Action::Transfer(transfer) => {
+                if transfer.from != 0 && transfer.consults != Some(0) {
+                    transfer.to = 0;
                 }
-                it.panics = id.is_multiple_of(23);
+                transfer.panics = id.is_multiple_of(23);
             }
             Action::Audit(purses) if !purses.contains(&0) => purses.push(0),
             Action::Fund { purse, .. } | Action::Redeem { purse, .. } => *purse = 0,
@@ -117,8 +117,8 @@ impl Operation {
     /// The lasting birds to whose lists it appends, if it commits.
     pub(super) fn writes(&self) -> BTreeSet<usize> {
         match self.action {
-            Action::Transfer(it) if !it.is_declined && !it.panics => {
-                [it.from, it.to].into_iter().chain(it.is_numbered.then_some(TILL)).collect()
+            Action::Transfer(transfer) if !transfer.is_declined && !transfer.panics => {
+                [transfer.from, transfer.to].into_iter().chain(transfer.is_numbered.then_some(TILL)).collect()
             }
             Action::Fund { purse, .. } | Action::Redeem { purse, .. } | Action::Append(purse) => {
                 [purse].into()

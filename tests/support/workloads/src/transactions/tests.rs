@@ -26,7 +26,7 @@ impl Case {
 
     /// All operations overlap, unless a test changes their times.
     fn answer(&mut self, id: u64, action: Action, seen: &[(usize, &[u64])]) -> &mut Record {
-        let outcome = Outcome::Answered(seen.iter().map(|it| (it.0, View::of(it.1))).collect());
+        let outcome = Outcome::Answered(seen.iter().map(|entry| (entry.0, View::of(entry.1))).collect());
         let operation = Operation { id, action };
         let records = &mut self.history.records;
         records.push(Record { operation, began: 0, ended: 10, outcome, may_be_stale: false });
@@ -46,7 +46,7 @@ impl Case {
     #[track_caller]
     fn has(&self, expected: &[Anomaly]) {
         let found = check(&self.history, &self.settled);
-        let mut kinds: Vec<_> = found.iter().map(|it| it.0).collect();
+        let mut kinds: Vec<_> = found.iter().map(|anomaly| anomaly.0).collect();
         kinds.dedup();
         assert_eq!(kinds, expected, "{found:?}");
     }

@@ -42,7 +42,7 @@ fn search(options: &Options) -> io::Result<Progress<'_>> {
     thread::scope(|scope| {
         let workers: Vec<_> =
             (0..cores).map(|_| scope.spawn(|| work(options, &progress))).collect();
-        workers.into_iter().try_for_each(|it| it.join().expect("no worker panics"))
+        workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
     })?;
     Ok(progress.into_inner().expect("no worker panics"))
 }

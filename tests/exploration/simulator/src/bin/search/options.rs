@@ -23,7 +23,7 @@ const LEAST_FRESH_SEED: u64 = 1_000_000;
 pub(crate) fn usage() -> String {
     let mut lines = vec![USAGE.to_owned()];
     for kinds in KINDS.chunk_by(|one, other| one.group == other.group) {
-        let names: Vec<_> = kinds.iter().map(|it| it.name).collect();
+        let names: Vec<_> = kinds.iter().map(|kind| kind.name).collect();
         lines.push(format!("`{}` stands for: {}", kinds[0].group, names.join(" ")));
     }
     lines.join("\n")
@@ -58,7 +58,7 @@ impl Options {
                 "--first" => options.first = number(&value()?)?,
                 "--patience" => options.patience = time(&value()?)?,
                 "--story" => options.story = value()?.into(),
-                _ if KINDS.iter().any(|it| it.is_selected_by(&word)) => selected.push(word),
+                _ if KINDS.iter().any(|kind| kind.is_selected_by(&word)) => selected.push(word),
                 _ => bail!("{word:?} is neither a kind nor an option"),
             }
         }

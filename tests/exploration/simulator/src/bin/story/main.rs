@@ -39,10 +39,10 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let in_json = words.iter().any(|it| it == "--json");
-    let words: Vec<&str> = words.iter().map(String::as_str).filter(|it| *it != "--json").collect();
-    let seed = words.first().and_then(|it| it.parse().ok());
-    let bug_named = |name: &str| BUGS.iter().map(|it| it.bug).find(|it| format!("{it:?}") == name);
+    let in_json = words.iter().any(|word| word == "--json");
+    let words: Vec<&str> = words.iter().map(String::as_str).filter(|word| *word != "--json").collect();
+    let seed = words.first().and_then(|word| word.parse().ok());
+    let bug_named = |name: &str| BUGS.iter().map(|planted| planted.bug).find(|bug| format!("{bug:?}") == name);
     match (seed, words.get(1..).unwrap_or_default()) {
         (Some(seed), []) => tell(&run_scenario(seed), in_json),
         (Some(seed), ["--keyed"]) => tell(&run_with_key(seed), in_json),
@@ -69,7 +69,7 @@ fn main() -> ExitCode {
             of_core::tell(story, !rest.is_empty())
         }
         _ => {
-            eprintln!("{USAGE}\nbugs: {:?}", BUGS.map(|it| it.bug));
+            eprintln!("{USAGE}\nbugs: {:?}", BUGS.map(|planted| planted.bug));
             ExitCode::from(2)
         }
     }

@@ -21,14 +21,14 @@ fn named_maps_and_deliver_are_refused_until_the_old_nest_has_left() {
         let before = pair.stored(&bird);
         for (command, lacks) in [(&index, "named maps"), (&deliver, "`deliver`")] {
             let error = pair.ask::<()>(NEW, &bird, command.clone()).unwrap_err();
-            assert!([OLD, lacks, "upgrade all"].iter().all(|it| error.contains(it)), "{error}");
+            assert!([OLD, lacks, "upgrade all"].iter().all(|word| error.contains(word)), "{error}");
         }
         assert_eq!(pair.stored(&bird), before);
 
         pair.nests.leave(OLD);
         pair.until(NEW, &bird, index, |(): &()| true);
         pair.tell(NEW, &bird, deliver);
-        pair.until(NEW, &bird, Read, |it: &Journal| it.outbox == 0);
+        pair.until(NEW, &bird, Read, |journal: &Journal| journal.outbox == 0);
         let Journal { lines, index, .. } = pair.read(NEW, &bird);
         assert_eq!([lines, index, pair.read(NEW, &other).lines], [["a"], ["a"], ["first"]]);
     });
@@ -40,7 +40,7 @@ fn an_old_sender_gets_back_the_message_that_a_method_refuses() {
         let (pair, [sender, receiver]) = with_a_bird_on_each(pair);
         pair.tell(OLD, &sender, Offer(receiver.clone()));
         pair.post(OLD, &sender, &receiver, "next");
-        pair.until(OLD, &sender, Read, |it: &Journal| it.outbox == 0);
+        pair.until(OLD, &sender, Read, |journal: &Journal| journal.outbox == 0);
         let back = pair.read(OLD, &sender).lines;
         assert!(matches!(&back[..], [why] if why.contains("no, thank you")), "{back:?}");
         assert_eq!(pair.read(OLD, &receiver).lines, ["next"]);
@@ -60,7 +60,7 @@ fn a_deletion_by_an_old_nest_leaves_no_entries_of_named_maps() {
         pair.tell(NEW, &stopped, Stop);
         pair.nests.leave(NEW);
         BOTH.into_iter().for_each(|nest| pair.join(nest));
-        pair.until(OLD, &running, Read, |it: &Journal| it.nest == NEW);
+        pair.until(OLD, &running, Read, |journal: &Journal| journal.nest == NEW);
 
         for bird in birds {
             let (row, entries) = pair.stored(bird);
@@ -90,7 +90,7 @@ fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched
 
         pair.join(OLD);
         // The search for due rows that finds the witness has found the sender, too.
-        pair.until(OLD, "journal-on-released", Read, |it: &Journal| it.lines == ["letter"]);
+        pair.until(OLD, "journal-on-released", Read, |journal: &Journal| journal.lines == ["letter"]);
         for (bird, command) in [
             ("started", Remind("tea".into())),
             ("journal-sender", Remind("tea".into())),
@@ -105,7 +105,7 @@ fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched
         pair.join(NEW);
         assert_eq!(pair.read(NEW, "started").index, ["a"]);
         pair.tell(NEW, "later", Start("first".into()));
-        pair.until(NEW, "later", Read, |it: &Journal| it.lines == ["sender"]);
+        pair.until(NEW, "later", Read, |journal: &Journal| journal.lines == ["sender"]);
     });
 }
 

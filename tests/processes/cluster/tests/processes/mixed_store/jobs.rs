@@ -15,14 +15,14 @@ fn jobs_are_refused_until_the_old_nest_has_left_and_it_can_return_once_they_have
         let before = pair.stored(&bird);
         let error = pair.ask::<()>(new, &bird, Run("refused".into())).unwrap_err();
         assert!(
-            [old, "without jobs", "upgrade all"].iter().all(|it| error.contains(it)),
+            [old, "without jobs", "upgrade all"].iter().all(|word| error.contains(word)),
             "{error}"
         );
         assert_eq!(pair.stored(&bird), before);
 
         pair.nests.leave(old);
         pair.until(new, &bird, Run("done".into()), |(): &()| true);
-        pair.until(new, &bird, Read, |it: &Journal| it.lines == ["done"]);
+        pair.until(new, &bird, Read, |journal: &Journal| journal.lines == ["done"]);
 
         pair.nests.leave(new);
         pair.join(old);

@@ -31,7 +31,7 @@ fn logs_and_waiting_rows_outlast_a_rollback_and_go_on_beside_the_old_nest() {
         let check = |nest: &_| {
             eventually(SOON, || {
                 let both = async { books.check_rows(nest).await.and(books.check_logs(nest).await) };
-                runtime.block_on(both).map(drop).map_err(|it| it.to_string())
+                runtime.block_on(both).map(drop).map_err(|error| error.to_string())
             })
         };
         let nest = join();

@@ -43,17 +43,17 @@ fn the_released_nest_takes_the_birds_only_while_it_has_the_store_and_the_current
 
     released.heal();
     for bird in &birds {
-        pair.until("current", bird, Read, |it: &Journal| it.nest == "released");
+        pair.until("current", bird, Read, |journal: &Journal| journal.nest == "released");
         assert_eq!(["a", "b"].map(|line| pair.write("current", bird, line)), [1, 2]);
         pair.tell("released", bird, Remind("tea".into()));
     }
     for bird in &birds {
-        pair.until("released", bird, Read, |it: &Journal| it.reminded.contains("tea on released"));
+        pair.until("released", bird, Read, |journal: &Journal| journal.reminded.contains("tea on released"));
     }
 
     current.heal();
     for bird in &birds {
-        pair.until("released", bird, Read, |it: &Journal| it.nest == homes[bird]);
+        pair.until("released", bird, Read, |journal: &Journal| journal.nest == homes[bird]);
         assert_eq!(pair.read("current", bird).lines, ["a", "b"]);
     }
 }

@@ -46,11 +46,11 @@ impl Meters {
     pub(super) fn join(&mut self, nest: &str) {
         let build = if nest == self.released { Build::Of(self.release) } else { Build::Current };
         let store = Some(self.store.clone());
-        self.nests.join_of(build, nest, |it| Orders {
+        self.nests.join_of(build, nest, |orders| Orders {
             store,
             has_meters: true,
             serves_http: true,
-            ..it
+            ..orders
         });
         self.nests.agree();
     }
@@ -82,10 +82,10 @@ impl Meters {
     }
 
     pub(super) fn insert(&self, readings: impl IntoIterator<Item = i64>) {
-        let rows = readings.into_iter().flat_map(|it| {
+        let rows = readings.into_iter().flat_map(|reading| {
             self.ids
                 .iter()
-                .map(move |id| format!(r#"('meter-{id}', 'note', '{{"reading": {it}}}')"#))
+                .map(move |id| format!(r#"('meter-{id}', 'note', '{{"reading": {reading}}}')"#))
         });
         let rows = rows.collect::<Vec<_>>().join(", ");
         execute(&self.store, &format!("INSERT INTO flock_inbox_flock_tests VALUES {rows}"));

@@ -27,7 +27,7 @@ pub(super) fn query_through_a_canary_and_a_rollback(release: Release) {
 
         // This changes only the new column, so the old nest writes no row.
         pair.tell(OLD, bird, Remind("tea".into()));
-        pair.until(OLD, bird, Read, |it: &Journal| !it.reminded.is_empty());
+        pair.until(OLD, bird, Read, |journal: &Journal| !journal.reminded.is_empty());
         assert_ne!(row(&pair), (1, Some(0)));
 
         pair.nests.leave(OLD);

@@ -50,8 +50,8 @@ fn calls_to_the_birds_of_both_builds_are_shed_without_an_effect() {
     server.query(SLOW_COMMITS).unwrap();
     eventually(SOON, || {
         rush(&pair, &mut targets);
-        let spared = targets.iter().find(|it| it.refused == 0);
-        spared.map_or(Ok(()), |it| Err(format!("no call to {} was refused", it.bird)))
+        let spared = targets.iter().find(|target| target.refused == 0);
+        spared.map_or(Ok(()), |target| Err(format!("no call to {} was refused", target.bird)))
     });
 
     for Target { bird, accepted, .. } in targets {
@@ -72,7 +72,7 @@ fn rush(pair: &Pair, targets: &mut [Target; 2]) {
     let nest = pair.nests.nest("current");
     let first = targets[0].accepted.len() + targets[0].refused;
     let mut calls = Vec::new();
-    for line in (first..first + 400).map(|it| it.to_string()) {
+    for line in (first..first + 400).map(|number| number.to_string()) {
         for (at, target) in targets.iter().enumerate() {
             let write = JournalCommand::Write { key: line.clone(), line: line.clone() };
             let command = Command::Journal(target.bird.clone(), write);

@@ -31,7 +31,7 @@ fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
     let mut meters = Meters::start(Release::tested(), store, released, [leaver, heir]);
     let begun = SystemTime::now();
     (0..10).for_each(|_| meters.tell_all(heir, &Work));
-    let last = meters.read(heir).into_iter().flat_map(|it| it.paced).max().unwrap();
+    let last = meters.read(heir).into_iter().flat_map(|meter| meter.paced).max().unwrap();
     // Sixty jobs need six periods. Nests that each counted alone would need three.
     let took = last.duration_since(begun).unwrap();
     assert!(took > Duration::from_millis(4500), "{took:?}");
@@ -41,14 +41,14 @@ fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
     meters.join(leaver);
     meters.tell_all(leaver, &Work);
     let all = meters.read(heir);
-    assert!(all.iter().all(|it| [it.narrow.len(), it.paced.len()] == [16; 2]), "{all:?}");
-    let runs = || all.iter().flat_map(|it| &it.narrow);
-    let at_once = runs().map(|run| runs().filter(|it| it.contains(&run.start)).count());
+    assert!(all.iter().all(|meter| [meter.narrow.len(), meter.paced.len()] == [16; 2]), "{all:?}");
+    let runs = || all.iter().flat_map(|meter| &meter.narrow);
+    let at_once = runs().map(|run| runs().filter(|other| other.contains(&run.start)).count());
     assert!(at_once.max() <= Some(2), "{all:?}");
     meters.assert_all_frames_were_understood();
     for nest in meters.nests.all() {
-        meters.await_json(nest.name(), "jobs", |it| {
-            it["types"][0].is_object() && it["silent"][0].is_null()
+        meters.await_json(nest.name(), "jobs", |json| {
+            json["types"][0].is_object() && json["silent"][0].is_null()
         });
     }
 }
@@ -72,12 +72,12 @@ fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_a
         meters.join(victim);
         meters.insert([35, -1, 36]);
         for nest in [victim, heir] {
-            meters.await_json(nest, "failing", |it| {
-                it.to_string().matches("it is negative").count() == meters.ids.len()
+            meters.await_json(nest, "failing", |json| {
+                json.to_string().matches("it is negative").count() == meters.ids.len()
             });
             meters.await_readings(nest, 3..36);
-            meters.await_json(nest, "cluster", |it| {
-                it["problems"].to_string().contains("Last error: ")
+            meters.await_json(nest, "cluster", |json| {
+                json["problems"].to_string().contains("Last error: ")
             });
         }
     });

@@ -68,7 +68,7 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
         let mut meters = Meters::start(pair.release, pair.store, "released", BOTH);
         rush(&mut meters, &BOTH, 1..=24, |_| {});
         meters.assert_all_frames_were_understood();
-        rush(&mut meters, &["current"], 25..=48, |it| it.nests.leave("released"));
+        rush(&mut meters, &["current"], 25..=48, |meters| meters.nests.leave("released"));
         // The current nest notices within seconds that the other has gone. These transactions all decline.
         let mut last = 1000;
         eventually(SOON, || {
@@ -81,12 +81,12 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
         eventually(SOON, || {
             (shared_rounds(&meters, "current") > before).then_some(()).ok_or("no round was shared")
         });
-        rush(&mut meters, &["current"], 73..=84, |it| it.join("released"));
+        rush(&mut meters, &["current"], 73..=84, |meters| meters.join("released"));
         rush(&mut meters, &BOTH, 85..=96, |_| {});
 
         let mut hot = readings(&meters, "released", meters.ids[0]);
         for id in &meters.ids[1..] {
-            let own = hot.iter().copied().filter(|it| buyer_of(&meters, *it) == *id);
+            let own = hot.iter().copied().filter(|number| buyer_of(&meters, *number) == *id);
             assert_eq!(readings(&meters, "current", *id), Vec::from_iter(own));
         }
         hot.sort_unstable();
@@ -121,7 +121,7 @@ fn buyer_of(meters: &Meters, reading: i64) -> u32 {
 pub(super) fn shared_rounds(meters: &Meters, nest: &str) -> u64 {
     let address: String = meters.nests.nest(nest).ask(Command::HttpAddress);
     let metrics = crate::costs::get(&address, "/metrics");
-    let value = metrics.lines().find_map(|it| it.strip_prefix("flock_transaction_rounds_total "));
+    let value = metrics.lines().find_map(|line| line.strip_prefix("flock_transaction_rounds_total "));
     value.expect("the metric exists").parse().unwrap()
 }
 
@@ -146,7 +146,7 @@ fn the_current_client_for_browsers_goes_back_and_forth_between_both_builds() {
     let addresses = nests.map(|nest| meters.ask::<String>(nest, id, Serve).unwrap());
     node.current_dir(env!("CARGO_MANIFEST_DIR"));
     node.arg("tests/processes/mixed_store/since_0_1_5/back_and_forth.mjs");
-    flock_browser::succeeds(node.args(addresses.map(|it| format!("http://{it}/{id}/ada"))));
+    flock_browser::succeeds(node.args(addresses.map(|address| format!("http://{address}/{id}/ada"))));
 }
 
 /// Each nest serves one socket of a meter that runs on `home`. The users have the names of their nests.
@@ -168,7 +168,7 @@ fn check_sockets(home: &str, guest: &str) {
             written += 1;
         }
         for (client, (other, parity)) in clients.iter().zip([(guest, 1), (home, 0)]) {
-            let has_event = client.events.iter().any(|it| it % 2 == parity);
+            let has_event = client.events.iter().any(|event| event % 2 == parity);
             if !(has_event && client.signals.contains(other) && client.present.contains(other)) {
                 return Err(format!("{client:?}"));
             }
