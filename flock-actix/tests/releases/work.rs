@@ -43,9 +43,10 @@ macro_rules! build {
                 type Output = u64;
 
                 async fn run(self, attempt: Attempt) -> Result<u64, AttemptError> {
-                    match attempt.data::<IsFirstBuild>()?.0 {
-                        true => Err(AttemptError::retry_after(HOUR / 2, "not yet")),
-                        false => Ok(self.cents),
+                    if attempt.data::<IsFirstBuild>()?.0 {
+                        Err(AttemptError::retry_after(HOUR / 2, "not yet"))
+                    } else {
+                        Ok(self.cents)
                     }
                 }
             }

@@ -38,9 +38,10 @@ type Strict = Import<true>;
 impl<const IS_STRICT: bool> Job for Import<IS_STRICT> {
     type Output = ();
 
-    const POLICY: JobPolicy = match IS_STRICT {
-        true => JobPolicy::new().attempts(2).at_once(1).timeout(Duration::from_secs(3)),
-        false => JobPolicy::new(),
+    const POLICY: JobPolicy = if IS_STRICT {
+        JobPolicy::new().attempts(2).at_once(1).timeout(Duration::from_secs(3))
+    } else {
+        JobPolicy::new()
     };
 
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {

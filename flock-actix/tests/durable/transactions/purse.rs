@@ -150,9 +150,10 @@ impl Purse {
                 from.transaction("pay", "own", &()).run(async |tx| tx.call(own.add(1)).await);
             diary.note(format!("paid: {:?}", paid.await));
         };
-        match is_atomic {
-            true => ctx.wait(paid.into_actor(self)),
-            false => _ = ctx.spawn(paid.into_actor(self)),
+        if is_atomic {
+            ctx.wait(paid.into_actor(self));
+        } else {
+            _ = ctx.spawn(paid.into_actor(self));
         }
     }
 
@@ -251,9 +252,10 @@ impl Turnstile {
 
 /// Lets time pass without yielding.
 pub(super) fn block(time: Duration) {
-    match flock_actix::turmoil::is_simulated() {
-        true => _ = tokio::time::advance(time).now_or_never(),
-        false => std::thread::sleep(time),
+    if flock_actix::turmoil::is_simulated() {
+        _ = tokio::time::advance(time).now_or_never();
+    } else {
+        std::thread::sleep(time);
     }
 }
 

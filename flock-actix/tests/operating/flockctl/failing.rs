@@ -217,9 +217,10 @@ async fn with_faulty_build<B: Bird>() -> (TestFlock, Mended) {
     let shared = (is_deployed.clone(), mended.clone());
     let mut flock = TestFlock::with(1, move |nest| {
         let nest = operated(nest).data(shared.1.clone());
-        match shared.0.load(Ordering::SeqCst) && shared.1.check().is_err() {
-            true => nest.species::<B>(),
-            false => nest.species::<Till>(),
+        if shared.0.load(Ordering::SeqCst) && shared.1.check().is_err() {
+            nest.species::<B>()
+        } else {
+            nest.species::<Till>()
         }
     })
     .await;

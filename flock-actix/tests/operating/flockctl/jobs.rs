@@ -30,9 +30,10 @@ impl Job for Webhook {
     }
 
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
-        match self.hangs && attempt.number() == 1 {
-            true => std::future::pending().await,
-            false => Ok(()),
+        if self.hangs && attempt.number() == 1 {
+            std::future::pending().await
+        } else {
+            Ok(())
         }
     }
 }

@@ -138,9 +138,10 @@ pub(super) fn visit(
         let answer = match line {
             Some(Line::Closed(number)) => {
                 let reply = bird.send(Dwell(number));
-                let answer = match is_careful {
-                    true => reply.once(number.to_string()).deadline(within).await,
-                    false => reply.deadline(within).await,
+                let answer = if is_careful {
+                    reply.once(number.to_string()).deadline(within).await
+                } else {
+                    reply.deadline(within).await
                 };
                 ledger::unnoted_call_ended(call, answer.as_ref().err());
                 return answer;

@@ -118,9 +118,10 @@ fn check_freshness(findings: &mut Findings, history: &History, entries: &[&Recor
         if length >= least {
             continue;
         }
-        match history.may_be_stale(entry) {
-            true => findings.excused += 1,
-            false => findings.add(Rule::Fresh, format_args!("{entry}, after {earlier}")),
+        if history.may_be_stale(entry) {
+            findings.excused += 1;
+        } else {
+            findings.add(Rule::Fresh, format_args!("{entry}, after {earlier}"));
         }
     }
 }

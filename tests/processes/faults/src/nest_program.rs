@@ -84,10 +84,12 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     let nest = if settings.has_views { views::add_to(nest) } else { nest };
     let flock = nest.species::<Account>().join().await?;
     for bird in FOLLOWED {
-        match is_resident(bird) {
-            _ if CLERKS.contains(&bird) => followers.add(bird, clerk(&flock, bird)),
-            true => followers.add(bird, resident(&flock, bird)),
-            false => followers.add(bird, sleeper(&flock, bird)),
+        if CLERKS.contains(&bird) {
+            followers.add(bird, clerk(&flock, bird));
+        } else if is_resident(bird) {
+            followers.add(bird, resident(&flock, bird));
+        } else {
+            followers.add(bird, sleeper(&flock, bird));
         }
     }
     Ok(flock)
@@ -115,18 +117,21 @@ fn hide_ordered_panics() {
 
 async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: Order) -> Value {
     match order {
-        Order::Call(call) => json!(outcome(match is_resident(call.bird) {
-            true => make(flock, &resident(flock, call.bird), call).await,
-            false => make(flock, &sleeper(flock, call.bird), call).await,
+        Order::Call(call) => json!(outcome(if is_resident(call.bird) {
+            make(flock, &resident(flock, call.bird), call).await
+        } else {
+            make(flock, &sleeper(flock, call.bird), call).await
         })),
         Order::Start(bird) => {
             let name = resident(flock, bird).name().to_string();
             json!(as_text(flock.start_or_get::<Resident>(&name, bird).await.map(drop)))
         }
-        Order::List(bird) => json!(as_text(match is_resident(bird) {
-            _ if CLERKS.contains(&bird) => clerk(flock, bird).whole(Whole).await,
-            true => resident(flock, bird).send(Whole).await,
-            false => sleeper(flock, bird).send(Whole).await,
+        Order::List(bird) => json!(as_text(if CLERKS.contains(&bird) {
+            clerk(flock, bird).whole(Whole).await
+        } else if is_resident(bird) {
+            resident(flock, bird).send(Whole).await
+        } else {
+            sleeper(flock, bird).send(Whole).await
         })),
         Order::Transfer(transfer) => {
             let call = account(flock, transfer.payer).send(Pay(transfer));

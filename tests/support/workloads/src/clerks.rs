@@ -147,9 +147,10 @@ pub fn add_to(nest: Builder) -> Builder {
 /// Calls the filing's clerk.
 pub async fn file(flock: &Flock, filing: Filing, deadline: Duration) -> Reply {
     let call = flock.by_id::<Clerk>(filing.clerk).expect("the name is valid").file(filing);
-    let result = match filing.is_keyed {
-        true => call.once(filing.id.to_le_bytes()).deadline(deadline).await,
-        false => call.deadline(deadline).await,
+    let result = if filing.is_keyed {
+        call.once(filing.id.to_le_bytes()).deadline(deadline).await
+    } else {
+        call.deadline(deadline).await
     };
     match result {
         Ok(answer) => answer.map_or_else(Reply::Err, Reply::Ok),

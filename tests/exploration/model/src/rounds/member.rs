@@ -68,9 +68,10 @@ impl Step<'_> {
 
     fn queue(&mut self, who: usize) {
         let Transaction { wanted, shared_attempts, .. } = self.world.transactions[who];
-        let queue = match wanted != Set::NONE && shared_attempts < SHARED_ATTEMPTS {
-            true => Queue::Shared { nest: self.scene.plans[who].nest, wanted },
-            false => Queue::Alone(who as u8),
+        let queue = if wanted != Set::NONE && shared_attempts < SHARED_ATTEMPTS {
+            Queue::Shared { nest: self.scene.plans[who].nest, wanted }
+        } else {
+            Queue::Alone(who as u8)
         };
         self.world.transactions[who].stage = Stage::Queued(queue);
         self.ensure_round(queue);

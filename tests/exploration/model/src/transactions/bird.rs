@@ -83,9 +83,10 @@ impl Step<'_> {
 
     fn commit_turn(&mut self, seat: Seat, row: Row) -> bool {
         let is_accepted = self.commit_alone(seat, row);
-        match is_accepted {
-            true => self.go_on(seat, row),
-            false => self.world[seat] = Instance::HATCHING,
+        if is_accepted {
+            self.go_on(seat, row);
+        } else {
+            self.world[seat] = Instance::HATCHING;
         }
         is_accepted
     }
@@ -102,9 +103,10 @@ impl Step<'_> {
 
     pub(super) fn check_row(&mut self, seat: Seat) -> bool {
         let is_own = self.has_base(seat);
-        match is_own {
-            true => self.world[seat].must_check = false,
-            false => self.world[seat] = Instance::HATCHING,
+        if is_own {
+            self.world[seat].must_check = false;
+        } else {
+            self.world[seat] = Instance::HATCHING;
         }
         is_own
     }
@@ -166,14 +168,17 @@ impl Step<'_> {
         else {
             return;
         };
-        let row = match self.planted(Trap::EqualFence) {
-            true => Row { stamp: proposed.stamp, ..base },
-            false => Row::fresh(base.changes),
+        let row = if self.planted(Trap::EqualFence) {
+            Row { stamp: proposed.stamp, ..base }
+        } else {
+            Row::fresh(base.changes)
         };
-        match self.commit_alone(seat, row) {
-            true if self.planted(Trap::FenceReleases) => self.count_as_committed(seat, attempt),
-            true => self.world[seat] = Instance::HATCHING,
-            false => self.world[seat].phase = Phase::InDoubt(attempt),
+        if !self.commit_alone(seat, row) {
+            self.world[seat].phase = Phase::InDoubt(attempt);
+        } else if self.planted(Trap::FenceReleases) {
+            self.count_as_committed(seat, attempt);
+        } else {
+            self.world[seat] = Instance::HATCHING;
         }
     }
 }

@@ -66,9 +66,10 @@ impl Step<'_> {
         match act {
             Act::Takes(seat) => self.take(&mut coordinator, seat),
             Act::Collects(bird) => self.collect(&mut coordinator, bird),
-            Act::Commits => match self.commit_group(coordinator.group) {
-                true => coordinator.enter(Stage::Telling(Verdict::Committed, 0)),
-                false => self.give_up(&mut coordinator),
+            Act::Commits => if self.commit_group(coordinator.group) {
+                coordinator.enter(Stage::Telling(Verdict::Committed, 0));
+            } else {
+                self.give_up(&mut coordinator);
             },
             Act::TimesOut => {
                 self.world.late.push(coordinator.group);

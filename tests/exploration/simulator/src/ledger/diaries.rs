@@ -72,9 +72,10 @@ pub(crate) fn set_stranger(has_stranger: bool) {
 }
 
 pub(crate) fn set_wrong_clock(nest: &str, is_wrong: bool) {
-    with(|ledger| match is_wrong {
-        true => ledger.diaries.wrong_clocks.insert(nest.into()),
-        false => ledger.diaries.wrong_clocks.remove(nest),
+    with(|ledger| if is_wrong {
+        ledger.diaries.wrong_clocks.insert(nest.into())
+    } else {
+        ledger.diaries.wrong_clocks.remove(nest)
     });
 }
 
@@ -121,9 +122,10 @@ impl Ledger {
         self.diaries.extend(errand.diary, lines)?;
         let Some(line) = errand.line else {
             self.did.reads += 1;
-            return match lines.len() < known {
-                true => Err(("I23", format!("read {} lines of {known}", lines.len()))),
-                false => Ok(()),
+            return if lines.len() < known {
+                Err(("I23", format!("read {} lines of {known}", lines.len())))
+            } else {
+                Ok(())
             };
         };
         if lines.last() != Some(&line) {
@@ -196,9 +198,10 @@ impl Diaries {
             _ => return Ok(()),
         };
         self.refused.insert(line);
-        match self.has(errand.diary, line) {
-            true => Err(("I23", format!("{line:?} took effect, but failed with {error:?}"))),
-            false => Ok(()),
+        if self.has(errand.diary, line) {
+            Err(("I23", format!("{line:?} took effect, but failed with {error:?}")))
+        } else {
+            Ok(())
         }
     }
 
@@ -241,9 +244,10 @@ impl Diaries {
             _ => None,
         });
         let got: Vec<u64> = got.collect();
-        match got == kept {
-            true => Ok(got.len()),
-            false => Err(format!("diary-{from} sent {kept:?} to diary-{to}, which got {got:?}")),
+        if got == kept {
+            Ok(got.len())
+        } else {
+            Err(format!("diary-{from} sent {kept:?} to diary-{to}, which got {got:?}"))
         }
     }
 
@@ -254,9 +258,10 @@ impl Diaries {
         let sent = pairs.map(|(from, to)| self.check_letters(from, to)).sum::<Result<_, _>>()?;
         let is_letter =
             |line: &Line| matches!(line, Line::Received(letter) if !self.lost_letters.contains(letter));
-        match self.count(is_letter) == sent {
-            true => Ok(sent),
-            false => Err("a letter has arrived, although its turn wasn't committed".into()),
+        if self.count(is_letter) == sent {
+            Ok(sent)
+        } else {
+            Err("a letter has arrived, although its turn wasn't committed".into())
         }
     }
 
