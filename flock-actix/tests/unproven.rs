@@ -141,7 +141,7 @@ async fn a_starting_nest_with_a_wrong_key_is_not_ready_and_the_others_are() {
     let first = start("first", &wrong).await;
     assert!(!first.health().ready && has_problem(&first, "key"), "{:?}", first.health());
 
-    // Nests that are refused don't vouch for each other, and keep no other nest from being ready.
+    // Nests that are refused don't prove each other's store, and keep no other nest from being ready.
     let (second, two) = (start("second", &wrong).await, start("two", &right).await);
     wait_until("a refusal", async || has_problem(&second, &seed(&two))).await;
     wait_until("a refusal", async || has_problem(&first, &seed(&two))).await;

@@ -38,7 +38,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         .worker_per_core()
         // Rooms answer from memory until that is short, instead of sleeping after a minute.
         .stay_awake()
-        // In a rush, the requests that can't be answered in time get 503 at once.
+        // Under overload, the requests that can't be answered in time get 503 at once.
         .shed_after(Duration::from_millis(200))
         // Nests that share a store find each other through it.
         .store("sqlite:starter.db")

@@ -200,7 +200,7 @@ impl Site {
 #[simulated::test]
 async fn a_deadly_job_gives_up_and_the_jobs_beside_it_finish() {
     let mut site = Site::new(Place::Job).await;
-    // Two deaths are excused, and three use up its attempts.
+    // Two deaths don't count against the job, and three more use up its attempts.
     assert_eq!(site.supervise(90).await, 5);
     assert_eq!(site.outcomes(0).await, [Err((FailureKind::OutOfAttempts, true))]);
     site.assert_healthy_jobs_have_finished().await;

@@ -41,7 +41,7 @@ async fn keep_busy(store: &Arc<dyn Store>, commits: usize) {
     }
 }
 
-/// The warning after two rounds of a nest's upkeep.
+/// The warning after two rounds of a nest's periodic maintenance.
 async fn warning(store: &Arc<dyn Store>) -> String {
     for _ in 0..2 {
         store.expire(FLOCK, MARKER_LIFE).await.unwrap();

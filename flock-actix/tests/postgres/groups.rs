@@ -1,4 +1,4 @@
-//! Groups of writes: their statements, locks and rights. The conformance checks cover their verdicts.
+//! Groups of writes: their statements, locks and rights. The conformance checks cover which are accepted.
 
 use flock_actix::store::StoreErrorKind::{Misconfigured, Unavailable};
 use flock_actix::store::{Capabilities, MARKER_LIFE, Write};

@@ -8,7 +8,7 @@
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
 //! - `checkpoints`: those of jobs. `renames`: renamed fields that no bird reads.
-//! - `rollbacks`: types with a way back. `items`: such types in logs.
+//! - `rollbacks`: types with a `downgrade`. `items`: such types in logs.
 //! - `schedules`: schedules that builds declare.
 //! - `keys`: keyed calls and their answers. `asks`: asks that another build repeats.
 //! - `species`: species that are renamed or removed.

@@ -1,4 +1,4 @@
-//! Types with a way back: two builds run the same birds.
+//! Types with a `downgrade`: two builds run the same birds.
 
 use std::collections::HashSet;
 use std::process::ExitCode;

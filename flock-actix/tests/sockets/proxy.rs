@@ -1,4 +1,4 @@
-//! The manual's configuration of nginx, in a rolling deploy, in a rush, and beside another site.
+//! The manual's configuration of nginx, in a rolling deploy, under overload, and beside another site.
 
 use std::collections::BTreeSet;
 use std::thread;

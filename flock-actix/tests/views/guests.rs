@@ -1,4 +1,4 @@
-//! Guests, whose hatches and jobs wait at a door that the test opens.
+//! Guests, whose hatches and jobs wait until the test lets them go on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -156,7 +156,7 @@ async fn a_rollback_is_smooth_after_hours(site: &Site) {
     let mut deploy = Deploy::begin(site).await;
     deploy.replace_by(1).await;
     let_time_pass(site);
-    // Two renewals of the lease, so that the upkeep has seen the old version's age.
+    // Two renewals of the lease, so that the views' maintenance has seen the old version's age.
     for _ in 0..2 {
         let renewal =
             || site.sql("SELECT max(declared_at) FROM flock_views WHERE name = 'readings'");

@@ -1,4 +1,4 @@
-//! The answers to single buyers. The demonstration has the rush.
+//! The answers to single buyers. The demonstration has many buyers at once.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! A job gets credit for its progress, and no blame for the delays of its bird and its store.
+//! A job's progress counts in its favour, and the delays of its bird and its store don't count against it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Many callers on one bird: rounds are full, other work goes on, and a rush is shed.
+//! Many callers on one bird: rounds are full, other work goes on, and excess load is shed.
 
 use std::cell::Cell;
 

@@ -35,7 +35,7 @@ impl Step<'_> {
     }
 
     /// Checks that no bird runs on two nests. Duplicates are tolerated if the two nests may have
-    /// declared each other dead. With the policy `Majority`, a partition alone doesn't excuse a
+    /// declared each other dead. With the policy `Majority`, a partition alone doesn't permit a
     /// duplicate.
     fn check_lives(&mut self, name: Name) {
         let lives: Vec<Id> =

@@ -6,7 +6,7 @@
 //! - `scenes`: the transactions of a run, and the faults that may occur.
 //! - `traps`: mistakes that can be planted, each with a scene that shows it.
 //! - `world`: the data of a state.
-//! - `usher`, `member`, `bird`, `faults`: the steps of each party.
+//! - `usher` (the round scheduler), `member`, `bird`, `faults`: the steps of each party.
 //! - `check`: the properties, and the serial history with which a run is compared.
 
 mod bird;

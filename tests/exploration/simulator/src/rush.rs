@@ -1,5 +1,5 @@
-//! Scenarios with more checkouts than the store can take. A first rush has no faults, and must keep the store busy
-//! with requests that are answered in time. A second one has faults. No refused call may have an effect.
+//! Scenarios with more checkouts than the store can take. A first overload has no faults, and must keep the store
+//! busy with requests that are answered in time. A second one has faults. No refused call may have an effect.
 //!
 //! - `orders`: the birds, and what has become of each request.
 
@@ -24,13 +24,13 @@ const MILLIS_PER_ROW: u64 = 1;
 const CAPACITY: u64 = 1000 / (2 * MILLIS_PER_ROW);
 
 tally! {
-    /// How often each kind of event happened in a scenario with a rush.
+    /// How often each kind of event happened in a scenario with overload.
     RushTally {
         /// Checkouts that were answered within a second.
         prompt_calls,
         /// Checkouts that were shed.
         refused_calls,
-        /// Faults during the second rush.
+        /// Faults during the second overload.
         faults,
     }
 }

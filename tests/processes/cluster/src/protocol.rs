@@ -44,7 +44,7 @@ pub struct Orders {
     pub has_meters: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
-    /// The wait from which the nest sheds a rush. Versions before 0.1.5 ignore it.
+    /// The wait from which the nest sheds load. Versions before 0.1.5 ignore it.
     pub shed_after: Option<Duration>,
 }
 

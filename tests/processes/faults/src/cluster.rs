@@ -48,7 +48,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the store, all nests at once, and the residents.
+    /// Starts the store, all nests at once, and the `Resident` birds.
     pub(crate) fn start(plan: &Plan, workload: Workload) -> Result<Self> {
         let folder = TempDir::in_memory()?;
         let postgres =
@@ -169,7 +169,7 @@ impl Cluster {
         })
     }
 
-    /// Starts a nest that shares the residents with the flock, but neither knows of the other.
+    /// Starts a nest that shares the `Resident` birds with the flock, but neither knows of the other.
     pub(crate) fn stranger(&self) -> Result<Nest> {
         Nest::start(&self.plan, &Settings { is_stranger: true, ..self.settings(self.new_name()) })
     }

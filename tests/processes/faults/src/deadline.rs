@@ -10,7 +10,7 @@ use crate::nest::lock;
 
 pub(crate) const SHORTEST: Duration = Duration::from_secs(2);
 
-/// The test waits for two failures in a row, and its patience must suffice for that.
+/// The test waits for two failures in a row, and its time limit must suffice for that.
 const LONGEST: Duration = Duration::from_secs(16);
 
 static CURRENT: Mutex<Duration> = Mutex::new(SHORTEST);

@@ -146,7 +146,7 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Only a fresh read or a write makes the flock's instance notice what the stranger has done.
+    /// Only a fresh read or a write makes the flock's instance notice what a nest outside the flock has done.
     fn stranger(&self, place: usize) -> Result<()> {
         let (clients, nest, begun) = (self.clients, self.cluster.nest(place), self.clients.now());
         let read = |bird| clients.insist(&nest, || Call::plain(bird, Way::Fresh, Action::Read));
@@ -174,7 +174,7 @@ impl<'a> Faults<'a> {
         freeze_when(&nest, false)?;
         let superseded = (self.cluster.wait_for_flock(others))
             .and_then(|()| self.wait_for_appends(others, APPENDS));
-        // The nest finds these reads when it thaws, before it can learn that it was declared dead.
+        // The nest finds these reads when it resumes, before it can learn that it was declared dead.
         let reads = self.clients.begin_reads(place);
         nest.thaw()?;
         nest.ask::<()>(&Order::Stall(false))?;

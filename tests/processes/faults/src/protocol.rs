@@ -28,7 +28,7 @@ pub(crate) const FOLLOWED: [usize; 5] = [0, 1, BIRDS - 2, BIRDS - 1, CLERKS.star
 /// The accounts are numbered from 0. The account with this number doesn't exist.
 pub(crate) const ACCOUNTS: usize = 12;
 
-/// The birds that a nest runs beside the residents.
+/// The birds that a nest runs beside the `Resident` birds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Workload {
     /// All that take part in no transaction.
@@ -44,7 +44,7 @@ pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) store: String,
     pub(crate) provider: SocketAddr,
-    /// Whether the nest runs the residents without the flock's knowledge.
+    /// Whether the nest runs the `Resident` birds without the flock's knowledge.
     pub(crate) is_stranger: bool,
     /// Whether the nest keeps the views up. It can query them in any case.
     pub(crate) has_views: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Settings {
 pub(crate) enum Order {
     /// Gives an [`Outcome`].
     Call(Call),
-    /// Starts this resident. Gives a `Result<(), String>`.
+    /// Starts this `Resident`. Gives a `Result<(), String>`.
     Start(usize),
     /// Gives the whole list of this bird or clerk, as a `Result<Vec<u64>, String>`.
     List(usize),
@@ -89,7 +89,7 @@ pub(crate) enum Order {
     SetLink(Link),
     /// Reads from the store, and ignores the result.
     UseStore,
-    /// Gives how many rows of residents the nest has read.
+    /// Gives how many rows of `Resident` birds the nest has read.
     RowsRead,
     /// Gives the sorted names of the nests that are up.
     Members,

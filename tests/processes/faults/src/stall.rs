@@ -1,4 +1,4 @@
-//! Holds up a nest's control thread, so that the birds run first after a thaw. The scheduler may
+//! Holds up a nest's control thread, so that the birds run first after a freeze. The scheduler may
 //! choose that order, too, but rarely does.
 
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! A species with a log, a method for the inbox, a job with a limit, and a state with a way back.
+//! A species with a log, a method for the inbox, a job with a limit, and a state with a `downgrade`.
 
 use std::time::Duration;
 

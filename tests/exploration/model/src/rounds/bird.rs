@@ -1,4 +1,4 @@
-//! A held bird. A member's turn stays open until a later step tells its fate.
+//! A held bird. A member's turn stays open until a later step tells its outcome.
 
 use super::world::{Call, Phase, Set, Turn};
 use super::{Action, Party, Step, Trap};
@@ -51,7 +51,7 @@ impl Step<'_> {
         Some(seen)
     }
 
-    /// The error is the member that has spoilt the round.
+    /// The error is the member that has made the round fail.
     pub(super) fn hand_over(&mut self, bird: usize, kept: Set) -> Result<(), usize> {
         self.end_turn(bird, kept);
         let hold = self.world.hold(bird);

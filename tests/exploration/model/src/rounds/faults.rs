@@ -9,7 +9,7 @@ const RIVAL: usize = 7;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
-    /// With its ushers and their callers.
+    /// With its round schedulers and their callers.
     NestDies(u8),
     /// Also stands for a panic of the bird.
     LeaseEnds(usize),

@@ -59,7 +59,7 @@ fn freeze_while_others_join_and_leave() -> Result<(), String> {
         let seeds = vec![nests.nest("nest-0").address().to_owned()];
         let orders = flock_tests::protocol::Orders::on_loopback("nest-3", seeds);
         let newcomer = scope.spawn(move || flock_tests::Nest::start(&[NEST], &orders));
-        // A thread of its own, so that no slow call delays the thaw.
+        // A thread of its own, so that no slow call keeps the nest frozen for longer.
         let thaw = scope.spawn(|| {
             thread::sleep(FREEZE.saturating_sub(stopped.elapsed()));
             frozen.signal("CONT");

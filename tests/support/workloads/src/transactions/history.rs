@@ -148,7 +148,7 @@ pub struct Record {
     pub began: u64,
     pub ended: u64,
     pub outcome: Outcome,
-    /// A second instance may have run unnoticed. That excuses only an [`Action::Read`].
+    /// A second instance may have run unnoticed. Even then, only an [`Action::Read`] may be stale.
     pub may_be_stale: bool,
 }
 

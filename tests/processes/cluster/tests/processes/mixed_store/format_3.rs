@@ -89,7 +89,7 @@ fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched
         let before = birds.map(|bird| pair.stored(bird));
 
         pair.join(OLD);
-        // The search for due rows that finds the witness has found the sender, too.
+        // The search for due rows that finds `journal-witness` has found the sender, too.
         pair.until(OLD, "journal-on-released", Read, |journal: &Journal| journal.lines == ["letter"]);
         for (bird, command) in [
             ("started", Remind("tea".into())),

@@ -1,4 +1,4 @@
-//! The current nest sheds a rush during a rolling deploy. Up to version 0.1.4, the released nest doesn't report its load.
+//! The current nest sheds load during a rolling deploy. Up to version 0.1.4, the released nest doesn't report its load.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
