@@ -210,7 +210,8 @@ async fn a_bird_that_stops_soon_moves_before_a_slow_one_has_stopped() {
     // The two birds must run on different threads: while the slow bird stops, it blocks all other
     // birds of its thread.
     let thread = |name: &str| history(name).into_iter().find(|(_, _, event)| is_hatched(*event));
-    let elsewhere = |name: &str| thread(name).map(|found| found.2) != thread(&late).map(|found| found.2);
+    let elsewhere =
+        |name: &str| thread(name).map(|found| found.2) != thread(&late).map(|found| found.2);
     let fast = start(&flock, "stops-soon", FAST, elsewhere).await;
     assert_eq!(flock.nest(0).leave().await, Ok(Departure::default()), "nothing is left behind");
     moved_in_turn(&flock, &fast, &late).await;

@@ -61,7 +61,11 @@ async fn listening_everywhere_advertises_the_only_address_that_others_could_dial
     let machine = ["127.0.0.1", "169.254.0.9", "192.0.2.7", "::1", "fe80::1", "2001:db8::7"];
     let nest =
         lone("everywhere").bind("0.0.0.0:0").key(flock_actix::ClusterKey::generate().unwrap());
-    let nest = nest.machine_addresses(machine.map(|address| address.parse().unwrap())).join().await.unwrap();
+    let nest = nest
+        .machine_addresses(machine.map(|address| address.parse().unwrap()))
+        .join()
+        .await
+        .unwrap();
     let port = nest.address().expect("an address").port();
     assert_eq!(nest.nests().await[0].address, format!("192.0.2.7:{port}"));
 }

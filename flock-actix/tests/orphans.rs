@@ -27,8 +27,9 @@ async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost()
     for id in 0..30 {
         chirp(&nest, id).await;
     }
-    let whys: Vec<_> =
-        office.with(|state| state.hatches.iter().filter(|hatch| hatch.0 < 30).map(|hatch| hatch.1).collect());
+    let whys: Vec<_> = office.with(|state| {
+        state.hatches.iter().filter(|hatch| hatch.0 < 30).map(|hatch| hatch.1).collect()
+    });
     assert!(!whys.is_empty() && whys.iter().all(|why| *why == HatchWhy::NestLost), "{whys:?}");
 }
 

@@ -115,7 +115,10 @@ async fn a_bird_that_rehatches_sees_the_changes_of_its_rival_after_a_partition()
     let fences = |of| db.journal.lines(&format!("{of} fence {name} ")).into_iter();
     for last in fences("last") {
         let first = last.replace("last", "first");
-        assert!(fences("first").any(|fence| fence == first), "no instance gets a raised token: {last}");
+        assert!(
+            fences("first").any(|fence| fence == first),
+            "no instance gets a raised token: {last}"
+        );
     }
 }
 

@@ -172,7 +172,9 @@ async fn a_value_that_cannot_be_decoded_is_refused_on_every_nest() {
     for end in &ends[0] {
         let Err(CallError::NotEncodable(why)) = end else { panic!("{end:?}") };
         assert!(
-            ["mirror: ", "`", "payloads::", "u128", "serde(with"].iter().all(|word| why.contains(word)),
+            ["mirror: ", "`", "payloads::", "u128", "serde(with"]
+                .iter()
+                .all(|word| why.contains(word)),
             "{why}"
         );
     }

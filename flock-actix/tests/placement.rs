@@ -97,7 +97,9 @@ async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
     }
     let many = nest.start_many::<Counter>(names("bulk", 3000).into_iter().map(|name| (name, 0)));
     assert!(many.on("gpu").deadline(PATIENCE).await.all_ok());
-    assert!(nest.nests().await.iter().all(|member| member.labels.is_empty() == (member.birds == 0)));
+    assert!(
+        nest.nests().await.iter().all(|member| member.labels.is_empty() == (member.birds == 0))
+    );
 }
 
 #[simulated::test]

@@ -30,8 +30,10 @@ async fn no_reminder_fires_early_after_the_clocks_of_all_nests_were_set_back() {
         let mut events: Vec<_> = (0..nests).map(|nest| flock.nest(nest).events()).collect();
         clock.set_behind(2 * HOUR);
         for events in &mut events {
-            until(events, |event| event.to_string().contains("clock was set back by").then_some(()))
-                .await;
+            until(events, |event| {
+                event.to_string().contains("clock was set back by").then_some(())
+            })
+            .await;
         }
         let now = turmoil::now() - 2 * HOUR;
         remind(flock.nest(0), 1, "in an hour", now + HOUR).await;

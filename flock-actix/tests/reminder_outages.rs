@@ -27,7 +27,8 @@ async fn reminders_that_panic_in_an_outage_do_not_ground_their_bird_but_calls_st
 
     let (mailer, mut events) = (nest.by_id::<Mailer>(1).expect("a name"), nest.events());
     assert_eq!(mailer.send(Panic).await, Err(CallError::Crashed));
-    until(&mut events, |event| matches!(event, Event::Grounded { crashes: 1, .. }).then_some(())).await;
+    until(&mut events, |event| matches!(event, Event::Grounded { crashes: 1, .. }).then_some(()))
+        .await;
     assert!(mailer.send(Chirp).await.is_err());
 }
 
@@ -54,9 +55,9 @@ async fn birds_that_are_due_together_wake_a_few_at_a_time_and_callers_go_first()
     office.with(|state| state.database_hangs = false);
     office.until(|state| state.sent.len() >= BIRDS as usize).await;
     assert!(office.with(|state| state.tries.values().all(|tries| *tries == 1)));
-    assert!(
-        office.with(|state| state.hatches.iter().all(|hatch| hatch.1 == HatchWhy::Wake || hatch.0 == CUSTOMER))
-    );
+    assert!(office.with(|state| {
+        state.hatches.iter().all(|hatch| hatch.1 == HatchWhy::Wake || hatch.0 == CUSTOMER)
+    }));
 }
 
 #[simulated::test]

@@ -238,7 +238,8 @@ async fn a_warning_names_the_code_that_blocks_a_thread() {
     let _turn = BLOCKING.lock().await;
     let log = Warnings::install();
     // Other tests of this process block threads, too.
-    let lines = || log.lines().into_iter().filter(|line| line.contains("aviary")).collect::<Vec<_>>();
+    let lines =
+        || log.lines().into_iter().filter(|line| line.contains("aviary")).collect::<Vec<_>>();
     let flock =
         Flock::builder("zoo").name("aviary").species::<Meddler>().local().await.expect("up");
     let robin = flock.start::<Meddler>("robin", ()).await.expect("it starts");

@@ -108,7 +108,9 @@ fn chain(spans: &[SpanData], root: &str) -> Vec<String> {
         let (trace, id) = (parent.span_context.trace_id(), parent.span_context.span_id());
         spans.iter().find(|span| span.parent_span_id == id && span.span_context.trace_id() == trace)
     });
-    chain.map(|span| format!("{} {}", span.name, attribute(span, "nest")).trim().to_owned()).collect()
+    chain
+        .map(|span| format!("{} {}", span.name, attribute(span, "nest")).trim().to_owned())
+        .collect()
 }
 
 fn install_subscriber() -> InMemorySpanExporter {
@@ -151,7 +153,8 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert_eq!(chain(&spans(), "endless"), ["endless", "flock.cast"]);
 
     let wait_for = async |name: &str, key: &str, value: &str| {
-        let find = || spans().into_iter().find(|span| span.name == name && attribute(span, key) == value);
+        let find =
+            || spans().into_iter().find(|span| span.name == name && attribute(span, key) == value);
         flock.eventually(PATIENCE, async || find().is_some()).await;
         find().unwrap()
     };

@@ -50,8 +50,11 @@ fn host(name: &str, store: &MemoryStore) -> Builder {
 
 /// A nest without a store.
 async fn gateway(seeds: &[&Flock]) -> Flock {
-    up(lone(FLOCK).name("gateway").seeds(seeds.iter().map(|address| seed(address))).form_after(PATIENCE))
-        .await
+    up(lone(FLOCK)
+        .name("gateway")
+        .seeds(seeds.iter().map(|address| seed(address)))
+        .form_after(PATIENCE))
+    .await
 }
 
 /// Writes to each shelf, and checks that all answered writes are in `store`. Returns their number.

@@ -19,13 +19,13 @@ mod requests;
 mod trace;
 mod walk;
 
-pub use crate::wire::carried::{CarriedSnapshots, InstanceId, SnapshotId, Saved, Snapshot};
+pub use crate::wire::carried::{CarriedSnapshots, InstanceId, Saved, Snapshot, SnapshotId};
 pub(crate) use crate::wire::control::is_replication;
 pub use crate::wire::control::{
     Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,
-    Header, Heartbeat, JoinAck, InstanceKey, KeptOut, SupportedFeatures, Listed, SealPart, MAX_HOPS, Ops,
-    OpsWanted, Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock,
-    WIRE_VERSION,
+    Header, Heartbeat, InstanceKey, JoinAck, KeptOut, Listed, MAX_HOPS, Ops, OpsWanted, Probe,
+    Probed, Ready, Refused, Roster, Seal, SealPart, SupportedFeatures, Suspected, Swim,
+    SystemClock, WIRE_VERSION,
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
 pub use crate::wire::reminders::{

@@ -147,7 +147,10 @@ fn a_nest_whose_card_comes_before_its_profile_is_admitted() {
     let mut flock = flock(&[true]);
     let late = add(&mut flock, true);
     flock.meet(late, 0);
-    while flock.bring_one_but(|frame| matches!(frame, Frame::SupportedFeatures(_) | Frame::Profile(_))) {}
+    while flock
+        .bring_one_but(|frame| matches!(frame, Frame::SupportedFeatures(_) | Frame::Profile(_)))
+    {
+    }
     assert!(!flock.wire.is_empty() && flock.excluded.is_empty(), "{:?}", flock.excluded);
     flock.come_up();
 }

@@ -71,7 +71,9 @@ impl Server {
             let lines = self.lines.clone();
             self.readers.spawn(async move {
                 while let Some(Ok(message)) = socket.next().await {
-                    lines.add_permits(message.to_text().is_ok_and(|text| text.contains(TEXT)).into());
+                    lines.add_permits(
+                        message.to_text().is_ok_and(|text| text.contains(TEXT)).into(),
+                    );
                 }
             });
         }

@@ -17,7 +17,8 @@ pub fn assert_output_of(command: &mut Command, readme: &str) {
     let (_, block) = readme.split_once("```text\n").expect("the README has no text block");
     let (expected, _) = block.split_once("```").expect("the text block has no end");
     let output = command.output().expect("cannot run the program");
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    let [stdout, stderr] =
+        [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     assert!(output.status.success(), "{}\n{stdout}{stderr}", output.status);
     assert!(stdout == expected, "README:\n{expected}\nprogram:\n{stdout}{stderr}");
 }

@@ -24,7 +24,8 @@ impl Customer {
 
     /// Returns the secret with which the customer signs in.
     pub fn sign_up(&mut self, profile: Profile) -> Result<Uuid, Refusal> {
-        let is_line = |text: &str| (1..=100).contains(&text.len()) && !text.contains(char::is_control);
+        let is_line =
+            |text: &str| (1..=100).contains(&text.len()) && !text.contains(char::is_control);
         require(is_line(&profile.name), "A name is one line of 1 to 100 bytes.")?;
         require(is_line(&profile.email) && profile.email.contains('@'), "That is no address.")?;
         Ok(self.0.write().insert((profile, random_id())).1)

@@ -27,7 +27,7 @@ use crate::documents::patches::Report;
 use crate::durable::calls::outcomes;
 use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{
-    IF_EXISTS, MAX_KEY, CallMode, WRAPPED_CALL, Wrapped, is_in_repeated_job,
+    CallMode, IF_EXISTS, MAX_KEY, WRAPPED_CALL, Wrapped, is_in_repeated_job,
 };
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::patches::wire::PATCH;
@@ -303,7 +303,8 @@ impl Call {
                 | CallError::OldNests
                 | CallError::UnknownSpecies => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
-                    let message = || KeyedMessage::new(&self.wrapped(CallMode::Fresh), self.handlers);
+                    let message =
+                        || KeyedMessage::new(&self.wrapped(CallMode::Fresh), self.handlers);
                     let stored =
                         outcomes::stored(&self.to, key, self.is_compared.then(message)).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);

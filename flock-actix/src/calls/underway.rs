@@ -334,7 +334,9 @@ impl MessageSender<'_> {
         info: &CallInfo,
         within: Duration,
     ) -> Option<Sent> {
-        let Self { plane, to, path: DeliveryPath::Link(route), callee } = *self else { return None };
+        let Self { plane, to, path: DeliveryPath::Link(route), callee } = *self else {
+            return None;
+        };
         callee.note_name();
         let message = filled(unsent.slot().value());
         match plane.encode(callee.kind.species, plane.members.format(), message) {

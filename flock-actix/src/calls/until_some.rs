@@ -20,7 +20,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
-use crate::durable::calls::terms::{Pending, CallMode, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{CallMode, Pending, WRAPPED_CALL, Wrapped};
 use crate::durable::calls::waiters::{OVERLAP, RENEW_EVERY};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;

@@ -231,7 +231,8 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
             calls.give_back(&key, previous_presence);
             continue;
         };
-        let outcome = call(&plane, &follower, previous_presence.clone(), &mut waiting.crashes).await;
+        let outcome =
+            call(&plane, &follower, previous_presence.clone(), &mut waiting.crashes).await;
         drop(permit);
         calls.give_back(&key, previous_presence.filter(|_| outcome.is_err()));
         if let Err(FollowError::Call(error)) = &outcome

@@ -24,7 +24,7 @@ use crate::feeds::Feeds;
 use crate::feeds::joining::admission::Admission;
 use crate::feeds::publisher::Publisher;
 use crate::feeds::wire::{
-    self, FollowAnswer, FollowCall, ExtraRecordsAck, LogExtent, MAX_SNAPSHOT, Refusal,
+    self, ExtraRecordsAck, FollowAnswer, FollowCall, LogExtent, MAX_SNAPSHOT, Refusal,
 };
 use crate::in_flight::LazyInFlight;
 use crate::in_flight::panic_watch::PanicWatch;
@@ -69,10 +69,9 @@ pub(crate) fn on_follow(
         early => early,
     };
     let nest = Some(info.origin).filter(|origin| !plane.members.is_me(*origin));
-    let extra_records_ack = follow
-        .extra_records
-        .as_ref()
-        .map(|extra_records| ExtraRecordsAck { log: extra_records.log.as_deref().and_then(bird.log) });
+    let extra_records_ack = follow.extra_records.as_ref().map(|extra_records| ExtraRecordsAck {
+        log: extra_records.log.as_deref().and_then(bird.log),
+    });
     let admission = Admission::begin(publisher, nest, follow, extra_records_ack);
     tasks::spawn_local(async move {
         let snapshot = match early {

@@ -46,7 +46,7 @@ use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Change, Content, Record, Signal};
 use crate::feeds::replica::Replica;
 use crate::feeds::wire::{
-    ExtraRecords, FeedId, PreviousPresence, Item, Presence, Refusal, Session, check_presence_size,
+    ExtraRecords, FeedId, Item, Presence, PreviousPresence, Refusal, Session, check_presence_size,
 };
 use crate::runtime::{lock, tasks};
 
@@ -319,8 +319,16 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, join_id, replaces, presence, is_provisional, previous_presence, extra_records, joined } =
-            join;
+        let Join {
+            nest,
+            join_id,
+            replaces,
+            presence,
+            is_provisional,
+            previous_presence,
+            extra_records,
+            joined,
+        } = join;
         if joined.is_closed() {
             return;
         }

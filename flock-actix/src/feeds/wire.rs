@@ -247,8 +247,12 @@ mod tests {
             presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
             previous_presence: Some((feed, list.clone())),
         };
-        let accepted =
-            Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), extra_records_ack: None };
+        let accepted = Accepted {
+            session: Some(session),
+            made: Hlc(6),
+            snapshot: one.clone(),
+            extra_records_ack: None,
+        };
         let left = Change { left: ["ada".into()].into(), ..Change::default() };
         let records = [Content::Event(one), Content::Presence(left)];
         let [event, change] = records.map(|content| Item::Record(Record::new(content)));

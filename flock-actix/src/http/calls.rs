@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::codec::as_json;
-use crate::durable::calls::terms::{MAX_KEY, CallMode};
+use crate::durable::calls::terms::{CallMode, MAX_KEY};
 use crate::durable::inbox::{call, json};
 use crate::error::CallError;
 use crate::http::actions::{answer, log, refuse, run_to_completion};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::documents::patches::Report;
-use crate::durable::calls::terms::{MAX_KEY, CallMode, Wrapped};
+use crate::durable::calls::terms::{CallMode, MAX_KEY, Wrapped};
 use crate::durable::inbox::call;
 use crate::durable::patches::wire::{PATCH, Patch};
 use crate::error::CallError;

@@ -503,7 +503,7 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
             why: held_up.why,
         });
     }
-    if let Some(queue) = transactions::most_crowded(storage) {
+    if let Some(queue) = transactions::longest_queue(storage) {
         all.push(Problem::TransactionsQueue {
             bird: queue.bird,
             waiting: queue.waiting,

@@ -38,7 +38,8 @@ impl EndRequest {
         if registered.is_none() {
             self.wake(&row).await?;
         }
-        self.reach(Goal::Stop(Record::decode(&row.record).ok().map(|record| record.creation_id))).await
+        self.reach(Goal::Stop(Record::decode(&row.record).ok().map(|record| record.creation_id)))
+            .await
     }
 
     /// Wakes a sleeping bird as `stop` does, so that no earlier call or transaction starts it again.

@@ -42,7 +42,11 @@ impl Log {
 
     fn lines_of(&self, is_wanted: impl Fn(ThreadId) -> bool) -> Vec<String> {
         let lines = self.lines.lock().expect("the lock isn't poisoned");
-        lines.iter().filter(|(writer, _)| is_wanted(*writer)).map(|(_, line)| line.clone()).collect()
+        lines
+            .iter()
+            .filter(|(writer, _)| is_wanted(*writer))
+            .map(|(_, line)| line.clone())
+            .collect()
     }
 
     pub(crate) async fn wait_for(&self, words: &str) {

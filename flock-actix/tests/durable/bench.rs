@@ -196,7 +196,8 @@ impl Store for Valve {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
             }
             let locked = *self.locked.lock().unwrap();
-            if let Some(write) = writes.iter().find(|write| Some(write.row.name.as_str()) == locked) {
+            if let Some(write) = writes.iter().find(|write| Some(write.row.name.as_str()) == locked)
+            {
                 self.locked_out.fetch_add(1, Ordering::SeqCst);
                 let error = StoreError::new(StoreErrorKind::Unavailable, "its row is locked");
                 return Err(error.due_to([write.row.name.clone()]));

@@ -102,9 +102,10 @@ impl List {
             match step {
                 Step::Push(number) => self.numbers.write().push(number),
                 Step::Grow(count) => self.numbers.write().extend(vec![u64::MAX; count]),
-                Step::Announce => {
-                    self.pollers.drain(..).for_each(|poller| drop(poller.send(self.numbers.read().clone())))
-                }
+                Step::Announce => self
+                    .pollers
+                    .drain(..)
+                    .for_each(|poller| drop(poller.send(self.numbers.read().clone()))),
                 Step::Panic => panic!("on purpose"),
                 Step::Stop => ctx.stop(),
                 Step::Delete => self.numbers.delete(),
@@ -224,7 +225,13 @@ impl Handler<RemindByHandle> for List {
         let reminders = self.reminders.clone();
         Box::pin(async move {
             reminders.remind(name.to_string(), turmoil::now() + after).await.unwrap();
-            reminders.list().await.unwrap().iter().map(|reminder| reminder.name.parse().unwrap()).collect()
+            reminders
+                .list()
+                .await
+                .unwrap()
+                .iter()
+                .map(|reminder| reminder.name.parse().unwrap())
+                .collect()
         })
     }
 }

@@ -54,8 +54,11 @@ impl Shelf {
     /// Returns how many words there were before.
     fn fill(&mut self, words: u32, pages: u32) -> usize {
         (0..pages).for_each(|page| _ = self.pages.insert(page, "x".repeat(1000)));
-        std::mem::replace(&mut *self.words.write(), (0..words).map(|number| number.to_string()).collect())
-            .len()
+        std::mem::replace(
+            &mut *self.words.write(),
+            (0..words).map(|number| number.to_string()).collect(),
+        )
+        .len()
     }
 
     fn stay_awake(&mut self, stays: bool) {
@@ -149,8 +152,9 @@ async fn birds_that_must_not_sleep_stay_and_the_nest_says_that_it_is_over_its_bu
     assert_eq!(bucket.take().await, Ok(1));
     nest.start::<Vault>("vault", "ada".into()).await.unwrap();
     shelf.stay_awake(true).await.unwrap();
-    let is_over =
-        || nest.health().problems.iter().any(|problem| matches!(problem, Problem::OverBudget { .. }));
+    let is_over = || {
+        nest.health().problems.iter().any(|problem| matches!(problem, Problem::OverBudget { .. }))
+    };
     eventually(async || is_over()).await;
     assert_eq!((nest.local_birds().await.len(), nest.health().ready), (3, true));
 

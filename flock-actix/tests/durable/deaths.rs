@@ -313,7 +313,8 @@ async fn a_leave_is_no_death(place: Place) {
     store.memory.set_delay(Duration::from_millis(200));
     flock.start_nest("nest-0").await;
     let has_mark = |record: &[u8]| String::from_utf8_lossy(record).contains("its nest has died");
-    eventually(async || store.last.lock().unwrap().iter().any(|write| has_mark(&write.row.record))).await;
+    eventually(async || store.last.lock().unwrap().iter().any(|write| has_mark(&write.row.record)))
+        .await;
     flock.nest(1).leave().await.unwrap();
     flock.kill(1).await;
     assert!(!has_mark(&store.row("mine-0").await.unwrap().record));

@@ -101,10 +101,12 @@ async fn a_stop_marks_the_row_of_a_bird_whose_species_has_no_nest() {
     let store = Valve::default();
     let shared = store.clone();
     let is_first = AtomicBool::new(true);
-    let flock = TestFlock::with(2, move |nest| if is_first.swap(false, Ordering::Relaxed) {
-        nest.store(shared.clone()).species::<List>().data(Diary::default())
-    } else {
-        nest.store(shared.clone())
+    let flock = TestFlock::with(2, move |nest| {
+        if is_first.swap(false, Ordering::Relaxed) {
+            nest.store(shared.clone()).species::<List>().data(Diary::default())
+        } else {
+            nest.store(shared.clone())
+        }
     });
     let flock = flock.await;
     let list = flock.nest(0).start::<List>("list-1", 1).await.unwrap();

@@ -60,8 +60,12 @@ async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_i
         let nest = Flock::builder("test").name(name).store(store.clone()).data(Diary::default());
         nest.species::<Vault>()
     };
-    let join =
-        |name| new(name).seeds(old.address().map(|address| address.to_string())).form_after(PATIENCE).join();
+    let join = |name| {
+        new(name)
+            .seeds(old.address().map(|address| address.to_string()))
+            .form_after(PATIENCE)
+            .join()
+    };
 
     let first = join("first").await.unwrap();
     eventually(async || !first.local_birds().await.is_empty()).await;

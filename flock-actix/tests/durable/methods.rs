@@ -290,8 +290,11 @@ async fn a_reminder_can_fail_with_any_error_and_reports_its_text() {
     let (tally, mut events) = (nest.start::<Tally>("tally", 0).await.unwrap(), nest.events());
     for (kind, text) in (0..).zip(["failure: cause", "Empty", "durable::methods::Mute", "later"]) {
         tally.arm(kind).deadline(PATIENCE).await.unwrap();
-        until(&mut events, |event| matches!(event, Event::ReminderFailed { why, .. } if why == text))
-            .await;
+        until(
+            &mut events,
+            |event| matches!(event, Event::ReminderFailed { why, .. } if why == text),
+        )
+        .await;
     }
     eventually(async || tally.get().await == Ok(1)).await;
 }

@@ -51,7 +51,8 @@ async fn only_a_bird_that_has_changed_a_named_map_gets_the_new_format() {
 async fn bad_names_of_maps_fail_the_hatch_with_the_cause() {
     let bench = Bench::with(1, |nest| nest.species::<Atlas>()).await;
     let maps = async |names: String| bench.nest(0).by_id::<Atlas>(names).unwrap().maps().await;
-    let many = |count| (0..count).map(|number: u8| number.to_string()).collect::<Vec<_>>().join(",");
+    let many =
+        |count| (0..count).map(|number: u8| number.to_string()).collect::<Vec<_>>().join(",");
     assert_eq!(maps(many(32)).await, Ok(32));
     for (names, why) in [
         ("a,a".into(), "already"),

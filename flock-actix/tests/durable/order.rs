@@ -153,7 +153,8 @@ pub(crate) fn order(bench: &Bench, id: u64) -> BirdRef<Order> {
 
 /// Runs one turn. The error is the text of the method's, or of the call's.
 pub(crate) async fn turn(order: &BirdRef<Order>, ops: impl Into<Vec<Op>>) -> Result<(), String> {
-    let answer = order.run(ops.into()).deadline(PATIENCE).await.map_err(|error| error.to_string())?;
+    let answer =
+        order.run(ops.into()).deadline(PATIENCE).await.map_err(|error| error.to_string())?;
     answer.map_err(|error| error.to_string())
 }
 

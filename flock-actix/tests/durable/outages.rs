@@ -34,8 +34,11 @@ async fn a_full_disk_delays_a_change_fails_later_calls_with_its_cause_and_mends_
     push(&list, 1).await.unwrap();
     bench.store.set(Commits::Fail);
     let delayed = list.send(Do(vec![Push(2)])).deadline(PATIENCE).at_once();
-    until(&mut events, |event| matches!(event, Event::StoreFails { why } if why == "the disk is full"))
-        .await;
+    until(
+        &mut events,
+        |event| matches!(event, Event::StoreFails { why } if why == "the disk is full"),
+    )
+    .await;
     assert_eq!(store_problem(bench.nest(0)).as_deref(), Some("the disk is full"));
     assert!(bench.nest(0).metrics().await.contains("\nflock_store_up 0\n"));
 

@@ -171,7 +171,8 @@ async fn birds_jobs_and_bulk_callers_are_never_refused() {
     })
     .await;
     let bulk = stall(nest, 3).sell().wait_when_full().deadline(PATIENCE).at_once();
-    let was_woken = |name| bench.store.loaded.lock().unwrap().iter().any(|loaded| loaded.as_str() == name);
+    let was_woken =
+        |name| bench.store.loaded.lock().unwrap().iter().any(|loaded| loaded.as_str() == name);
     eventually(async || {
         // Keeps the problem up, for which the job and the bird wait.
         rush.push(stall(nest, 4).sell().at_once());

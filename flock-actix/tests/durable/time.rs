@@ -140,7 +140,10 @@ async fn a_reminder_that_fails_is_tried_again_after_its_pauses() {
     let timers = Timers::new(1).await;
     timers.plan(1, Act::Fail(4)).await;
     timers.pass(2 * DAY).await;
-    assert_eq!(timers.log.times("noted"), [0, 1, 3, 7, 15].map(|seconds| timers.tomorrow + seconds * SECOND));
+    assert_eq!(
+        timers.log.times("noted"),
+        [0, 1, 3, 7, 15].map(|seconds| timers.tomorrow + seconds * SECOND)
+    );
 }
 
 #[simulated::test]

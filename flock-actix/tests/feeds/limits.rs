@@ -190,7 +190,9 @@ async fn unread_snapshots_stay_within_the_budget_and_their_followers_stay_and_re
     assert_eq!(metric(nest, "flock_feed_snapshot_bytes").await, 0);
     let count = board.send(Add(1, 0)).await.unwrap();
     for follower in &mut followers {
-        while !matches!(soon(follower.next()).await.unwrap(), Follow::Event(event) if event.0 == count) {}
+        while !matches!(soon(follower.next()).await.unwrap(), Follow::Event(event) if event.0 == count)
+        {
+        }
     }
     eventually(async || board.send(Look).await.unwrap().followers == 20).await;
     let seen = board.send(Look).await.unwrap();

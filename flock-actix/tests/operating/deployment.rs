@@ -186,7 +186,8 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
     assert_eq!(services[1]["metadata"]["name"], nests[0]["spec"]["serviceName"]);
     for service in &services {
         assert_eq!(&service["spec"]["selector"], labels);
-        let mut targets = list(&service["spec"]["ports"]).iter().map(|port| text(&port["targetPort"]));
+        let mut targets =
+            list(&service["spec"]["ports"]).iter().map(|port| text(&port["targetPort"]));
         assert!(targets.all(|target| ports[target].is_number()), "{service}");
     }
 
@@ -198,7 +199,8 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
 #[test]
 fn the_page_on_production_says_what_to_do_for_each_alert() {
     let rules = documents(&repository_file("docs/ops/alerts.yml"))[0]["groups"][0]["rules"].take();
-    let alerts: BTreeSet<_> = list(&rules).iter().filter_map(|rule| rule["alert"].as_str()).collect();
+    let alerts: BTreeSet<_> =
+        list(&rules).iter().filter_map(|rule| rule["alert"].as_str()).collect();
     let page = repository_file("docs/operate/production.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     assert_eq!(rows.collect::<BTreeSet<_>>(), alerts, "documented (left), in the rules (right)");

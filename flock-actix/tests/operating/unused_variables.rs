@@ -14,7 +14,10 @@ async fn unused_in(start: impl Future) -> Vec<String> {
     let before = log.lines().len();
     start.await;
     let lines = log.lines().split_off(before);
-    assert!(!lines.iter().any(|line| line.contains(TOKEN) || line.contains("asked.db")), "{lines:?}");
+    assert!(
+        !lines.iter().any(|line| line.contains(TOKEN) || line.contains("asked.db")),
+        "{lines:?}"
+    );
     let name = |line: &String| {
         let (head, _) = line.split_once(" is set, but")?;
         Some(head[head.rfind("FLOCK_")?..].to_owned())

@@ -31,7 +31,10 @@ async fn only_partly_accepted_groups_cost_a_second_statement_and_no_connection()
         server.query("ALTER SEQUENCE statements RESTART").unwrap();
         let batch: Vec<_> =
             (0..).zip(groups).flat_map(|(id, birds)| first_writes(id, birds, stamp)).collect();
-        assert_eq!(store.commit(FLOCK, &batch).await, Ok(verdicts.map(|verdict| [verdict; 2]).concat()));
+        assert_eq!(
+            store.commit(FLOCK, &batch).await,
+            Ok(verdicts.map(|verdict| [verdict; 2]).concat())
+        );
         assert_eq!(server.query("SELECT last_value FROM statements").unwrap(), statements);
     }
     assert_eq!(store.reconnects(), 0);

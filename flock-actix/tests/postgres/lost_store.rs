@@ -115,7 +115,8 @@ async fn peck_all(nest: &Flock) -> Vec<u64> {
 
 fn has_lost_store(nest: &Flock) -> bool {
     let health = nest.health();
-    let has_lost = health.problems.iter().any(|problem| matches!(problem, Problem::StoreLost { .. }));
+    let has_lost =
+        health.problems.iter().any(|problem| matches!(problem, Problem::StoreLost { .. }));
     assert_eq!(health.ready, !has_lost, "{health:?}");
     has_lost
 }
@@ -128,12 +129,15 @@ async fn the_durable_birds_and_slots_of_a_nest_that_alone_loses_the_store_go_and
     for id in 0..BIRDS {
         nest.by_id::<Alarm>(id).unwrap().set().await.unwrap();
     }
-    let homes: Vec<_> = add_to_all(nest).await.into_iter().map(|answer| answer.unwrap().1).collect();
+    let homes: Vec<_> =
+        add_to_all(nest).await.into_iter().map(|answer| answer.unwrap().1).collect();
     assert!(homes.iter().any(|home| home == "nest-1"));
     peck_all(nest).await;
     // By then the nests no longer doubt each other, so a bird makes a change without a read.
-    until("an alarm rings thrice", async || rings.lock().unwrap().values().any(|count| *count >= 3))
-        .await;
+    until("an alarm rings thrice", async || {
+        rings.lock().unwrap().values().any(|count| *count >= 3)
+    })
+    .await;
 
     shut_out(&server, 1);
     let lost = Instant::now();

@@ -15,7 +15,9 @@ use crate::shelf::*;
 /// Leaves out that the nest does without the migrations that a store of version 0.1.2 lacks.
 fn problems(nest: &Flock) -> Vec<Problem> {
     let mut problems = nest.health().problems;
-    problems.retain(|problem| !problem.to_string().contains("does without the migrations 03-named-maps"));
+    problems.retain(|problem| {
+        !problem.to_string().contains("does without the migrations 03-named-maps")
+    });
     problems
 }
 

@@ -24,7 +24,9 @@ pub(crate) async fn check<B: Bird>(site: &Site) -> Report {
 #[track_caller]
 pub(crate) fn assert_finds(report: &Report, code: u8, findings: &[&str]) {
     let found = report.species.iter().flat_map(|species| &species.findings);
-    let found = found.map(|finding| format!("{} {} {}: {}", finding.count, finding.verdict, finding.bird, finding.what));
+    let found = found.map(|finding| {
+        format!("{} {} {}: {}", finding.count, finding.verdict, finding.bird, finding.what)
+    });
     assert_eq!(found.collect::<Vec<_>>(), findings, "{report}");
     assert_eq!(report.exit_code(), ExitCode::from(code), "{report}");
 }
@@ -209,7 +211,9 @@ async fn a_running_flock_is_read_in_pages_to_its_last_entry(site: &Site) {
     let (told, progress) = mpsc::channel();
     let check = site.builder().species::<NextLedger>().check().state::<NextLedger, String>();
     let check = check.map::<NextLedger, u32, Line>(None);
-    let report = check.on_progress(move |progress| told.send((progress.birds, progress.entries)).unwrap()).await;
+    let report = check
+        .on_progress(move |progress| told.send((progress.birds, progress.entries)).unwrap())
+        .await;
     let (report, map) = (report.unwrap(), "an entry of the map without a name");
     let upgraded = format!("2798 upgraded ledger-0: {map}, from version 1 to 2");
     let stranded = format!("2798 stranded by a rollback ledger-0: {map}, which has no `downgrade`");

@@ -243,7 +243,10 @@ impl Planning {
     fn plan(&mut self) -> [Option<String>; 3] {
         let (bill, to) = (|| Bill(Some(Box::default())), self.2.by_id::<Self>(2).unwrap());
         [
-            self.0.remind_with("later", Duration::ZERO, &bill()).err().map(|error| error.to_string()),
+            self.0
+                .remind_with("later", Duration::ZERO, &bill())
+                .err()
+                .map(|error| error.to_string()),
             self.0.run("charge", bill()).err().map(|error| error.to_string()),
             self.0.deliver(&to, Keep { bill: bill() }).err().map(|error| error.to_string()),
         ]

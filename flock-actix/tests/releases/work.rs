@@ -196,12 +196,14 @@ async fn renamed_work_that_keeps_its_wire_name_arrives_in_both_directions() {
 
 #[simulated::test]
 async fn renamed_work_waits_and_is_reported_until_it_has_an_alias() {
-    all_work_waits::<first::Account, renamed::Account, aliased::Account>(|name| [name, "alias"]).await;
+    all_work_waits::<first::Account, renamed::Account, aliased::Account>(|name| [name, "alias"])
+        .await;
 }
 
 #[simulated::test]
 async fn work_with_a_new_wire_name_waits_after_a_rollback() {
-    all_work_waits::<aliased::Account, first::Account, aliased::Account>(|name| [name, "alias"]).await;
+    all_work_waits::<aliased::Account, first::Account, aliased::Account>(|name| [name, "alias"])
+        .await;
 }
 
 #[simulated::test]

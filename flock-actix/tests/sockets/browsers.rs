@@ -62,7 +62,10 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
         site.servers.restart(name);
         both_go_on();
     }
-    assert!(both.iter().all(|browser| browser.count("sockets") >= 2), "a browser never had to reconnect");
+    assert!(
+        both.iter().all(|browser| browser.count("sockets") >= 2),
+        "a browser never had to reconnect"
+    );
 
     bob.cable.cut();
     poll(|| ada.browser.text("#people"), |people| people == "ada");
@@ -208,7 +211,10 @@ fn what_a_page_sends_while_it_is_left_reloaded_or_closed_takes_effect() {
     let ada = site.visit("sockets-leaves", Some("ada"));
     let are_saved = |times: usize| {
         for line in ["ada: pagehide", "ada: hidden"] {
-            poll(|| bob.lines(), |lines| lines.iter().filter(|shown| *shown == line).count() == times);
+            poll(
+                || bob.lines(),
+                |lines| lines.iter().filter(|shown| *shown == line).count() == times,
+            );
         }
     };
 

@@ -143,8 +143,7 @@ async fn a_user_gets_no_hidden_item_from_the_store_or_from_the_feed() {
     bench.desk(0).write(vec![whisper()]).await.unwrap();
     bench.desk(0).write(notes(2..3)).await.unwrap();
     bench.desk(0).shout("end".into()).await.unwrap();
-    let secret =
-        |position| json!({ "item": { "position": position, "value": { "text": "secret", "to": "ada" } } });
+    let secret = |position| json!({ "item": { "position": position, "value": { "text": "secret", "to": "ada" } } });
     ada.gets(&[secret(0), start(&[]), secret(1)]).await;
     assert_eq!(place(&bob.next().await["log"]), (1, false));
     bob.gets(&[vec![start(&[])], items(2..3), vec![event("end")]].concat()).await;

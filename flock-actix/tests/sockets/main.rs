@@ -55,6 +55,7 @@ use crate::log::Log;
 /// The warnings that this thread has logged since the first call.
 fn warnings() -> String {
     static LOG: OnceLock<Log> = OnceLock::new();
-    let log = LOG.get_or_init(|| Log::of(|metadata| *metadata.level() <= tracing::Level::WARN).installed());
+    let log = LOG
+        .get_or_init(|| Log::of(|metadata| *metadata.level() <= tracing::Level::WARN).installed());
     log.lines_of_this_thread().join("\n")
 }

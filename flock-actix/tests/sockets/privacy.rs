@@ -34,8 +34,9 @@ async fn a_private_event_reaches_the_followers_of_its_user_and_no_other_by_any_t
             assert_eq!(events.next().await, Some(Follow::Event(String::from(expected).into())));
         }
         bob.gets(&[event("public")]).await;
-        let mut events = sse
-            .filter(|chunk| std::future::ready(chunk.as_ref().unwrap().starts_with(b"data: {\"event")));
+        let mut events = sse.filter(|chunk| {
+            std::future::ready(chunk.as_ref().unwrap().starts_with(b"data: {\"event"))
+        });
         assert_eq!(events.next().await.unwrap().unwrap(), "data: {\"event\":\"public\"}\n\n");
     }
 }
@@ -73,9 +74,10 @@ async fn a_revoked_user_is_refused_at_once_and_again_and_runs_no_command() {
 #[simulated::test]
 async fn a_socket_can_leave_events_out() {
     let bench = Bench::new(1).await;
-    let mut ada =
-        open(socket(&bench.desk(0), "ada").only_events(|event| event != "dull").only_events(|_| true))
-            .await;
+    let mut ada = open(
+        socket(&bench.desk(0), "ada").only_events(|event| event != "dull").only_events(|_| true),
+    )
+    .await;
     ada.hello().await;
     ada.gets(&[start(&[])]).await;
     let mut bob = bench.enter(0, "bob").await;

@@ -45,7 +45,9 @@ fn fits(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
         (Value::Object(found), Value::Object(wanted)) => {
             found.len() == wanted.len()
-                && wanted.iter().all(|(key, value)| found.get(key).is_some_and(|own| fits(own, value)))
+                && wanted
+                    .iter()
+                    .all(|(key, value)| found.get(key).is_some_and(|own| fits(own, value)))
         }
         _ => found == wanted || (found.is_string() && wanted == "*"),
     }
@@ -101,7 +103,9 @@ async fn feeds_commands_and_signals_have_their_released_frames() {
 async fn logs_have_their_released_frames() {
     let bench = Bench::new(1).await;
     let desk = bench.desk(0);
-    desk.write(["a", "b", "c"].map(|letter| Note { text: letter.into(), to: None }).into()).await.unwrap();
+    desk.write(["a", "b", "c"].map(|letter| Note { text: letter.into(), to: None }).into())
+        .await
+        .unwrap();
     desk.trim(1).await.unwrap();
     let mut ada = open(socket_with_log(&desk, "ada")).await;
     let script = r#"

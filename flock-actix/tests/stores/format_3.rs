@@ -133,7 +133,8 @@ async fn check_receipts(url: &str) {
     let mut wanted = vec![(name("deleted"), Bytes::from_static(b"m\0\0\0\0\0\0\0\0"))];
     for row in store.load(FLOCK, &["ada", "stopped", "deleted"].map(name)).await.unwrap() {
         assert_eq!(row.record[0], 3);
-        let birth = row.record.windows(14).find_map(|window| window.strip_prefix(b"start\xcf")).unwrap();
+        let birth =
+            row.record.windows(14).find_map(|window| window.strip_prefix(b"start\xcf")).unwrap();
         let key = b"s".iter().chain(birth.iter().rev()).copied().collect();
         wanted.push((row.name, key));
     }
@@ -144,8 +145,12 @@ async fn check_receipts(url: &str) {
     let export = flockctl(&["export", "-", "--store", url]);
     let lines = export.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
     let receipts = lines.filter(|line| line["type"] == "receipt" && line["name"] == "deleted");
-    let keys = receipts.map(|line| BASE64.decode(line["key"].as_str().unwrap().as_bytes()).unwrap());
-    assert_eq!(keys.map(|key| (key[0], key.len())).collect::<Vec<_>>(), b"dms".map(|kind| (kind, 9)));
+    let keys =
+        receipts.map(|line| BASE64.decode(line["key"].as_str().unwrap().as_bytes()).unwrap());
+    assert_eq!(
+        keys.map(|key| (key[0], key.len())).collect::<Vec<_>>(),
+        b"dms".map(|kind| (kind, 9))
+    );
 }
 
 /// Runs `flockctl store`, and returns its output.
@@ -220,7 +225,8 @@ async fn named_maps_with_the_longest_key_survive_an_export_and_an_import() {
     let (source, export) = (format!("sqlite:{}", path("source.db")), path("export.jsonl"));
     fill(&source).await;
     flockctl(&["export", &export, "--store", &source]);
-    for target in server.iter().map(|server| server.url()).chain([format!("sqlite:{}", path("target.db"))])
+    for target in
+        server.iter().map(|server| server.url()).chain([format!("sqlite:{}", path("target.db"))])
     {
         flockctl(&["import", &export, "--store", &target]);
         let again = flockctl(&["export", "-", "--store", &target]);

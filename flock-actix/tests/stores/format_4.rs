@@ -57,7 +57,11 @@ impl Porter {
     }
 
     fn errand_done(&mut self, done: Done<Errand>) -> Result<(), MethodError> {
-        self.lines.write().push((done.job.0, done.attempts, done.result.map_err(|error| error.kind)));
+        self.lines.write().push((
+            done.job.0,
+            done.attempts,
+            done.result.map_err(|error| error.kind),
+        ));
         if self.is_later.0 { Ok(()) } else { Err("not now".into()) }
     }
 

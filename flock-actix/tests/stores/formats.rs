@@ -86,7 +86,8 @@ impl Handler<Show> for Guest {
     type Result = MessageResult<Show>;
 
     fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Self::Result {
-        let reminders = self.luggage.reminders().into_iter().map(|reminder| (reminder.name, reminder.every));
+        let reminders =
+            self.luggage.reminders().into_iter().map(|reminder| (reminder.name, reminder.every));
         MessageResult((self.name.clone(), self.luggage.read().clone(), reminders.collect()))
     }
 }

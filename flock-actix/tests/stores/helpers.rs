@@ -135,7 +135,10 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     assert_eq!(put(store, "bird-70000", Some(1), 1).await, Ok(true));
     assert_eq!(put(store, "bird-70000", None, 2).await, Ok(false));
     let group = [write("bird-70000", Some(1), 1), write("bird-70001", None, 2)];
-    assert_eq!(store.commit(FLOCK, &group.map(|write| in_group(1, write))).await, Ok(vec![false; 2]));
+    assert_eq!(
+        store.commit(FLOCK, &group.map(|write| in_group(1, write))).await,
+        Ok(vec![false; 2])
+    );
     let middle = name("bird-5");
     for after in [None, Some(WakeUp { at: 50_000, name: middle.clone() })] {
         let query = DueQuery::new("room".into(), 0..256, 90_000, after, 10);

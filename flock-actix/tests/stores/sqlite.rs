@@ -80,7 +80,8 @@ async fn a_read_only_file_is_refused() {
 
 #[tokio::test]
 async fn a_damaged_file_is_reported_as_corrupt() {
-    let damages: [fn(&mut Vec<u8>); 2] = [|bytes| bytes.truncate(5000), |bytes| bytes[4096..].fill(0xff)];
+    let damages: [fn(&mut Vec<u8>); 2] =
+        [|bytes| bytes.truncate(5000), |bytes| bytes[4096..].fill(0xff)];
     for damage in damages {
         let (_dir, path) = used_file().await;
         change_bytes(&path, damage);

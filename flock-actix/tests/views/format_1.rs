@@ -11,7 +11,8 @@ async fn fill(site: &Site) {
     order(&nest, 1).set_lines(0..2, Some(3)).await.unwrap();
     order(&nest, 1).tag("red".into()).await.unwrap();
     nest.leave().await.unwrap();
-    let nest = site.nest(|nest| nest.view::<ByCustomer>().view::<Line>().view::<Everything>()).await;
+    let nest =
+        site.nest(|nest| nest.view::<ByCustomer>().view::<Line>().view::<Everything>()).await;
     order(&nest, 2).tag("blue".into()).await.unwrap();
     nest.leave().await.unwrap();
 }

@@ -147,7 +147,8 @@ async fn an_index_refuses_no_row_of_a_build_that_lacks_it(site: &Site) {
     nest.leave().await.unwrap();
     let nest = site.nest(without::view).await;
     // It can't be compressed to fit a B-tree.
-    let long: String = (0..450_u32).map(|number| format!("{:x}", xxh3_64(&number.to_le_bytes()))).collect();
+    let long: String =
+        (0..450_u32).map(|number| format!("{:x}", xxh3_64(&number.to_le_bytes()))).collect();
     place(&nest, 1, &long, 3).await;
     assert_eq!(filled::<without::Sale>(&nest).await.len(), 3);
 }

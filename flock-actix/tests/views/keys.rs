@@ -133,7 +133,9 @@ fn composed_keys_sort_as_in_rust() {
         );
         random.pick([Payment::Open, card, cash])
     };
-    random.check(|random| (random.pick([Priority::Low, Priority::Normal, Priority::High]), payment(random)));
+    random.check(|random| {
+        (random.pick([Priority::Low, Priority::Normal, Priority::High]), payment(random))
+    });
     random.check(|random| {
         (
             Reverse(random.text()),
@@ -142,7 +144,10 @@ fn composed_keys_sort_as_in_rust() {
         )
     });
     random.check(|random| {
-        ((0..random.bits() % 3).map(|_| random.text()).collect::<Vec<_>>(), [random.text(), random.text()])
+        (
+            (0..random.bits() % 3).map(|_| random.text()).collect::<Vec<_>>(),
+            [random.text(), random.text()],
+        )
     });
 }
 

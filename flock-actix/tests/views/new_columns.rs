@@ -102,8 +102,9 @@ impl<'a> Deploy<'a> {
             };
             let columns = &["id", "tens", "count", "twice"][..2 + self.newest_build];
             for rows in views {
-                let rows =
-                    rows.iter().map(|row| columns.iter().map(|column| row[column].as_u64()).collect());
+                let rows = rows
+                    .iter()
+                    .map(|row| columns.iter().map(|column| row[column].as_u64()).collect());
                 is_filled &= self.judge(*build, rows.collect());
             }
             if matches!(self.site, Site::Memory(_)) {

@@ -16,7 +16,11 @@ async fn content(nest: &Flock) -> (Vec<i64>, Vec<u32>, u64) {
     let (orders, lines) =
         (nest.view::<ByCustomer>().all().await.unwrap(), nest.view::<Line>().all().await.unwrap());
     let tags = nest.view::<Tag>().count().await.unwrap();
-    (orders.iter().map(|order| order.cents).collect(), lines.iter().map(|line| line.number).collect(), tags)
+    (
+        orders.iter().map(|order| order.cents).collect(),
+        lines.iter().map(|line| line.number).collect(),
+        tags,
+    )
 }
 
 #[track_caller]

@@ -94,8 +94,11 @@ on!(sqlite: a_time_that_gets_no_column_stays_json_with_a_warning);
 async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
     let log = &*WARNINGS;
     let nest = site.nest(|nest| nest.view::<Times>()).await;
-    let lines: Vec<_> =
-        log.lines_of_this_thread().into_iter().filter(|line| line.contains("is JSON in SQL")).collect();
+    let lines: Vec<_> = log
+        .lines_of_this_thread()
+        .into_iter()
+        .filter(|line| line.contains("is JSON in SQL"))
+        .collect();
     let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
     assert_eq!(fields, ["old", "maybe", "naive", "wrapped"]);
     assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
@@ -167,8 +170,11 @@ async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Sit
         assert_eq!(site.sql(types).unwrap(), "jsonb|jsonb|text");
     }
 
-    let lines: Vec<_> =
-        log.lines_of_this_thread().into_iter().filter(|line| line.contains("is JSON in SQL")).collect();
+    let lines: Vec<_> = log
+        .lines_of_this_thread()
+        .into_iter()
+        .filter(|line| line.contains("is JSON in SQL"))
+        .collect();
     let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
     assert_eq!(fields, ["plain", "maybe"]);
     assert!(lines[0].contains("::Status`") && lines[0].contains("`#[view_row(text)]`"));

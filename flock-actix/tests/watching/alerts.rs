@@ -167,7 +167,9 @@ async fn nests_export_the_made_up_series_from_their_start() {
     flock.eventually(PATIENCE, async || nest.metrics().await.contains("missing_birds{")).await;
     poll(|| nest.health(), |health| health.ready);
     let text = nest.metrics().await;
-    for (series, _) in FAULTS.iter().flat_map(|fault| fault.1).filter(|input| input.0.starts_with("flock_")) {
+    for (series, _) in
+        FAULTS.iter().flat_map(|fault| fault.1).filter(|input| input.0.starts_with("flock_"))
+    {
         let series = series.replace("instance='b'", "").replace('\'', "\"");
         let words: Vec<_> = series.split(['{', ',', '}']).filter(|word| !word.is_empty()).collect();
         let has_all = |line: &str| {

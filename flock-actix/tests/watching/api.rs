@@ -190,7 +190,10 @@ async fn actions_change_the_flock_and_are_logged() {
     let birds_on = |at: usize| api(nest, "nests")[at]["figures"]["birds"]["running"].as_u64();
     ground(nest, "user-0001").await;
     poll(|| act(nest, "revive", "user-0001"), |status| *status == 200);
-    assert_eq!(["stop", "stop", "fly"].map(|action| act(nest, action, "user-0002")), [200, 404, 404]);
+    assert_eq!(
+        ["stop", "stop", "fly"].map(|action| act(nest, action, "user-0002")),
+        [200, 404, 404]
+    );
     events_until(flock.nest(1), "", "a client at 127.0.0.1 asked to stop user-0002: done");
     poll(|| act(nest, "drain", "nest-1"), |status| *status == 200);
     poll(|| birds_on(0), |birds| *birds == Some(49));

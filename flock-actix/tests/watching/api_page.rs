@@ -14,7 +14,11 @@ const OPEN: [&str; 3] = ["birds", "failures", "settings"];
 /// Returns the places where one side lacks a field of the other, or has another type.
 fn differences(path: &str, shown: &Value, real: &Value) -> Vec<String> {
     match (shown, real) {
-        (Value::Object(_), Value::Object(_)) if OPEN.iter().any(|suffix| path.ends_with(suffix)) => vec![],
+        (Value::Object(_), Value::Object(_))
+            if OPEN.iter().any(|suffix| path.ends_with(suffix)) =>
+        {
+            vec![]
+        }
         (Value::Object(shown), Value::Object(real)) => {
             let keys = shown.keys().chain(real.keys().filter(|key| !shown.contains_key(*key)));
             keys.flat_map(|key| match shown.get(key).zip(real.get(key)) {
@@ -43,7 +47,8 @@ async fn the_documentation_shows_the_answer_of_each_route() {
     cart.send(Ship(0)).await.unwrap();
     poll(|| api(nest, "cluster"), |cluster| cluster["busiest"][0].is_object());
 
-    let routes: Vec<_> = page.split("### GET /api/").filter_map(|section| section.split_once('\n')).collect();
+    let routes: Vec<_> =
+        page.split("### GET /api/").filter_map(|section| section.split_once('\n')).collect();
     let all = api(nest, "")["error"].as_str().unwrap().to_owned();
     for name in all["GET one of: ".len()..all.find(';').unwrap()].split(", ") {
         assert!(routes.iter().any(|(route, _)| route.split('?').next() == Some(name)), "{name}");

@@ -39,7 +39,8 @@ async fn calls_are_counted_for_each_species_and_message() {
     assert!(timed > 0.0 && timed == value(nest, "flock_message_seconds_bucket counter Add +Inf"));
 
     let species = || named(&api(flock.nest(1), "species"), "counter");
-    let all = poll(species, |figures| figures["restarts"] == 1 && figures["birds"]["running"] == 10);
+    let all =
+        poll(species, |figures| figures["restarts"] == 1 && figures["birds"]["running"] == 10);
     assert_eq!(all["calls"], 602);
     assert_eq!(all["failures"], json!({ "crashed": 1, "no_such_bird": 1 }));
     assert_eq!(named(&all["messages"], "Boom")["failures"], json!({ "crashed": 1 }));
@@ -47,7 +48,9 @@ async fn calls_are_counted_for_each_species_and_message() {
         (0..100).for_each(|_| drop(counter(nest, "user-0001").send(Add(1)).at_once()));
         named(&species()["messages"], "Add")
     };
-    poll(add, |figures| figures["calls_per_second"].as_f64() > Some(0.0) && figures["p99_seconds"].is_f64());
+    poll(add, |figures| {
+        figures["calls_per_second"].as_f64() > Some(0.0) && figures["p99_seconds"].is_f64()
+    });
 }
 
 #[tokio::test]
@@ -109,11 +112,15 @@ async fn a_state_needs_the_token_and_a_species_that_shows_it() {
     assert_eq!(cart["withheld"], "the nest that serves this has no token");
     assert!(!cart.to_string().contains("eggs"), "{cart}");
     for nest in [&first, &storeless] {
-        let vault = poll(|| stored(nest, "vault-1"), |shown| shown["withheld"] == "its species hides it");
+        let vault =
+            poll(|| stored(nest, "vault-1"), |shown| shown["withheld"] == "its species hides it");
         assert_eq!(vault["state"], Value::Null);
     }
     open.leave().await.unwrap();
-    poll(|| stored(&first, "vault-1"), |shown| shown["withheld"] == "no nest that is up has its species");
+    poll(
+        || stored(&first, "vault-1"),
+        |shown| shown["withheld"] == "no nest that is up has its species",
+    );
 }
 
 #[tokio::test]
@@ -154,7 +161,8 @@ async fn a_panic_shows_with_its_message_and_its_place() {
     let flock = TestFlock::with(1, shop).await;
     let nest = flock.nest(0);
     nest.by_id::<Cart>(1).unwrap().send(Boom).await.unwrap_err();
-    let line = 1 + include_str!("shop.rs").lines().position(|line| line.contains("tips over")).unwrap();
+    let line =
+        1 + include_str!("shop.rs").lines().position(|line| line.contains("tips over")).unwrap();
     let expected = format!(
         "panicked: the cart tips over (handling Boom, at flock-actix/tests/watching/shop.rs:{line}:9)"
     );

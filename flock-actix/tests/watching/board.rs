@@ -83,7 +83,9 @@ async fn shows_a_crash(board: &mut Board, nest: &Flock) {
     board.shows("Restarts", "panic", count(1.0));
     poll(|| board.query("ALERTS{alertname='FlockBirdsGrounded'}"), |alerts| alerts.len() == 1);
     let groups = board.get("rules")["data"]["groups"].take();
-    for rule in groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
+    for rule in
+        groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap())
+    {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
     nest.stop("user-1").await.unwrap();
@@ -172,7 +174,8 @@ impl Board {
         let file: Value =
             serde_json::from_slice(&fs::read(docs("ops/grafana.json")).unwrap()).unwrap();
         let panels = file["panels"].as_array().unwrap().clone();
-        let unchecked = panels.iter().map(|panel| panel["title"].as_str().unwrap().into()).collect();
+        let unchecked =
+            panels.iter().map(|panel| panel["title"].as_str().unwrap().into()).collect();
         let board = Self { prometheus, panels, unchecked };
         poll(|| board.query("flock_owned_names"), |nests| nests.len() == targets.len());
         board
@@ -189,7 +192,8 @@ impl Board {
             let wanted = lines.iter().filter(|line| line.0.ends_with(legend) && !line.1.is_nan());
             (title, wanted.map(|line| line.1).reduce(|a, b| a + b), &range, lines)
         };
-        let (_, sum, ..) = poll(read, |(_, sum, ..)| sum.is_some_and(|value| range.contains(&value)));
+        let (_, sum, ..) =
+            poll(read, |(_, sum, ..)| sum.is_some_and(|value| range.contains(&value)));
         println!("{title}, {legend}: {sum:?}");
         self.unchecked.remove(title);
     }

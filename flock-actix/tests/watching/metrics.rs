@@ -127,7 +127,8 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
     encode(&mut text, &registry).unwrap();
     assert!(text.contains(r#"nest="a \"quoted\" name""#), "{text}");
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let exported: BTreeSet<_> = types.map(|line| line.replace(" counter", "_total counter")).collect();
+    let exported: BTreeSet<_> =
+        types.map(|line| line.replace(" counter", "_total counter")).collect();
     let table = fs::read_to_string(docs("reference/metrics.md")).unwrap();
     let documented = table.lines().filter(|line| line.starts_with("| `flock_")).map(|row| {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();

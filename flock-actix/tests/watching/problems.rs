@@ -25,7 +25,9 @@ async fn a_dead_nest_is_one_problem_until_it_is_back_or_forgotten() {
         let read = || api(flock.nest(0), "cluster")["problems"].as_array().unwrap().clone();
         poll(read, |all| {
             all.iter().map(|problem| &problem["nest"]).eq(nests)
-                && all.iter().all(|problem| problem["text"].as_str().unwrap().contains("this nest is down"))
+                && all
+                    .iter()
+                    .all(|problem| problem["text"].as_str().unwrap().contains("this nest is down"))
         });
     };
     flock.kill(2).await;

@@ -23,7 +23,9 @@ async fn lone_nest(store: &MemoryStore, clock: &TestClock) -> Flock {
 #[track_caller]
 fn await_counts(nest: &Flock, counts: [u32; 3]) {
     let read = || api(nest, "jobs")["types"][0].clone();
-    poll(read, |figures| json!([figures["put_off"], figures["retrying"], figures["given_up"]]) == json!(counts));
+    poll(read, |figures| {
+        json!([figures["put_off"], figures["retrying"], figures["given_up"]]) == json!(counts)
+    });
 }
 
 #[tokio::test]
@@ -36,7 +38,8 @@ async fn jobs_that_all_give_up_are_a_problem_from_the_third_until_one_succeeds()
     assert_eq!(problems(&nest), "");
 
     send(&nest, 2..3, Mail::Refused("401 for ada".into())).await;
-    let text = poll(|| problems(&nest), |text| text.contains("jobs of the type Mail don't succeed"));
+    let text =
+        poll(|| problems(&nest), |text| text.contains("jobs of the type Mail don't succeed"));
     assert!(text.contains("3 attempts") && text.ends_with("Last error: 401 for ada"), "{text}");
     assert!(nest.metrics().await.contains("flock_job_attempts_without_success{type=\"Mail\"} 3"));
     let (status, public) = fetch(&url(&nest, "/ready"), &[], "");

@@ -40,7 +40,8 @@ async fn transactions_are_counted_by_their_outcome() {
     own.read_transaction().run(async |tx| tx.call(own.book(1)).await).await.unwrap_err();
 
     let outcomes = ["committed", "repeated", "undone", "read", "refused", "shed", "failed"];
-    let counts = outcomes.map(|outcome| value(nest, &format!("flock_transactions_total {outcome}")));
+    let counts =
+        outcomes.map(|outcome| value(nest, &format!("flock_transactions_total {outcome}")));
     assert_eq!(counts, [3.0, 2.0, 1.0, 1.0, 1.0, 0.0, 0.0]);
     assert!(value(nest, "flock_transaction_wait_seconds_count") >= 6.0);
     assert!(!nest.metrics().await.contains("wallet-1"), "labels contain no names of birds");

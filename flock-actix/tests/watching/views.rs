@@ -30,7 +30,10 @@ async fn the_metrics_name_the_view_that_is_incomplete_and_needs_attention() {
     for metric in ["missing_birds", "problems"] {
         for (view, value) in [("orders", 1), ("lines", 0)] {
             let line = format!("flock_view_{metric}{{view=\"{view}\"}} {value}\n");
-            poll(|| fetch(&url(&nest, "/metrics"), &[], "").1.contains(&line), |is_shown| *is_shown);
+            poll(
+                || fetch(&url(&nest, "/metrics"), &[], "").1.contains(&line),
+                |is_shown| *is_shown,
+            );
         }
     }
 }

@@ -258,7 +258,8 @@ impl Fences {
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
     pub(super) fn note_highest_fence(&mut self, io: &Io, name: &BirdName, fence: Fence) {
-        let has_room = self.highest_fences.len() < MAX_HANDED_ON || self.highest_fences.contains_key(name);
+        let has_room =
+            self.highest_fences.len() < MAX_HANDED_ON || self.highest_fences.contains_key(name);
         if fence.0 > io.last_stamp().0 || (has_room && fence > passed(io)) {
             let highest = self.highest_fences.get_or_insert_with(name, Fence::default);
             *highest = fence.max(*highest);
@@ -273,7 +274,8 @@ impl Fences {
         is_wanted: impl Fn(&BirdName) -> bool,
     ) -> Vec<(BirdName, Fence)> {
         let passed = passed(io);
-        let ahead = self.highest_fences.iter().filter(|(name, fence)| **fence > passed && is_wanted(name));
+        let ahead =
+            self.highest_fences.iter().filter(|(name, fence)| **fence > passed && is_wanted(name));
         ahead.take(MAX_HANDED_ON).map(|(name, fence)| (name.clone(), *fence)).collect()
     }
 
@@ -316,7 +318,8 @@ mod tests {
     fn the_tokens_for_a_next_owner_are_limited() {
         let (mut io, mut fences) = (Io::with_peers(0, Config::default()), Fences::default());
         let ahead = Fence(io.stamp().0 + (1 << 50));
-        (0..=MAX_HANDED_ON).for_each(|n| fences.note_highest_fence(&io, &bird(&n.to_string()), ahead));
+        (0..=MAX_HANDED_ON)
+            .for_each(|n| fences.note_highest_fence(&io, &bird(&n.to_string()), ahead));
         assert_eq!(fences.highest_fences(&io, |_| true).len(), MAX_HANDED_ON);
     }
 }

@@ -21,7 +21,9 @@ impl Nest {
                 }
             }
             Frame::Goodbye(()) => self.on_goodbye(from),
-            Frame::SupportedFeatures(supported) => self.io.peers_mut().on_supported_features(from, supported.features),
+            Frame::SupportedFeatures(supported) => {
+                self.io.peers_mut().on_supported_features(from, supported.features)
+            }
             Frame::Profile(profile) => self.on_profile(from, profile),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),

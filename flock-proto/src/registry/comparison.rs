@@ -319,7 +319,8 @@ impl Registry {
         self.revision += 1;
         self.dead.extend(&comparison.dead);
         let me = self.me;
-        let last_ops = comparison.vector.last_ops().iter().copied().filter(|last| last.origin != me);
+        let last_ops =
+            comparison.vector.last_ops().iter().copied().filter(|last| last.origin != me);
         self.adopt(comparison.vector.iter().chain(last_ops));
     }
 

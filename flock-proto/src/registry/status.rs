@@ -73,7 +73,8 @@ impl Status {
     fn encode(&self) -> Vec<u8> {
         let flag = |set, flag| if set { flag } else { 0 };
         let flags = flag(self.answer, ANSWER) | flag(self.wants, WANTS);
-        let last_ops = self.vector.as_ref().map(Vector::last_ops).filter(|last_ops| !last_ops.is_empty());
+        let last_ops =
+            self.vector.as_ref().map(Vector::last_ops).filter(|last_ops| !last_ops.is_empty());
         let parts = flag(self.vector.is_some(), VECTOR) | flag(last_ops.is_some(), LAST_OPS);
         let mut bytes = vec![flags | parts];
         bytes.extend_from_slice(&self.known.to_le_bytes());

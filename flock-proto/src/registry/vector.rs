@@ -136,7 +136,8 @@ impl Vector {
 
     /// Returns a digest, for comparing vectors without sending them.
     pub(super) fn digest(&self) -> u64 {
-        let watermark = (self.watermark > NestId(0)).then_some(Dot { origin: self.watermark, seq: 1 });
+        let watermark =
+            (self.watermark > NestId(0)).then_some(Dot { origin: self.watermark, seq: 1 });
         let digests = self.iter().chain(watermark).map(|dot| mix(dot.origin.0 ^ mix(dot.seq)));
         digests.fold(0, u64::wrapping_add)
     }

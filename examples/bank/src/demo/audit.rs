@@ -7,7 +7,8 @@ use super::clients::Books;
 use crate::account::{ACCOUNTS, OPENING_CENTS, Statement};
 
 pub(super) fn ensure_unused(cluster: &Cluster) -> Result<()> {
-    let is_unused = statements(cluster)?.iter().all(|statement| statement.paid + statement.declined == 0);
+    let is_unused =
+        statements(cluster)?.iter().all(|statement| statement.paid + statement.declined == 0);
     ensure!(
         is_unused,
         "DATABASE_URL has a bank already; the demonstration needs an empty database"
@@ -21,13 +22,21 @@ pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Resul
     cluster.restart_all()?;
     let accounts = statements(cluster)?;
     let sum = |count: fn(&Statement) -> usize| accounts.iter().map(count).sum::<usize>() as i64;
-    check("transfers recorded", transfers as i64, sum(|statement| statement.paid + statement.declined))?;
+    check(
+        "transfers recorded",
+        transfers as i64,
+        sum(|statement| statement.paid + statement.declined),
+    )?;
     let total = i64::from(ACCOUNTS) * OPENING_CENTS;
     check("cents in all accounts", total, accounts.iter().map(|account| account.cents).sum())?;
     let expected = |id| OPENING_CENTS + clients.changes.get(&id).unwrap_or(&0);
     let wrong = (0..).zip(&accounts).filter(|(id, account)| account.cents != expected(*id));
     check("balances that differ from the clients' books", 0, wrong.count() as i64)?;
-    check("payments minus deposits", 0, sum(|statement| statement.paid) - sum(|statement| statement.received))
+    check(
+        "payments minus deposits",
+        0,
+        sum(|statement| statement.paid) - sum(|statement| statement.received),
+    )
 }
 
 pub(super) fn check(what: &str, expected: i64, found: i64) -> Result<()> {

@@ -75,7 +75,8 @@ fn script(client: &str) -> Result<String> {
     // An indented line continues a command, and the comments below a command are its output.
     let mut script = PRELUDE.to_owned();
     let commands = commands.replace("\n ", " ").replace("\n# ", "\0");
-    for line in commands.lines().filter(|line| !line.starts_with("sql()") || line.contains(client)) {
+    for line in commands.lines().filter(|line| !line.starts_with("sql()") || line.contains(client))
+    {
         script += &match line.split_once('\0') {
             Some((command, output)) => {
                 format!("step() {{ {command}; }}; prints '{}'\n", output.replace('\0', "\n"))

@@ -41,7 +41,8 @@ fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) 
             scope.spawn(|| load.repeat(|| load.transfer(&bank)));
         }
         scope.spawn(|| load.repeat(|| load.credit(database)));
-        let deployed = [RELEASE_2, RELEASE_1].into_iter().try_for_each(|release| bank.deploy(release, &load));
+        let deployed =
+            [RELEASE_2, RELEASE_1].into_iter().try_for_each(|release| bank.deploy(release, &load));
         load.is_over.store(true, Ordering::Relaxed);
         deployed
     })?;

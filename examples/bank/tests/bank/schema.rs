@@ -17,7 +17,8 @@ fn both_releases_run_on_the_printed_schema_without_the_right_to_create() -> Resu
     }
     let (_, section) =
         MANUAL.split_once("## Applying the schema yourself").context("no section")?;
-    let mut blocks = section.split("```sql").skip(1).filter_map(|block| Some(block.split_once("```")?.0));
+    let mut blocks =
+        section.split("```sql").skip(1).filter_map(|block| Some(block.split_once("```")?.0));
     let server = Postgres::start()?;
     let url = server.url().replace("//postgres@", "//bank@") + "?schema=flock";
     server.query(blocks.next().context("no roles")?)?;

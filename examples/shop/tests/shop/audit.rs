@@ -87,7 +87,12 @@ fn buy(nests: &Nests, client: &Client, buyer: usize, turn: usize) -> (Uuid, &'st
         // The customer cancels between the charge and its webhook.
         "slow" => eventually(|| {
             let ledger = nests.sandbox.as_ref().unwrap().ledger();
-            ledger.charges.values().find(|charge| charge.order == order).map(drop).context("no charge")
+            ledger
+                .charges
+                .values()
+                .find(|charge| charge.order == order)
+                .map(drop)
+                .context("no charge")
         }),
         _ => {}
     }

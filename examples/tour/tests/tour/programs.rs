@@ -67,7 +67,8 @@ impl TempFolder {
     /// a call's deadline.
     pub(crate) fn new(name: &str) -> Self {
         let name = format!("flock-{}-{name}", std::process::id());
-        let paths = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].map(|folder| Path::new(folder).join(&name));
+        let paths =
+            ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].map(|folder| Path::new(folder).join(&name));
         let is_made = |path: &PathBuf| {
             let _ = std::fs::remove_dir_all(path);
             std::fs::create_dir(path).is_ok()

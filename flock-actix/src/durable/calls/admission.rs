@@ -175,7 +175,9 @@ impl Admission {
             }
             envelope => envelope,
         };
-        let Some(required) = self.need_of(&envelope, turns, inbox, now) else { return Some(envelope) };
+        let Some(required) = self.need_of(&envelope, turns, inbox, now) else {
+            return Some(envelope);
+        };
         inbox.home.losses.fail_all(inbox.put_back(envelope), &CallError::Leaving);
         self.begin(required, turns, inbox, task);
         None

@@ -14,7 +14,7 @@ use crate::delivery::call_info::{CHIRP, PING_EVEN_IF_HELD, TRY_HOLD, WAKE};
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::deduplication::{self, Decision, KeyRules};
-use crate::durable::calls::terms::{IF_EXISTS, CallMode, WRAPPED_CALL, Wrapped};
+use crate::durable::calls::terms::{CallMode, IF_EXISTS, WRAPPED_CALL, Wrapped};
 use crate::durable::calls::waiters::{ONLY_READS, WaiterMethod};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json::{self, JSON};
@@ -136,10 +136,13 @@ impl Dispatch<'_> {
         let is_crash_exempt = match wrapped.mode {
             CallMode::Outbox { .. } | CallMode::Inbox(_) => true,
             // A nest of version 0.1.3 doesn't set `is_repeat` on each retry of an `ask`.
-            CallMode::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
-            CallMode::Fresh | CallMode::Reading(_) | CallMode::Withdrawal { .. } | CallMode::Hold { .. } => {
-                false
+            CallMode::Once { key, is_repeat } => {
+                is_repeat || key.starts_with(ASK_PREFIX.as_bytes())
             }
+            CallMode::Fresh
+            | CallMode::Reading(_)
+            | CallMode::Withdrawal { .. }
+            | CallMode::Hold { .. } => false,
         };
         let _exemption = is_crash_exempt.then(|| in_flight.crash_exemptions.begin());
         let head = call.body.len() - wrapped.payload.len();

@@ -169,9 +169,17 @@ mod tests {
             (CallMode::Reading(Pending::OkNone), 7, vec![]),
             (CallMode::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
             (CallMode::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
-            (CallMode::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
+            (
+                CallMode::Outbox { outbox: 1, number: 3, after: 2 },
+                3,
+                [1, 3, 2].map(number).concat(),
+            ),
             (CallMode::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
-            (CallMode::Inbox(RowId { number: 3, key: [7; 16] }), 6, [number(3), vec![7; 16]].concat()),
+            (
+                CallMode::Inbox(RowId { number: 3, key: [7; 16] }),
+                6,
+                [number(3), vec![7; 16]].concat(),
+            ),
         ] {
             let wrapped = Wrapped { mode, message: MessageId(9), payload: b"pay" };
             let body = [vec![kind], number(9), fields, b"pay".to_vec()].concat();

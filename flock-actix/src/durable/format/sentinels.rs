@@ -74,7 +74,8 @@ pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Cause>, D::Error> {
     let stored = Option::<Box<str>>::deserialize(deserializer)?;
-    Ok(stored.map(|text| if *text == *DIED_IN_RESULT { Cause::CrashMarker } else { Cause::Error(text) }))
+    Ok(stored
+        .map(|text| if *text == *DIED_IN_RESULT { Cause::CrashMarker } else { Cause::Error(text) }))
 }
 
 /// The time that a parked job has in its record, and in its row's `wake_at`.
@@ -106,7 +107,10 @@ mod tests {
     fn marks_have_their_released_sentinels_and_no_error_passes_for_one() {
         assert_eq!(json!(Cause::CrashMarker), RELEASED);
         assert_eq!(from_value::<Cause>(json!(RELEASED)).unwrap(), Cause::CrashMarker);
-        assert_ne!(from_value::<Cause>(json!(Cause::Error(RELEASED.into()))).unwrap(), Cause::CrashMarker);
+        assert_ne!(
+            from_value::<Cause>(json!(Cause::Error(RELEASED.into()))).unwrap(),
+            Cause::CrashMarker
+        );
 
         let error = format!("the method that takes its result has failed: {RELEASED}");
         let stage = json!({ "ended": { "result": { "Ok": [] }, "failures": 1, "until": 9 } });

@@ -125,7 +125,11 @@ impl StepContext<'_> {
                 let stage = at.map_or(Stage::Ready { since: self.now }, |time| Stage::Pausing {
                     until: time.first_time(self.now),
                 });
-                let mut again = StoredJob { interruptions: job.interruptions.after_leave(), stage, ..job.clone() };
+                let mut again = StoredJob {
+                    interruptions: job.interruptions.after_leave(),
+                    stage,
+                    ..job.clone()
+                };
                 again.interruptions.is_uncounted = !job.is_restarting;
                 let interrupted =
                     StoredJob { error: Some(Cause::Error(INTERRUPTED.into())), ..again.clone() };

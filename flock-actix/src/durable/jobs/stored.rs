@@ -217,7 +217,9 @@ impl StoredJob {
 
     /// How many attempts count against the job since its checkpoint last changed.
     pub(super) const fn attempts_without_progress(&self, policy: &JobPolicy) -> u32 {
-        self.interruptions.counted(self.attempts, policy).saturating_sub(self.retry_budget.attempts_before_progress)
+        self.interruptions
+            .counted(self.attempts, policy)
+            .saturating_sub(self.retry_budget.attempts_before_progress)
     }
 
     /// Attempts that were put off aren't in `attempts`. But one that has stored a checkpoint may have had effects.

@@ -322,7 +322,8 @@ impl StoredBird {
 
     /// Checks that the stored bird is the one that the registry means.
     fn check_stored(&self, record: Record, species: &Species) -> Result<Record, InstanceEnd> {
-        let is_same = self.origin.request.is_none_or(|key| record.creation_id == CreationId::Start(key));
+        let is_same =
+            self.origin.request.is_none_or(|key| record.creation_id == CreationId::Start(key));
         if is_same && record.labels == self.origin.labels {
             Ok(record)
         } else {
@@ -379,7 +380,9 @@ impl StoredBird {
     ) -> Result<Record, InstanceEnd> {
         let gone = || gone(is_first_hatch);
         let (creation_id, args) = match self.origin.request.map(CreationId::Start) {
-            Some(creation_id) if stopped.as_ref().is_some_and(|stopped| stopped.creation_id == creation_id) => {
+            Some(creation_id)
+                if stopped.as_ref().is_some_and(|stopped| stopped.creation_id == creation_id) =>
+            {
                 return Err(gone());
             }
             Some(creation_id) => (creation_id, args.clone()),
@@ -520,7 +523,9 @@ impl StoredBird {
         }
         let creation_id = self.creation_id.or(self.origin.request.map(CreationId::Start));
         let mark = async {
-            for (goal, deadline) in deletion.into_iter().chain([(Goal::Stop(creation_id), Time::NEVER)]) {
+            for (goal, deadline) in
+                deletion.into_iter().chain([(Goal::Stop(creation_id), Time::NEVER)])
+            {
                 if self.end_row(goal, deadline).await {
                     break;
                 }

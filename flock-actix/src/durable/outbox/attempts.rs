@@ -89,7 +89,10 @@ impl Route<'_> {
         let early = match self.storage.deaths.decide(first.sent_at, first.crash_marker) {
             RunDecision::Mark(crash_marker) => {
                 let last = others.last().filter(|_| crash_marker.deaths == 1).unwrap_or(first);
-                return DeliveryOutcome::Suspected(MarkerRange { through: last.number, crash_marker });
+                return DeliveryOutcome::Suspected(MarkerRange {
+                    through: last.number,
+                    crash_marker,
+                });
             }
             RunDecision::Pause { .. } => {
                 Some(DeliveryOutcome::Failed(StallReason::Error(PAUSE_REASON.into())))

@@ -177,7 +177,8 @@ impl Outbox {
         let messages = self.messages.get_mut(to).into_iter().flat_map(|queue| &mut queue.0);
         let mut has_changed = false;
         for message in messages.take_while(|message| message.number <= through) {
-            has_changed |= Arc::make_mut(message).crash_marker.replace(crash_marker) != Some(crash_marker);
+            has_changed |=
+                Arc::make_mut(message).crash_marker.replace(crash_marker) != Some(crash_marker);
         }
         has_changed
     }

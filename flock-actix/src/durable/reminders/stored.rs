@@ -220,7 +220,11 @@ impl StoredReminder {
     pub(super) fn marked(&self, deaths: &Deaths) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = deaths.end_of_pause(failures);
-        Self { retry: Some(Backoff { failures, at }), error: Some(Cause::CrashMarker), ..self.clone() }
+        Self {
+            retry: Some(Backoff { failures, at }),
+            error: Some(Cause::CrashMarker),
+            ..self.clone()
+        }
     }
 
     /// This reminder with a crash marker, for when `hatch` replaces one that may have killed a nest. It keeps the old

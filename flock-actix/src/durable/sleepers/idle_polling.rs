@@ -77,8 +77,9 @@ impl IdlePolling {
             return false;
         }
         for _ in 0..SKIPPED_POLLS {
-            let _ = timeout(POLL_EVERY, self.core.registry_changes.after(indicators.registry_changes))
-                .await;
+            let _ =
+                timeout(POLL_EVERY, self.core.registry_changes.after(indicators.registry_changes))
+                    .await;
             let has_same_share = searches
                 .iter()
                 .zip(&queries)
@@ -98,7 +99,11 @@ impl IdlePolling {
     fn read_indicators(&self) -> Option<ChangeIndicators> {
         let WakeLimiter { plane, storage, .. } = &*self.limiter;
         Some(ChangeIndicators {
-            lease_epoch: storage.client.read_lease.epoch(plane.now()).filter(|_| !plane.is_closed())?,
+            lease_epoch: storage
+                .client
+                .read_lease
+                .epoch(plane.now())
+                .filter(|_| !plane.is_closed())?,
             registry_changes: self.core.registry_changes.count(),
             members: plane.view().fingerprint(),
             generation: storage.client.generation(),

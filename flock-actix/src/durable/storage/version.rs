@@ -33,7 +33,9 @@ impl Version {
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
         let mut changes = match record.creation_id {
-            CreationId::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
+            CreationId::Start(key) if status != Status::Live => {
+                RequestReceipt::Start(key).changes()
+            }
             _ => Changes::default(),
         };
         let content = match status {

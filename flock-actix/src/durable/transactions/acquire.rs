@@ -8,7 +8,7 @@ use flock_proto::Time;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose, all};
 use crate::durable::transactions::lease_timer::LeaseTimer;
-use crate::durable::transactions::limits::{LEASE, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN};
+use crate::durable::transactions::limits::{LEASE, STUCK_AFTER, TAKE_WITHIN, WAIT_GROWS_BY};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::CallError;
 
@@ -119,7 +119,7 @@ impl Acquisition<'_> {
     fn release_all(&mut self) {
         self.holds.clear();
         self.timer.leases.clear();
-        self.stall_limit = (self.stall_limit * PATIENCE_GROWS_BY).min(TAKE_WITHIN);
+        self.stall_limit = (self.stall_limit * WAIT_GROWS_BY).min(TAKE_WITHIN);
         self.longest = TAKE_WITHIN;
         self.plan.storage.transactions.stats.note_abort();
     }

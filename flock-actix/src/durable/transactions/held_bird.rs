@@ -199,7 +199,8 @@ impl HeldBird {
         handlers.count(&entry.home, || message);
         let nest_and_bird = (&entry.home.name, &entry.name);
         let _span =
-            spans::result(call.trace.as_ref(), nest_and_bird, handlers.shown_as, method.name).entered();
+            spans::result(call.trace.as_ref(), nest_and_bird, handlers.shown_as, method.name)
+                .entered();
         // A panic fails only its transaction. One client's bad input must not ground a bird that all need.
         let _exemption = in_flight.crash_exemptions.begin();
         let info = CallInfo::new(steps.coordinator, handlers.id, message);

@@ -27,7 +27,7 @@ pub(super) const TAKE_WITHIN: Duration = Duration::from_secs(10);
 
 /// A transaction frees its birds if the queue of the next one stands still for this long.
 pub(super) const STUCK_AFTER: Duration = Duration::from_millis(100);
-pub(super) const PATIENCE_GROWS_BY: u32 = 4;
+pub(super) const WAIT_GROWS_BY: u32 = 4;
 
 /// The coordinator listens this much longer than it waits. Otherwise the head of a long queue would often get
 /// its bird just after it has given up, and block that for a whole lease.

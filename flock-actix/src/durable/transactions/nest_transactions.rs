@@ -23,7 +23,7 @@ pub(crate) struct NestTransactions {
     /// The hashes of found birds that don't answer.
     pub(super) stuck: Mutex<HashSet<u64>>,
     pub(super) stats: Stats,
-    pub(super) usage_entry: Mutex<KnownNote>,
+    pub(super) usage_entry: Mutex<KnownMetadata>,
     /// Locked while this nest writes that entry.
     pub(super) writing_usage_entry: tokio::sync::Mutex<()>,
     /// The rows' ids of the nests that are known to have recently left without an orphan.
@@ -32,7 +32,7 @@ pub(crate) struct NestTransactions {
 
 /// What this nest knows of the metadata entry which says that the flock uses transactions. See `orphans`.
 #[derive(Clone, Copy, Default)]
-pub(super) struct KnownNote {
+pub(super) struct KnownMetadata {
     pub(super) renew_at: Time,
     pub(super) exists: bool,
     pub(super) read_again_at: Time,

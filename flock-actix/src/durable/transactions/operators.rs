@@ -4,10 +4,10 @@ use crate::durable::storage::Storage;
 pub(crate) use crate::durable::transactions::scope::refuse_request;
 #[cfg(feature = "metrics")]
 use crate::durable::transactions::stats::Stats;
-use crate::durable::transactions::wait_queues::Crowded;
+use crate::durable::transactions::wait_queues::LongQueue;
 
-pub(crate) fn most_crowded(storage: &Storage) -> Option<Crowded> {
-    storage.transactions.wait_queues.most_crowded(storage.clocks.now())
+pub(crate) fn longest_queue(storage: &Storage) -> Option<LongQueue> {
+    storage.transactions.wait_queues.longest_queue(storage.clocks.now())
 }
 
 #[cfg(feature = "metrics")]

@@ -19,7 +19,7 @@ use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::storage::metadata::{self, MetadataEntry};
 use crate::durable::transactions::limits::ORPHANS_LIVE_FOR;
-use crate::durable::transactions::nest_transactions::KnownNote;
+use crate::durable::transactions::nest_transactions::KnownMetadata;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -57,10 +57,13 @@ async fn write_usage_entry(storage: &Storage) -> Result<(), StoreError> {
     let _alone = storage.transactions.writing_usage_entry.lock().await;
     if !is_announced(storage) {
         let renew_at = storage.clocks.now() + RENEW_AFTER;
-        metadata::commit(storage, vec![MetadataEntry { key: KEY, value: FORMAT, life: ENTRY_LIFE }])
-            .await?;
+        metadata::commit(
+            storage,
+            vec![MetadataEntry { key: KEY, value: FORMAT, life: ENTRY_LIFE }],
+        )
+        .await?;
         *lock(&storage.transactions.usage_entry) =
-            KnownNote { renew_at, exists: true, read_again_at: renew_at };
+            KnownMetadata { renew_at, exists: true, read_again_at: renew_at };
     }
     Ok(())
 }
@@ -77,7 +80,9 @@ pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, Store
         .directory
         .as_ref()
         .map_or_else(Vec::new, |directory| directory.lost_nests(ORPHANS_LIVE_FOR));
-    Ok(!lost.is_empty() && has_usage_entry(storage).await? && !have_left_cleanly(storage, &lost).await?)
+    Ok(!lost.is_empty()
+        && has_usage_entry(storage).await?
+        && !have_left_cleanly(storage, &lost).await?)
 }
 
 async fn has_usage_entry(storage: &Storage) -> Result<bool, StoreError> {
@@ -101,8 +106,11 @@ pub(crate) async fn note_clean_leave(storage: Arc<Storage>) {
     }
     let write = async {
         if has_usage_entry(&storage).await == Ok(true) {
-            let entry =
-                MetadataEntry { key: key_of_leave(directory.id()), value: FORMAT, life: ENTRY_LIFE };
+            let entry = MetadataEntry {
+                key: key_of_leave(directory.id()),
+                value: FORMAT,
+                life: ENTRY_LIFE,
+            };
             // If this fails, the birds commit a new stamp on their next nests, which is safe.
             let _ = metadata::commit(&storage, vec![entry]).await;
         }

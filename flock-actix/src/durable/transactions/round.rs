@@ -267,8 +267,10 @@ impl Closing {
         let plan = self.plan().clone();
         self.needed.iter_mut().for_each(|(hold, _)| hold.put_in_doubt());
         let names = writes.iter().map(|write| write.row.name.clone()).collect();
-        let position =
-            self.sibling.take().map_or(QueuePosition::Last(Lane::Small), Sibling::into_queue_position);
+        let position = self
+            .sibling
+            .take()
+            .map_or(QueuePosition::Last(Lane::Small), Sibling::into_queue_position);
         let outcome = group::commit(&plan.storage, names, writes, since, position).await;
         if let Err(CallError::NotStored { .. } | CallError::Transaction(_)) = outcome.result {
             self.round_state.set_bytes_in_store(None);

@@ -82,7 +82,8 @@ impl RoundBirds {
         let mut round_birds = Self(held.collect());
         for (member, plan) in plans.iter().enumerate() {
             for bird in &plan.birds {
-                let index = round_birds.position(bird).expect("a round holds all birds of its members");
+                let index =
+                    round_birds.position(bird).expect("a round holds all birds of its members");
                 let used = &mut round_birds.0[index].used;
                 used.users.add(member);
                 if plan.key_at(bird.name()).is_some() {

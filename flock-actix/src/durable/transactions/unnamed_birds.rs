@@ -10,9 +10,7 @@ use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
 use crate::durable::transactions::lease_timer::LeaseTimer;
-use crate::durable::transactions::limits::{
-    FIND_WITHIN, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN,
-};
+use crate::durable::transactions::limits::{FIND_WITHIN, STUCK_AFTER, TAKE_WITHIN, WAIT_GROWS_BY};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
@@ -50,7 +48,7 @@ impl Misses {
             return time_limit;
         }
         let earlier_waits = self.0 / MISSES_BEFORE_WAIT - 1;
-        time_limit.saturating_mul(PATIENCE_GROWS_BY.saturating_pow(earlier_waits)).min(FIND_WITHIN)
+        time_limit.saturating_mul(WAIT_GROWS_BY.saturating_pow(earlier_waits)).min(FIND_WITHIN)
     }
 }
 

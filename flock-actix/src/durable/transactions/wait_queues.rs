@@ -90,7 +90,7 @@ pub(super) enum Reply {
 }
 
 /// A bird whose queue is too long.
-pub(crate) struct Crowded {
+pub(crate) struct LongQueue {
     pub(crate) bird: BirdName,
     pub(crate) waiting: usize,
     pub(crate) is_shedding: bool,
@@ -259,7 +259,7 @@ impl WaitQueues {
         demands.entry(queue_key.first().hash64()).and_modify(|demand| demand.size.adapt(report));
     }
 
-    pub(super) fn most_crowded(&self, now: Time) -> Option<Crowded> {
+    pub(super) fn longest_queue(&self, now: Time) -> Option<LongQueue> {
         let state = lock(&self.0);
         let State { queues, refusal, .. } = &*state;
         let shed = refusal.as_ref().filter(|(_, at)| now.since(*at) < SHOWN_FOR);
@@ -273,7 +273,7 @@ impl WaitQueues {
         let bird = shed.map(|(bird, _)| bird).or(oldest.map(|(_, bird)| bird))?;
         let own = queues.iter().filter(|(queue_key, _)| state.busiest_of(queue_key) == bird);
         let waiting = own.map(|(_, queue)| queue.waiters.len()).sum();
-        Some(Crowded { bird: bird.clone(), waiting, is_shedding: shed.is_some() })
+        Some(LongQueue { bird: bird.clone(), waiting, is_shedding: shed.is_some() })
     }
 }
 

@@ -90,8 +90,12 @@ impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
         let creation_id = Some(bird.record.creation_id);
         let before_creation = || {
-            BeforeCreation { creation_id, previous_row: bird.previous_row.take(), took_over_at: None }
-                .into()
+            BeforeCreation {
+                creation_id,
+                previous_row: bird.previous_row.take(),
+                took_over_at: None,
+            }
+            .into()
         };
         let before_creation = (!bird.has_row).then(before_creation);
         Self { status: Status::Live, before_creation, deletes: false, removes_row: false }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::error::CallError;
 use crate::feeds::publisher::held::Precondition;
 use crate::feeds::publisher::{Join, Joined, Publisher, Step};
-use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, ExtraRecordsAck, Refusal, is_err};
+use crate::feeds::wire::{Accepted, ExtraRecordsAck, FollowAnswer, FollowCall, Refusal, is_err};
 
 /// How long the feed waits for the snapshot of a follower on a nest of version 0.1.2 or 0.1.3.
 ///
@@ -47,7 +47,15 @@ impl Admission {
         call: FollowCall,
         extra_records_ack: Option<ExtraRecordsAck>,
     ) -> Self {
-        let FollowCall { join_id, replaces, presence, previous_presence, while_ok, extra_records, .. } = call;
+        let FollowCall {
+            join_id,
+            replaces,
+            presence,
+            previous_presence,
+            while_ok,
+            extra_records,
+            ..
+        } = call;
         let is_provisional = publisher.checks_followers() || while_ok == Some(true);
         let former_name = replaces.and(presence.as_ref()).map(|presence| presence.name.clone());
         let (decision, precondition) =

@@ -146,7 +146,9 @@ impl Downstream {
     pub(super) fn skip_all(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         while let Poll::Ready(read) = self.reader.poll_as::<()>(cx.waker(), |_| None) {
             match read {
-                Read::Start(start) if start.extra_records_ack.is_none() => return Err(Close::TRY_AGAIN),
+                Read::Start(start) if start.extra_records_ack.is_none() => {
+                    return Err(Close::TRY_AGAIN);
+                }
                 Read::Start(_) => self.snapshots += 1,
                 Read::End(error) => return Err((*error).into()),
                 Read::Record(_) | Read::Event(_) => {}

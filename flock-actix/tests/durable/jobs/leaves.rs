@@ -31,7 +31,8 @@ async fn a_leave_lists_the_attempts_that_it_cuts_off_and_the_next_nest_counts_th
     let [long] = bench.taken(1).await;
     assert_eq!((&long.key, bench.runs("short")), (&cut.key, 1));
     let metrics = bench.flock.nests().next().unwrap().metrics().await;
-    let counts = metrics.lines().filter(|line| line.starts_with("flock_job_attempts_cut_off_total"));
+    let counts =
+        metrics.lines().filter(|line| line.starts_with("flock_job_attempts_cut_off_total"));
     assert_eq!(counts.filter(|line| line.ends_with(" 1")).count(), 1, "{metrics}");
 }
 

@@ -75,7 +75,12 @@ async fn no_minute_has_more_attempts_than_the_rates_allow_and_a_test_can_pass_th
     for (tenant, rate, all) in [("", 10, 40), ("a", 4, 16)] {
         let starts = bench.starts(tenant);
         assert_eq!(starts.len(), all);
-        assert!(starts.windows(rate + 1).all(|window_starts| window_starts[rate] - window_starts[0] >= window), "{starts:?}");
+        assert!(
+            starts
+                .windows(rate + 1)
+                .all(|window_starts| window_starts[rate] - window_starts[0] >= window),
+            "{starts:?}"
+        );
     }
 }
 
@@ -155,7 +160,8 @@ async fn a_job_that_is_put_off_uses_no_attempt_and_casts_no_doubt_until_it_is_to
     assert_eq!(bench.assistant(1).results().await.unwrap(), [(31, Ok(()))]);
     let pauses: Vec<_> = bench.starts("a").windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(
-        pauses.iter().all(|pause| (MINUTE..MINUTE * 5 / 4).contains(pause)) && pauses[1] != pauses[2],
+        pauses.iter().all(|pause| (MINUTE..MINUTE * 5 / 4).contains(pause))
+            && pauses[1] != pauses[2],
         "{pauses:?}"
     );
     let failure = bench.assistant(2).results().await.unwrap().remove(0).1.unwrap_err();
@@ -187,7 +193,8 @@ async fn a_short_idle_time_leaves_no_slot_unused() {
     }
     bench.diary.has("request begins", 3).await;
     bench.diary.has("request begins", 6).await;
-    let gaps: Vec<_> = bench.starts("a").windows(3).map(|three| three[2] - three[0] - takes).collect();
+    let gaps: Vec<_> =
+        bench.starts("a").windows(3).map(|three| three[2] - three[0] - takes).collect();
     assert!(gaps.iter().all(|gap| *gap < Duration::from_secs(2)), "{gaps:?}");
     bench.all_asleep().await;
 }

@@ -261,10 +261,12 @@ impl OtherBuyer {
 async fn a_build_that_can_not_run_a_job_keeps_it_and_says_why_and_a_renamed_type_goes_on() {
     let is_other = Arc::new(AtomicBool::new(false));
     let chosen = is_other.clone();
-    let mut bench = Bench::with(1, move |nest| if chosen.load(Ordering::SeqCst) {
-        nest.species::<OtherBuyer>()
-    } else {
-        nest.species::<Buyer>()
+    let mut bench = Bench::with(1, move |nest| {
+        if chosen.load(Ordering::SeqCst) {
+            nest.species::<OtherBuyer>()
+        } else {
+            nest.species::<Buyer>()
+        }
     })
     .await;
     let fails_once = |kind, label| job(kind, label, [Act::RetryAfter(HOUR), Act::Succeed]);
@@ -291,10 +293,12 @@ async fn a_build_that_can_not_run_a_job_keeps_it_and_says_why_and_a_renamed_type
 async fn a_sleeping_bird_that_waits_for_a_slot_of_an_unknown_type_is_found() {
     let is_other = Arc::new(AtomicBool::new(false));
     let chosen = is_other.clone();
-    let mut bench = Bench::with(1, move |nest| if chosen.load(Ordering::SeqCst) {
-        nest.species::<OtherBuyer>()
-    } else {
-        nest.species::<Buyer>()
+    let mut bench = Bench::with(1, move |nest| {
+        if chosen.load(Ordering::SeqCst) {
+            nest.species::<OtherBuyer>()
+        } else {
+            nest.species::<Buyer>()
+        }
     })
     .await;
     bench.tell(1, [job(Kind::Single, "runs", [Act::Wait])]).await;

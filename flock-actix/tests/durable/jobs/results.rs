@@ -119,7 +119,8 @@ async fn a_unix_time_as_the_pause_is_logged() {
     eventually(async || bench.runs("monthly") == 1).await;
     bench.tell(1, [pause("parked", Duration::from_secs(1_800_000_000))]).await;
     log.wait_for("a pause of 20833 days").await;
-    let lines: Vec<_> = log.lines().into_iter().filter(|line| line.contains("a pause of")).collect();
+    let lines: Vec<_> =
+        log.lines().into_iter().filter(|line| line.contains("a pause of")).collect();
     assert!(lines.len() == 1 && lines[0].contains("job=parked"), "{lines:?}");
 }
 

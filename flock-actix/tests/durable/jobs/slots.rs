@@ -37,7 +37,10 @@ async fn jobs_beyond_the_limit_wait_in_the_store_hold_up_no_other_type_and_all_f
         bench.diary.has("reminded", count).await;
     }
     let loaded = bench.store.loaded.lock().unwrap().clone();
-    assert!(!loaded.iter().any(|name| ["buyer-0", "buyer-5"].contains(&name.as_str())), "{loaded:?}");
+    assert!(
+        !loaded.iter().any(|name| ["buyer-0", "buyer-5"].contains(&name.as_str())),
+        "{loaded:?}"
+    );
     bench.tell(50, [job(Kind::Usual, "usual", [Act::Succeed])]).await;
     bench.diary.has("offer usual", 1).await;
     assert_eq!(bench.runs("narrow"), 2);
@@ -103,7 +106,9 @@ async fn a_bird_with_a_full_list_runs_each_job_once() {
     let step = |n: usize| job(kinds[n % 4], "a", [Act::Succeed]);
     bench.tell::<64>(1, std::array::from_fn(|n| step(n).then(step(n + 1)))).await;
     bench.diary.has("offer a", 128).await;
-    assert!(bench.taken::<128>(1).await.iter().all(|done| done.result.is_ok() && done.attempts == 1));
+    assert!(
+        bench.taken::<128>(1).await.iter().all(|done| done.result.is_ok() && done.attempts == 1)
+    );
 }
 
 #[simulated::test]

@@ -26,7 +26,8 @@ async fn numbers(bench: &Bench, id: u64) -> Vec<u64> {
 /// Waits until the store has no letter of this clerk. Only such a row has no `wake_at`.
 async fn is_tidy(bench: &Bench, id: u64) {
     let name = format!("clerk-{id}");
-    eventually(async || bench.store.row(&name).await.is_some_and(|row| row.wake_at.is_none())).await;
+    eventually(async || bench.store.row(&name).await.is_some_and(|row| row.wake_at.is_none()))
+        .await;
 }
 
 #[simulated::test]
@@ -155,8 +156,11 @@ async fn a_message_that_has_returned_is_never_handled_even_if_an_old_instance_se
     let with_letter = bench.store.row("clerk-1").await.unwrap();
     bench.store.set(Commits::Pass);
     sent.await.unwrap().unwrap();
-    until(&mut events, |event| matches!(event, Event::Undelivered { why, .. } if why.contains("is ill")))
-        .await;
+    until(
+        &mut events,
+        |event| matches!(event, Event::Undelivered { why, .. } if why.contains("is ill")),
+    )
+    .await;
     let returned = [back(2, vec![Push(1)], false)];
     assert_eq!(settled(&sender).await.returned, returned);
 
@@ -246,7 +250,8 @@ async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its
     tell(&bench.clerk(0, 2), [Send(9, vec![Panic]), Send(9, vec![Push(1)]), Delete]).await;
     eventually(async || order(&bench.clerk(0, 2), pushes(9, 2..3)).await.is_ok()).await;
     bench.diary.note("9 is ill no more");
-    until(&mut events, |event| matches!(event, Event::Undelivered { is_returned: false, .. })).await;
+    until(&mut events, |event| matches!(event, Event::Undelivered { is_returned: false, .. }))
+        .await;
     assert_eq!(settled(&bench.clerk(0, 2)).await.returned, []);
     assert_eq!(numbers(&bench, 9).await, [1, 2]);
 }

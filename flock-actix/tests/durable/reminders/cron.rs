@@ -76,7 +76,10 @@ fn an_expression_that_misleads_is_accepted_with_a_warning_that_says_when_it_fire
         ("0 0 12 ? * 7L", "the weekday 7 fires on SUN, not on SAT"),
     ] {
         let warning = warning(expression);
-        assert!(warning.as_ref().is_some_and(|text| text.contains(words)), "{expression}: {warning:?}");
+        assert!(
+            warning.as_ref().is_some_and(|text| text.contains(words)),
+            "{expression}: {warning:?}"
+        );
     }
     let plain = ["@daily", "*/15 */1 */1 */3 *", "*/60 */24 * * *", "5/20 9-17/5 * * *"];
     let weekdays = ["0 12 * * 2", "0 0 12 ? * MON#2", "0 0 12 ? * 0-4", "0 0 12 2 * ?"];

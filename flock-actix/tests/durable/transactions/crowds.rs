@@ -146,7 +146,10 @@ async fn a_rush_on_one_bird_is_shed_without_an_effect_and_spares_other_transacti
             }
         }
     );
-    assert!(patient.is_ok() && rush.iter().all(|outcome| matches!(outcome, Ok(()) | Err(CallError::Busy))));
+    assert!(
+        patient.is_ok()
+            && rush.iter().all(|outcome| matches!(outcome, Ok(()) | Err(CallError::Busy)))
+    );
     let served = rush.iter().flatten().count();
     assert!((64..500).contains(&served), "{served}");
     assert_eq!(hot.coins().await, Ok(served as i64));

@@ -173,7 +173,8 @@ async fn the_limits_on_bytes_and_birds_apply_to_each_member() {
     assert_eq!(successes(&bought), [1, 2]);
 
     let wide = shop(1).await;
-    let [a, b, c] = [100, 200, 300].map(|first| Vec::from_iter((first..first + 90).map(Name).chain([SELL])));
+    let [a, b, c] =
+        [100, 200, 300].map(|first| Vec::from_iter((first..first + 90).map(Name).chain([SELL])));
     assert_eq!(successes(&wide.round(&[&a, &b, &c]).await), [1, 2, 3]);
     assert_eq!(wide.rounds().await, (1, 2));
 }

@@ -115,7 +115,11 @@ async fn a_plain_field_skips_no_number_however_many_decline() {
     let bought = shop.round(&[&[Draw][..], &[Draw, Decline]].repeat(12)).await;
     assert!(bought.iter().all(Result::is_ok), "{bought:?}");
     assert_eq!(successes(&bought), Vec::from_iter(1..=12));
-    assert!(shop.closure_runs::<24>().iter().all(|runs| *runs <= 4), "{:?}", shop.closure_runs::<24>());
+    assert!(
+        shop.closure_runs::<24>().iter().all(|runs| *runs <= 4),
+        "{:?}",
+        shop.closure_runs::<24>()
+    );
 }
 
 #[simulated::test(virtual_only)]

@@ -129,10 +129,8 @@ async fn a_time_that_ends_while_the_store_is_away_is_extended() {
 async fn a_build_without_the_method_keeps_the_expectations_for_the_next_one() {
     let is_old = Arc::new(AtomicBool::new(false));
     let switch = is_old.clone();
-    let flock = TestFlock::with(1, move |nest| if switch.load(Ordering::Relaxed) {
-        nest.species::<OldTable>()
-    } else {
-        with_tables(nest)
+    let flock = TestFlock::with(1, move |nest| {
+        if switch.load(Ordering::Relaxed) { nest.species::<OldTable>() } else { with_tables(nest) }
     });
     let mut game = Game { flock: flock.await, id: 1 };
     let _tab = game.tab(0, "ada").await;

@@ -132,7 +132,8 @@ async fn failing_jobs_of_sleeping_birds_are_seen_after_a_restart_and_can_be_retr
     let first = work.iter().find(|item| item["bird"] == "till-1").unwrap();
     assert_eq!((&first["id"], &first["attempts"]), (&json!(keys[0]), &json!(1)));
     assert!(
-        first["next_attempt_ms"].as_u64() > first["since_ms"].as_u64().map(|since| since + 86_000_000)
+        first["next_attempt_ms"].as_u64()
+            > first["since_ms"].as_u64().map(|since| since + 86_000_000)
     );
     let text = ctl.ok("failing");
     assert_eq!(row(&text, "till-1")[1..5], ["job", "charge", "Charge", "1"]);
@@ -181,10 +182,19 @@ async fn failing_reminders_messages_and_returns_are_in_the_same_list() {
         assert!(found["error"].as_str().unwrap().contains(error), "{found}");
     }
     let status: Value = serde_json::from_str(&ctl.run("status --json").out).unwrap();
-    let till = status["calls"].as_array().unwrap().iter().find(|species| species["name"] == "till").unwrap();
+    let till = status["calls"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|species| species["name"] == "till")
+        .unwrap();
     for name in ["Due<()>", "Note", "Undelivered<Note>"] {
-        let message =
-            till["messages"].as_array().unwrap().iter().find(|message| message["name"] == name).unwrap();
+        let message = till["messages"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|message| message["name"] == name)
+            .unwrap();
         assert!(message["handled"].as_u64() >= Some(10) && message["calls"] == 0, "{message}");
     }
 

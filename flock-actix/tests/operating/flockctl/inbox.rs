@@ -124,7 +124,8 @@ async fn logs_and_waiting_rows_move_with_their_store() {
 async fn a_plain_export_has_the_values_as_json() {
     let folder = TempDir::new().unwrap();
     let export = on(&filled_file(&folder).await).ok("store export - --plain");
-    let lines: Vec<Value> = export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let lines: Vec<Value> =
+        export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let all = |kind: &str, field: &str| -> Value {
         lines.iter().filter(|line| line["type"] == kind).map(|line| line[field].clone()).collect()
     };

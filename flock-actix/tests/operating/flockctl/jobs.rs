@@ -30,11 +30,7 @@ impl Job for Webhook {
     }
 
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
-        if self.hangs && attempt.number() == 1 {
-            std::future::pending().await
-        } else {
-            Ok(())
-        }
+        if self.hangs && attempt.number() == 1 { std::future::pending().await } else { Ok(()) }
     }
 }
 
@@ -164,7 +160,8 @@ async fn pauses_of_format_1_are_read() {
 #[tokio::test]
 async fn the_status_names_an_outage_once_and_the_list_counts_its_jobs() {
     let flock =
-        TestFlock::with(2, |nest| nest.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>()).await;
+        TestFlock::with(2, |nest| nest.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>())
+            .await;
     let ctl = Ctl::of(flock.nest(0));
     send(flock.nest(0), 0..30, Mail::Throttled("no\x1b[2J".into())).await;
     send(flock.nest(0), 30..34, Mail::Refused("no\x1b[2J".into())).await;

@@ -136,7 +136,10 @@ async fn events_are_followed_across_streams_without_a_gap_or_a_repeat() {
     assert_eq!(seen, ["diary-1", "diary-2", "diary-3"]);
 
     let recent = ctl.ok("events --bird diary-2");
-    assert!(recent.contains("ouch") && recent.lines().all(|line| line.contains("diary-2")), "{recent}");
+    assert!(
+        recent.contains("ouch") && recent.lines().all(|line| line.contains("diary-2")),
+        "{recent}"
+    );
     handle.stop(false).await;
 }
 
@@ -154,6 +157,7 @@ fn the_manual_has_every_command() {
     let commands = help.split("Commands:\n").nth(1).unwrap().split("\n\n").next().unwrap().lines();
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<_> = names.filter(|name| !["", "help"].contains(name)).collect();
-    let missing: Vec<_> = names.iter().filter(|name| !page.contains(&format!(" `{name}`"))).collect();
+    let missing: Vec<_> =
+        names.iter().filter(|name| !page.contains(&format!(" `{name}`"))).collect();
     assert!(names.len() > 10 && missing.is_empty(), "{missing:?} of {names:?}");
 }

@@ -44,7 +44,8 @@ impl Script {
     fn check(&mut self, run: &Run, shape: &str) {
         let text = if shape == "error" { &run.err } else { &run.out };
         assert!(shape == "event" || text.lines().count() == 1, "{run:?}");
-        text.lines().for_each(|line| self.shapes.check(shape, &serde_json::from_str(line).unwrap()));
+        text.lines()
+            .for_each(|line| self.shapes.check(shape, &serde_json::from_str(line).unwrap()));
     }
 }
 

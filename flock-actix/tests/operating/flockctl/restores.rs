@@ -117,7 +117,8 @@ async fn a_release_is_taken_back_except_for_the_birds_that_it_lists() {
             let run = ctl.run(&format!("undo-upgrade purse 2 --yes --json{options}"));
             let report: Value = serde_json::from_str(&run.out).unwrap();
             let left = report["left"].as_array().unwrap().iter();
-            let left = left.map(|bird| format!("{} {}", bird["name"], bird["cause"]).replace('"', ""));
+            let left =
+                left.map(|bird| format!("{} {}", bird["name"], bird["cause"]).replace('"', ""));
             (run.code, report["undone"].as_u64().unwrap(), left.collect::<Vec<_>>().join(", "))
         };
         let left = "purse-1 changed, purse-2 changed, purse-3 changed, purse-40 no_copy";

@@ -46,7 +46,9 @@ async fn sleeping_birds_are_listed_counted_and_searched_without_waking() {
         assert_eq!(names(&ctl.json("birds")), ["order-1", "order-2500"], "as released");
         assert_eq!(names(&ctl.json("birds --state stopped")), ["order-2"]);
         assert_eq!(row(&ctl.ok("birds ü'%"), "diary"), ["diary-Ü'%", "diary", "-", "asleep"]);
-        ctl.until("birds --state asleep --species order", |run| run.err.contains("50 of 2497 birds"));
+        ctl.until("birds --state asleep --species order", |run| {
+            run.err.contains("50 of 2497 birds")
+        });
         let status = ctl.until("status", |run| run.out.contains("ASLEEP")).out;
         assert_eq!(row(&status, "order ")[2..], ["2497", "1"]);
         assert_eq!(nest.count().await, 2);
@@ -118,7 +120,8 @@ async fn uuids_are_shown_as_uuids_and_wide_numbers_are_not() {
 async fn status_suggests_staying_awake_only_while_most_calls_wake_their_bird() {
     for stays_awake in [false, true] {
         let store = MemoryStore::new();
-        let nest = shop(store.clone(), |nest| if stays_awake { nest.stay_awake() } else { nest }).await;
+        let nest =
+            shop(store.clone(), |nest| if stays_awake { nest.stay_awake() } else { nest }).await;
         place(&nest, 0, "ada", 1).await;
         copy_order(store, 1..101).await;
         for is_suggested in [!stays_awake, false] {

@@ -40,12 +40,13 @@ pub(super) fn postgres() -> Option<Postgres> {
 
 /// An export without its views and checksums.
 pub(super) fn in_format_1(export: &str) -> String {
-    let lines = export.lines().filter(|line| !line.starts_with(r#"{"type":"view"#)).map(|line| {
-        match line.split_once(r#","views":"#) {
+    let lines =
+        export.lines().filter(|line| !line.starts_with(r#"{"type":"view"#)).map(|line| match line
+            .split_once(r#","views":"#)
+        {
             Some((header, _)) => header.to_owned() + "}}}\n",
             None => line.rsplit_once(r#","sum":"#).unwrap().0.to_owned() + "}\n",
-        }
-    });
+        });
     lines.collect::<String>().replacen(r#"export":2"#, r#"export":1"#, 1)
 }
 

@@ -99,7 +99,8 @@ async fn pots(nest: &Flock, till: u32) -> BTreeMap<u32, u32> {
 fn undo(ctl: &Ctl, arguments: &str) -> Value {
     let run = ctl.run(&format!("undo-upgrade till {arguments} --yes --json"));
     let report: Value = serde_json::from_str(&run.out).unwrap();
-    let left: Vec<_> = report["left"].as_array().unwrap().iter().map(|bird| &bird["cause"]).collect();
+    let left: Vec<_> =
+        report["left"].as_array().unwrap().iter().map(|bird| &bird["cause"]).collect();
     assert_eq!(run.code, if left.is_empty() { 0 } else { 7 });
     json!([report["undone"], left])
 }

@@ -91,8 +91,10 @@ async fn a_nest_without_the_view_removes_all_its_rows_and_no_others() {
         import(&folder, &store, &export);
         let nest = shop(&store, no_views).await;
         Ctl::of(&nest).ok("views remove lines");
-        let views =
-            poll(|| api(&nest, "views"), |views| views[0]["name"] == "orders" && views[1]["missing"] == 210);
+        let views = poll(
+            || api(&nest, "views"),
+            |views| views[0]["name"] == "orders" && views[1]["missing"] == 210,
+        );
         assert_eq!(
             (&views[1]["state"], &views[1]["in_use"]),
             (&json!("incomplete"), &json!(false))

@@ -160,7 +160,10 @@ async fn the_check_refuses_a_new_table_that_fails_for_a_stored_bird(site: &Site)
     let report = site.builder().species::<Fourth>().check().await.unwrap();
     assert_eq!(report.exit_code(), 2.into());
     let text = report.to_string();
-    assert!(["till-2", "`note`", "`#[table(skip)]`"].iter().all(|word| text.contains(word)), "{text}");
+    assert!(
+        ["till-2", "`note`", "`#[table(skip)]`"].iter().all(|word| text.contains(word)),
+        "{text}"
+    );
 }
 
 /// The table `noted` before it gains the column `note`.

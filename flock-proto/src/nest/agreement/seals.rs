@@ -25,7 +25,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
-use crate::wire::{Executed, Frame, Listed, SealPart, Ready, Seal};
+use crate::wire::{Executed, Frame, Listed, Ready, Seal, SealPart};
 use crate::{BirdName, Config, Fence, NestId, NestState, View};
 
 /// Maximum number of `SealPart` messages that may precede one `Seal` message. That is enough for 16

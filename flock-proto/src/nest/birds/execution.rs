@@ -150,7 +150,8 @@ impl Birds {
             // because another nest may own the name by then.
             if self.owns(io, &name, hash) && self.may_execute(io, &name, hash, key) {
                 let is_fully_tracked = claimed.fully_tracked.contains(&id);
-                let grant = made.filter(|_| !is_behind).map(|made| Grant { made, is_fully_tracked });
+                let grant =
+                    made.filter(|_| !is_behind).map(|made| Grant { made, is_fully_tracked });
                 self.decide(io, &name, key, grant);
                 // Other requests may have waited for this one.
                 self.dirty.insert(name);

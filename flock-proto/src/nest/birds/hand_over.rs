@@ -439,7 +439,8 @@ mod tests {
         let mut io = Io::with_peers(1, Config::default());
         let (mut birds, name) = (Birds::new(io.registry(), Requests::new(1)), bird("a"));
         birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
-        let loser = Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), CarriedSnapshots::default());
+        let loser =
+            Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), CarriedSnapshots::default());
         let key = loser.key(&name);
         birds.instances.suspended.insert(name.clone(), loser);
         birds.abandon_handover(&mut io, &name, Route::Outdated);
@@ -457,7 +458,8 @@ mod tests {
             let name = names.find(|name| io.view().owner(name.hash64()) == Some(owner));
             let name = name.expect("a name");
             birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
-            let offer = Handover::new(birds.registry.last_dot(), Fence(7), CarriedSnapshots::default());
+            let offer =
+                Handover::new(birds.registry.last_dot(), Fence(7), CarriedSnapshots::default());
             let repeat = offer.depart(&name);
             birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(sender, offer);
             let refuses =

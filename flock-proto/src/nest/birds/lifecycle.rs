@@ -89,8 +89,8 @@ impl Birds {
             _ => return,
         };
         let Some(why) = self.reason_to_hatch(io, &winner, handover.as_ref()) else { return };
-        let handover =
-            handover.unwrap_or_else(|| Handover::new(winner.birth, Fence(0), CarriedSnapshots::default()));
+        let handover = handover
+            .unwrap_or_else(|| Handover::new(winner.birth, Fence(0), CarriedSnapshots::default()));
         let handover = self.copies.with_copy(&winner, why, handover);
         let why = if handover.carried.copy { Why::NestLost } else { why };
         self.hatch(io, winner, why, handover);
@@ -319,8 +319,11 @@ mod tests {
             let (mut birds, name) = (Birds::new(io.registry(), Requests::new(1)), bird("a"));
             birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
             let record = birds.registry.winner(&name).expect("a record");
-            let offer =
-                Handover::new(record.birth, Fence(1), CarriedSnapshots { copy, ..CarriedSnapshots::default() });
+            let offer = Handover::new(
+                record.birth,
+                Fence(1),
+                CarriedSnapshots { copy, ..CarriedSnapshots::default() },
+            );
             birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(NestId(1), offer);
             assert!(!birds.may_run_elsewhere(&io, &record));
             io.see(1);

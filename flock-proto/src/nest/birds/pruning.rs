@@ -40,7 +40,8 @@ impl Birds {
             return false;
         }
         let last_ops = self.replication.last_ops_of(io.peers(), &self.registry, &retired);
-        let watermark = retired.iter().max().map(|&last| self.registry.vector().watermark_for(last));
+        let watermark =
+            retired.iter().max().map(|&last| self.registry.vector().watermark_for(last));
         watermark.is_some_and(|watermark| self.retire(io, watermark, &retired, &last_ops))
     }
 
@@ -82,7 +83,13 @@ impl Birds {
         true
     }
 
-    fn retire(&mut self, io: &mut Io, watermark: NestId, gone: &[NestId], last_ops: &[Dot]) -> bool {
+    fn retire(
+        &mut self,
+        io: &mut Io,
+        watermark: NestId,
+        gone: &[NestId],
+        last_ops: &[Dot],
+    ) -> bool {
         self.registry.reissue_removals(gone);
         if !self.registry.retire(watermark, gone) {
             return false;

@@ -4,7 +4,7 @@ use crate::nest::agreement::seals::{OwnershipHistory, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
-use crate::wire::{SealPart, Ready, Seal};
+use crate::wire::{Ready, Seal, SealPart};
 use crate::{BirdName, NestId, NestState};
 
 impl Birds {

@@ -36,7 +36,11 @@ impl Handover {
     /// Creates hand-over data from the checkpoint of a bird whose nest is gone.
     pub(crate) fn of_copy(birth: Dot, fence: Fence, copy: Snapshot) -> Self {
         let (standby, others) = (true, Vec::new());
-        Self::new(birth, fence, CarriedSnapshots { snapshot: Some(copy), others, standby, copy: true })
+        Self::new(
+            birth,
+            fence,
+            CarriedSnapshots { snapshot: Some(copy), others, standby, copy: true },
+        )
     }
 
     /// Splits a received `Depart` message into the bird's name and its hand-over data.

@@ -1,6 +1,6 @@
 //! Records which snapshots an instance has restored or merged, so that none is merged twice.
 
-use crate::wire::{CarriedSnapshots, InstanceId, SnapshotId, Snapshot};
+use crate::wire::{CarriedSnapshots, InstanceId, Snapshot, SnapshotId};
 
 /// Identifies an instance, and lists the snapshots that it has restored or merged.
 #[derive(Debug)]

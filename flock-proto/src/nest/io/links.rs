@@ -12,7 +12,7 @@ use crate::bugs::{Bug, planted};
 use crate::membership::{Ping, ping_in};
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
-use crate::wire::{Card, Frame, Heartbeat, SupportedFeatures, Roster, Suspected};
+use crate::wire::{Card, Frame, Heartbeat, Roster, SupportedFeatures, Suspected};
 use crate::{Features, NestId, NestName, NestState, Peer, Time, wire};
 
 /// An open control link.

@@ -96,8 +96,7 @@ impl Joining {
     /// Whether nest `id` was `Up` when it acknowledged this nest's join. An ack from a joining nest
     /// may list only some of the `Up` nests.
     fn is_held_by_up_nest(&self, registry: &Registry, id: NestId) -> bool {
-        self.acks.get(&id).is_some_and(|ack| ack.up.contains(&id))
-            && self.is_held_by(registry, id)
+        self.acks.get(&id).is_some_and(|ack| ack.up.contains(&id)) && self.is_held_by(registry, id)
     }
 
     pub(crate) fn may_be_up(&self, io: &mut Io, registry: &Registry, seeds: &mut Seeds) -> bool {

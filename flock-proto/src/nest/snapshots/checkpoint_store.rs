@@ -83,9 +83,7 @@ impl Copies {
     /// Stores a copy, and drops the older copies that it replaces.
     pub(crate) fn put(&mut self, name: &BirdName, held: HeldCopy) {
         let new = &held.snapshot;
-        self.take(name, |old| {
-            new.has(&old.snapshot.id()) || old.snapshot.instance == new.instance
-        });
+        self.take(name, |old| new.has(&old.snapshot.id()) || old.snapshot.instance == new.instance);
         self.bytes += held.snapshot.state.len();
         let runner = held.runner;
         let copies = self.held.get_or_insert_with(name, Vec::new);

@@ -250,7 +250,11 @@ mod tests {
             (&early, [&rival, &both], &["both"]),
         ] {
             let others = others.map(Snapshot::clone).into();
-            let carried = CarriedSnapshots { snapshot: Some(first.clone()), others, ..CarriedSnapshots::default() };
+            let carried = CarriedSnapshots {
+                snapshot: Some(first.clone()),
+                others,
+                ..CarriedSnapshots::default()
+            };
             let (_, restored, merged) =
                 Merges::default().inherit(io.peers(), &record, Fence(9), carried);
             assert_eq!(restored.expect("a state").bytes, expected[0]);

@@ -8,7 +8,7 @@
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
 use crate::older::Capability;
-use crate::wire::{Frame, SnapshotId, Saved, Snapshot};
+use crate::wire::{Frame, Saved, Snapshot, SnapshotId};
 use crate::{BirdName, NestId, Time};
 
 /// How many states are remembered for one bird. The oldest are dropped first.
@@ -29,9 +29,9 @@ pub(crate) struct SavedStates(NameMap<SavedByBird>);
 impl SavedStates {
     /// Whether the bird has saved this state as part of its own.
     pub(crate) fn contains(&self, name: &BirdName, state: &Snapshot) -> bool {
-        self.0
-            .get(name)
-            .is_some_and(|saved| saved.past.iter().any(|snapshot_id| snapshot_id.covers(&state.id())))
+        self.0.get(name).is_some_and(|saved| {
+            saved.past.iter().any(|snapshot_id| snapshot_id.covers(&state.id()))
+        })
     }
 
     /// Notes that a losing instance of this bird has left a state, which its nest will keep

@@ -1,7 +1,7 @@
 //! What version 0.1.4 has added.
 //!
 //! - `jobs`: limits, progress and `until_some`. `logs`: logs, and rows for the inbox.
-//! - `nests`: schedules, `downgrade`, the check, axum, and the feature `testing`.
+//! - `nests`: schedules, the way back, the check, axum, and the feature `testing`.
 //! - `data`: new variants and fields.
 //! - `wallet`: a species with the macros' new options, for the tests that run nests.
 //! - `own_store`: a user's own `Store` with logs and an `InboxStore`.

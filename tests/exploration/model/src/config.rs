@@ -228,7 +228,8 @@ impl Config {
             return true;
         }
         let ups = view.ups().0;
-        let mut sets = self.requests.iter().map(|request| request.ineligible).chain(self.ineligible);
+        let mut sets =
+            self.requests.iter().map(|request| request.ineligible).chain(self.ineligible);
         sets.all(|set| set & ups == 0 || set & ups == ups)
     }
 

@@ -431,7 +431,8 @@ impl Step<'_> {
         outcome: Outcome,
         op: Option<u8>,
     ) -> bool {
-        let delegated = self.nest_mut(me).served[request].take().is_some_and(|incoming| incoming.delegated);
+        let delegated =
+            self.nest_mut(me).served[request].take().is_some_and(|incoming| incoming.delegated);
         let answer = Answer { outcome, op, delegated };
         if self.asker(request) == me {
             self.on_response(me, me, request, answer, 0);

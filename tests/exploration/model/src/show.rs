@@ -153,8 +153,9 @@ fn told(frame: &Frame) -> String {
                 .iter()
                 .enumerate()
                 .filter_map(|(name, listed)| Some((name, (*listed)?)));
-            let listed: Vec<String> =
-                listed.map(|(name, instance)| format!("{} {}", letter(name), life(instance))).collect();
+            let listed: Vec<String> = listed
+                .map(|(name, instance)| format!("{} {}", letter(name), life(instance)))
+                .collect();
             format!(
                 "Seal {} knows {:b} lists [{}]{}",
                 view(seal.view),
@@ -173,11 +174,15 @@ fn told(frame: &Frame) -> String {
             };
             format!("Depart {} {}{state}", named(*name), life(*instance))
         }
-        Frame::Hatched { name, life: instance } => format!("Hatched {} {}", named(*name), life(*instance)),
+        Frame::Hatched { name, life: instance } => {
+            format!("Hatched {} {}", named(*name), life(*instance))
+        }
         Frame::Refused { name, life: instance, view: at } => {
             format!("Refused {} {} in {}", named(*name), life(*instance), view(*at))
         }
-        Frame::Gone { name, life: instance } => format!("Gone {} {}", named(*name), life(*instance)),
+        Frame::Gone { name, life: instance } => {
+            format!("Gone {} {}", named(*name), life(*instance))
+        }
         Frame::Ended(ended) => {
             let left = if ended.left.is_some() { " with a state" } else { "" };
             format!(

@@ -64,8 +64,12 @@ fn names_of_rules_and_configurations_are_unique() {
     for rule in Rule::ALL {
         assert_eq!(Rule::named(rule.name()), Some(*rule));
     }
-    let mut names: Vec<&str> =
-        small().iter().chain(&flock_model::large()).chain(&vast()).map(|config| config.called).collect();
+    let mut names: Vec<&str> = small()
+        .iter()
+        .chain(&flock_model::large())
+        .chain(&vast())
+        .map(|config| config.called)
+        .collect();
     let all = names.len();
     names.sort_unstable();
     names.dedup();

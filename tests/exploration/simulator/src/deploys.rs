@@ -82,7 +82,8 @@ impl DeployScenario<'_> {
             let end = ledger::now() + 2_000 + self.world.rng.below(6_000);
             self.load_until(step, |_| ledger::now() >= end)?;
         }
-        self.world.run_until(PATIENCE, |_| self.hosts.iter().all(|host| host.open_requests.get() == 0));
+        self.world
+            .run_until(PATIENCE, |_| self.hosts.iter().all(|host| host.open_requests.get() == 0));
         let transfers = Rc::<[_]>::from(self.transfers.clone());
         self.did.transfers = transfers.len() as u64;
         self.world.insist("I32", async move |nest| Ok(deploys::audit(&nest, &transfers).await?))?;

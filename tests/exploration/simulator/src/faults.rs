@@ -94,7 +94,10 @@ impl Faults {
 
     /// Cuts this host off from all others.
     pub(super) fn isolate(&mut self, sim: &mut Sim<'_>, host: usize, millis: u64) {
-        let pairs = (0..self.hosts.len()).filter(|other| *other != host).map(|other| (host, other)).collect();
+        let pairs = (0..self.hosts.len())
+            .filter(|other| *other != host)
+            .map(|other| (host, other))
+            .collect();
         self.begin(sim, Spell { fault: Fault::Cut, pairs, until: millis, rough: true });
     }
 

@@ -48,10 +48,12 @@ impl ScenarioRunner<'_> {
             pause: Duration::from_millis(if self.rng.one_in(4) { 3 } else { 0 }),
         };
         let host = self.posts[user].name().to_owned();
-        self.posts[user].with_nest(move |nest| if bird.starts_with("fussy") {
-            spawn::<Fussy>(nest, &host, &bird, habits)
-        } else {
-            spawn::<Steady>(nest, &host, &bird, habits)
+        self.posts[user].with_nest(move |nest| {
+            if bird.starts_with("fussy") {
+                spawn::<Fussy>(nest, &host, &bird, habits)
+            } else {
+                spawn::<Steady>(nest, &host, &bird, habits)
+            }
         });
     }
 }

@@ -55,7 +55,10 @@ impl Landlords {
     pub(super) fn hatching_host(&self) -> Option<usize> {
         let (mut perches, names) = (ledger::perches(), self.shared.restarting.borrow());
         let nests = names.iter().find_map(|name| perches.remove(name))?;
-        self.shared.posts.iter().position(|post| post.stage() == Stage::Up && nests.contains(post.name()))
+        self.shared
+            .posts
+            .iter()
+            .position(|post| post.stage() == Stage::Up && nests.contains(post.name()))
     }
 }
 
@@ -180,7 +183,8 @@ impl Tenancy {
     }
 
     fn post(&self) -> Option<&Post> {
-        let up: Vec<_> = self.shared.posts.iter().filter(|post| post.stage() == Stage::Up).collect();
+        let up: Vec<_> =
+            self.shared.posts.iter().filter(|post| post.stage() == Stage::Up).collect();
         up.get(ledger::below(up.len().max(1) as u64) as usize).copied()
     }
 

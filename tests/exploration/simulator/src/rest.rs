@@ -171,7 +171,9 @@ impl ScenarioRunner<'_> {
 
     /// Revives the grounded birds on demand, whose reminders and letters would wait otherwise.
     fn revive_guests(post: &Post, look: &Look) {
-        for (bird, _) in look.birds.iter().filter(|entry| !is_listener(entry.0) && entry.1.1.is_some()) {
+        for (bird, _) in
+            look.birds.iter().filter(|entry| !is_listener(entry.0) && entry.1.1.is_some())
+        {
             let bird = bird.clone();
             post.with_nest(move |nest| drop(spawn_local(nest.revive(&bird).into_future())));
         }
@@ -264,7 +266,9 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<Violation> {
         return Some(("I7", request));
     }
     // A nest with followers waits for events from each other nest with one call.
-    if let Some((nest, look)) = looks.iter().find(|entry| entry.1.pending_calls >= looks.len() as u64) {
+    if let Some((nest, look)) =
+        looks.iter().find(|entry| entry.1.pending_calls >= looks.len() as u64)
+    {
         return Some(("I7", format!("{nest} has {} pending calls", look.pending_calls)));
     }
     let is_grounded = |bird: &str| seen.birds.get(bird).is_some_and(|entry| entry.1.is_some());
@@ -284,8 +288,8 @@ fn misplaced(birds: &Birds) -> Option<Violation> {
         if lives.len() > 1 {
             return Some(("I1", format!("{bird} runs on {lives:?}")));
         }
-        let may_sleep =
-            lives.is_empty() && ["lodger", "diary", "tenant"].iter().any(|prefix| bird.starts_with(prefix));
+        let may_sleep = lives.is_empty()
+            && ["lodger", "diary", "tenant"].iter().any(|prefix| bird.starts_with(prefix));
         if lives != must && !may_sleep {
             return Some(("L3", format!("{bird} runs on {lives:?} instead of {must:?}")));
         }

@@ -59,7 +59,10 @@ impl ScenarioRunner<'_> {
         self.faults.isolate(&mut self.sim, loner, millis);
         self.run(7_000);
         if !self.rng.one_in(3) {
-            self.posts.iter().filter_map(Post::store).for_each(|store| store.suffer(Fault::Hangs, 4_000));
+            self.posts
+                .iter()
+                .filter_map(Post::store)
+                .for_each(|store| store.suffer(Fault::Hangs, 4_000));
         }
         for _ in 0..25 {
             self.up().into_iter().for_each(|user| self.some_errand(user, diary));

@@ -69,7 +69,9 @@ impl ScenarioRunner<'_> {
         self.write(diary, Line::Plain);
         self.run(500);
         let nests = ledger::perches().remove(&format!("diary-{diary}")).unwrap_or_default();
-        let Some(host) = self.posts.iter().position(|post| nests.contains(post.name())) else { return };
+        let Some(host) = self.posts.iter().position(|post| nests.contains(post.name())) else {
+            return;
+        };
         self.faults.isolate(&mut self.sim, host, FROZEN_FOR);
         self.posts[host].freeze(FROZEN_FOR);
         // This read wakes the bird's task first, so that it runs before the control thread does.
@@ -89,7 +91,10 @@ impl ScenarioRunner<'_> {
     pub(super) fn strangers(&mut self) {
         // No pause, or the birds could notice the changes without a fresh read.
         self.stranger(0);
-        self.posts.iter().filter_map(Post::store).for_each(|store| store.suffer(Fault::Hangs, 10_000));
+        self.posts
+            .iter()
+            .filter_map(Post::store)
+            .for_each(|store| store.suffer(Fault::Hangs, 10_000));
         // A write can hang beyond the fault, and its nest may refuse calls until a commit succeeds.
         self.stranger(store::HANG + REPEATED_WITHIN);
     }

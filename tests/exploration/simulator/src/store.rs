@@ -100,7 +100,10 @@ impl Server {
         let now = ledger::now();
         let next = || {
             let mut way = self.client.way();
-            way.operations.first_entry().filter(|entry| entry.key().0 <= now).map(|entry| entry.remove())
+            way.operations
+                .first_entry()
+                .filter(|entry| entry.key().0 <= now)
+                .map(|entry| entry.remove())
         };
         while let Some(operation) = next() {
             operation(&mut self.tables);
@@ -388,7 +391,10 @@ impl Store for Client {
             let batch = writes.clone();
             let accepted =
                 tables.apply(true, move |rows| async move { rows.commit(&flock, &batch).await })?;
-            writes.iter().zip(&accepted).for_each(|(write, is_accepted)| client.note_verdict(write, *is_accepted));
+            writes
+                .iter()
+                .zip(&accepted)
+                .for_each(|(write, is_accepted)| client.note_verdict(write, *is_accepted));
             Ok(accepted)
         });
         Box::pin(async move {

@@ -34,7 +34,10 @@ fn program() -> Command {
     // cargo inherited them, it would rebuild `ring` and every crate that depends on `ring`.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|prefix| text.starts_with(prefix)) {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"]
+            .iter()
+            .any(|prefix| text.starts_with(prefix))
+        {
             cargo.env_remove(name);
         }
     }

@@ -277,7 +277,10 @@ impl JournalBird {
     fn new(title: String, bird: &Hatching) -> anyhow::Result<Self> {
         let nest = bird.nest().to_string();
         anyhow::ensure!(title != "gone", Gone);
-        anyhow::ensure!(title.strip_prefix("on-").is_none_or(|wanted| wanted == nest), "not on this nest");
+        anyhow::ensure!(
+            title.strip_prefix("on-").is_none_or(|wanted| wanted == nest),
+            "not on this nest"
+        );
         let (state, lines, feed) = (bird.state()?, bird.map()?, bird.feed()?);
         Ok(Self { title, nest, state, lines, index: None, feed, flock: bird.flock() })
     }

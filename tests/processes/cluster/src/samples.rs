@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::FirstCall;
 use flock_proto::wire::{
-    Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget,
-    Frame, Heartbeat, JoinAck, InstanceId, InstanceKey, KeptOut, SupportedFeatures, Listed, SealPart, SnapshotId, Ops,
+    Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart,
+    Ended, Forget, Frame, Heartbeat, InstanceId, InstanceKey, JoinAck, KeptOut, Listed, Ops,
     OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
-    Roster, Seal, Snapshot, Suspected, Swim, SystemClock,
+    Roster, Seal, SealPart, Snapshot, SnapshotId, SupportedFeatures, Suspected, Swim, SystemClock,
 };
 use flock_proto::wire::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
@@ -85,8 +85,12 @@ pub fn control_frames() -> Vec<Frame> {
     let mut vector = Vector::new();
     vector.raise(dot(7));
     let listing = vec![Listed { name: bird(), birth: dot(3), fence: Fence(9) }];
-    let carried =
-        CarriedSnapshots { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
+    let carried = CarriedSnapshots {
+        snapshot: Some(snapshot()),
+        others: vec![snapshot()],
+        standby: true,
+        copy: true,
+    };
     let start =
         Action::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
     let request = |(id, action)| Request {

@@ -20,7 +20,8 @@ use crate::protocol::{Action, Outcome};
 pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
     let mut findings = Findings::default();
     for (bird, list) in lists.iter().enumerate() {
-        let entries: Vec<_> = history.entries.iter().filter(|entry| entry.call.bird == bird).collect();
+        let entries: Vec<_> =
+            history.entries.iter().filter(|entry| entry.call.bird == bird).collect();
         check_numbers(&mut findings, bird, list, &entries);
         check_views(
             &mut findings,

@@ -154,7 +154,8 @@ impl<'a> Clients<'a> {
     }
 
     fn call_with_key(&self, places: [usize; 2], call: Call) {
-        let mut made = places.into_iter().filter_map(|place| Some(self.wait(self.begin(place, call)?)));
+        let mut made =
+            places.into_iter().filter_map(|place| Some(self.wait(self.begin(place, call)?)));
         if let (Some(first), repeat) = (made.next(), made.next()) {
             lock(&self.history).add_keyed(first, repeat);
         }

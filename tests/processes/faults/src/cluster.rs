@@ -145,7 +145,9 @@ impl Cluster {
         };
         retry(|| {
             let before = rows_read()?;
-            (0..BIRDS).filter(|bird| is_resident(*bird)).try_for_each(|bird| self.list(bird).map(drop))?;
+            (0..BIRDS)
+                .filter(|bird| is_resident(*bird))
+                .try_for_each(|bird| self.list(bird).map(drop))?;
             ensure!(rows_read()? == before, "the nests keep asking the store");
             Ok(())
         })
@@ -274,7 +276,8 @@ impl Cluster {
 
     /// Reads them once all jobs have ended, or none has for a minute. The checker reports the rest.
     pub(crate) fn settled_ledger(&self) -> Result<Ledger> {
-        let ended = |ledger: Ledger| if ledger.is_settled() { usize::MAX } else { ledger.ended.len() };
+        let ended =
+            |ledger: Ledger| if ledger.is_settled() { usize::MAX } else { ledger.ended.len() };
         let _ = reach(usize::MAX, || self.ledger().map(ended));
         self.ledger()
     }
@@ -294,7 +297,8 @@ impl Cluster {
         birds: Range<usize>,
         order: fn(usize) -> Order,
     ) -> Result<Vec<T>> {
-        let read = || birds.clone().map(|bird| self.insist(&order(bird))).collect::<Result<Vec<_>>>();
+        let read =
+            || birds.clone().map(|bird| self.insist(&order(bird))).collect::<Result<Vec<_>>>();
         read().and_then(|_| read())
     }
 

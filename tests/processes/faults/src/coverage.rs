@@ -49,29 +49,38 @@ impl Coverage {
         let refused =
             |entry: &RecordedCall| is_append(entry) && matches!(entry.outcome, Outcome::Refused(_));
         all.show("refused appends", count(&refused), 0);
-        let unknown = |entry: &RecordedCall| is_append(entry) && entry.view().is_none() && !refused(entry);
+        let unknown =
+            |entry: &RecordedCall| is_append(entry) && entry.view().is_none() && !refused(entry);
         all.show("appends with an unknown outcome", count(&unknown), 0);
         all.show("panics after an append", count(&has_panicked), 1);
-        let is_fresh = |entry: &RecordedCall| entry.call.way == Way::Fresh && is_answered_read(entry);
+        let is_fresh =
+            |entry: &RecordedCall| entry.call.way == Way::Fresh && is_answered_read(entry);
         all.show("answered fresh reads", count(&is_fresh), 10 * MIN_EACH);
         let is_cut =
             |entry: &RecordedCall| history.cuts.iter().any(|cut| cut.contains(&entry.time.start));
         all.show("… of them during a cut", count(&|entry| is_fresh(entry) && is_cut(entry)), 1);
-        let repeats = history.repeats.iter().filter(|repeat| matches!(repeat.1, Outcome::Answered { .. }));
+        let repeats =
+            history.repeats.iter().filter(|repeat| matches!(repeat.1, Outcome::Answered { .. }));
         all.show("keyed appends that were answered twice", repeats.count() as u64, 5 * MIN_EACH);
-        let payees = history.transfers.iter().filter(|transfer| transfer.1).map(|transfer| transfer.0.payee);
+        let payees =
+            history.transfers.iter().filter(|transfer| transfer.1).map(|transfer| transfer.0.payee);
         all.show("acknowledged transfers", payees.clone().count() as u64, 5 * MIN_EACH);
         all.show(
             "… of them to an account that doesn't exist",
             payees.filter(|payee| *payee == ACCOUNTS).count() as u64,
             1,
         );
-        let starts_after = |end| history.tenancies.iter().map(|tenancy| tenancy.starts_after(end)).sum();
+        let starts_after =
+            |end| history.tenancies.iter().map(|tenancy| tenancy.starts_after(end)).sum();
         all.show("starts of a name after its stop", starts_after(Letting::Stop), MIN_EACH);
         all.show("starts of a name after its deletion", starts_after(Letting::Delete), MIN_EACH);
         let missed = history.tenancies.iter().map(|tenancy| tenancy.missed).sum();
         all.show("calls that missed such a bird during a freeze or a cut", missed, 0);
-        let events = history.sightings.iter().filter(|sighting| sighting.is_event && sighting.bird < BIRDS).count();
+        let events = history
+            .sightings
+            .iter()
+            .filter(|sighting| sighting.is_event && sighting.bird < BIRDS)
+            .count();
         all.show("events that followers got", events as u64, 10 * MIN_EACH);
         all.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
         all.show("idle ends", tally.idle_ends, 1);
@@ -83,8 +92,9 @@ impl Coverage {
             let panics = count(&|entry| entry.call.kind == kind && has_panicked(entry));
             all.require(&format!("panics ({kind:?})"), panics, 1);
             for route in [Route::Local, Route::Remote, Route::Router] {
-                let is_here =
-                    |entry: &RecordedCall| entry.call.kind == kind && route_of(entry) == Some(route);
+                let is_here = |entry: &RecordedCall| {
+                    entry.call.kind == kind && route_of(entry) == Some(route)
+                };
                 let appends = count(&|entry| is_here(entry) && entry.is_acknowledged());
                 all.require(&format!("appends ({kind:?}, {route:?})"), appends, MIN_EACH);
                 let reads = count(&|entry| is_here(entry) && is_answered_read(entry));
@@ -97,7 +107,11 @@ impl Coverage {
     /// Adds what has happened to the clerks, which have stored these `lists`.
     pub(crate) fn with_clerks(mut self, history: &History, lists: &[Vec<u64>]) -> Self {
         let with = |is_it: fn(&Reply) -> bool| {
-            history.filings.iter().filter(move |filing| filing.1.iter().any(is_it)).map(|filing| filing.0)
+            history
+                .filings
+                .iter()
+                .filter(move |filing| filing.1.iter().any(is_it))
+                .map(|filing| filing.0)
         };
         let kept = with(|reply| matches!(reply, Reply::Ok(_)));
         self.show("kept turns of methods", kept.clone().count() as u64, 5 * MIN_EACH);
@@ -113,8 +127,9 @@ impl Coverage {
         let undone = with(|reply| matches!(reply, Reply::Err(_) | Reply::OverLimit));
         for ending in Ending::FAILURES {
             for (is_keyed, how) in [(false, "without"), (true, "with")] {
-                let these =
-                    undone.clone().filter(|filing| (filing.ending, filing.is_keyed) == (ending, is_keyed));
+                let these = undone
+                    .clone()
+                    .filter(|filing| (filing.ending, filing.is_keyed) == (ending, is_keyed));
                 self.show(
                     &format!("undone turns {how} a key ({ending:?})"),
                     these.count() as u64,
@@ -122,10 +137,15 @@ impl Coverage {
                 );
             }
         }
-        let repeats =
-            history.filings.iter().filter(|filing| matches!(filing.1[..], [Reply::Err(_), Reply::Err(_)]));
+        let repeats = history
+            .filings
+            .iter()
+            .filter(|filing| matches!(filing.1[..], [Reply::Err(_), Reply::Err(_)]));
         self.show("keyed calls that got their `Err` twice", repeats.count() as u64, MIN_EACH);
-        let events = history.sightings.iter().filter(|sighting| sighting.is_event && CLERKS.contains(&sighting.bird));
+        let events = history
+            .sightings
+            .iter()
+            .filter(|sighting| sighting.is_event && CLERKS.contains(&sighting.bird));
         self.show("events that followers got from methods", events.count() as u64, 5 * MIN_EACH);
         self
     }
@@ -149,7 +169,11 @@ impl Coverage {
             MIN_EACH,
         );
         let purchases = || history.purchases.iter();
-        show("undone turns with a job", purchases().filter(|purchase| purchase.0.is_undone).count(), MIN_EACH);
+        show(
+            "undone turns with a job",
+            purchases().filter(|purchase| purchase.0.is_undone).count(),
+            MIN_EACH,
+        );
         show(
             "results that were refused at first",
             purchases().filter(|purchase| purchase.0.fails_at_first && purchase.1).count(),
@@ -163,7 +187,8 @@ impl Coverage {
             history.queries.iter().filter(|query| is_it(query)).count() as u64
         };
         let is_complete = |query: &Query| matches!(query.found, Found::Rows(_));
-        let is_late = |query: &Query| history.rollbacks.iter().any(|time| time.end < query.time.start);
+        let is_late =
+            |query: &Query| history.rollbacks.iter().any(|time| time.end < query.time.start);
         for (subject, rows) in Subject::ALL.into_iter().zip(views) {
             let is_here = |query: &Query| query.subject == subject && is_complete(query);
             self.show(&format!("complete queries ({subject:?})"), count(&is_here), 10 * MIN_EACH);
@@ -171,13 +196,23 @@ impl Coverage {
             self.show(&format!("… of them after a second deploy ({subject:?})"), late, MIN_EACH);
             self.show(&format!("rows at the end ({subject:?})"), rows.len() as u64, 1);
         }
-        let after = |is_it: fn(&Known) -> bool| count(&|query| is_complete(query) && is_it(&query.known));
+        let after =
+            |is_it: fn(&Known) -> bool| count(&|query| is_complete(query) && is_it(&query.known));
         let undone = after(|known| matches!(known, Known::Clerk { is_last_undone: true, .. }));
         self.show("complete queries after an undone turn", undone, 5 * MIN_EACH);
-        let deleted = after(|known| matches!(known, Known::Tenant { erased, .. } if !erased.is_empty()));
+        let deleted =
+            after(|known| matches!(known, Known::Tenant { erased, .. } if !erased.is_empty()));
         self.show("complete queries after a deletion", deleted, MIN_EACH);
-        self.show("queries of an incomplete view", count(&|query| query.found == Found::Incomplete), 1);
-        self.show("queries without nest or store", count(&|query| query.found == Found::Unavailable), 0);
+        self.show(
+            "queries of an incomplete view",
+            count(&|query| query.found == Found::Incomplete),
+            1,
+        );
+        self.show(
+            "queries without nest or store",
+            count(&|query| query.found == Found::Unavailable),
+            0,
+        );
         self
     }
 

@@ -128,8 +128,9 @@ impl Run<'_> {
 
         let fired = || self.runtime.block_on(deploys::times_fired(&client, true));
         let before = retry(|| Ok(fired()?))?;
-        let firings =
-            retry(|| Some(fired()?).filter(|count| *count > before).context("no time has fired since"))?;
+        let firings = retry(|| {
+            Some(fired()?).filter(|count| *count > before).context("no time has fired since")
+        })?;
         self.load.is_over.store(true, Relaxed);
         tasks.into_iter().try_for_each(|task| self.runtime.block_on(task))?;
         self.load.check()?;

@@ -55,7 +55,8 @@ pub(crate) fn check(
     let transfers = [transfers, &pay(cluster, LATER)?].concat();
     let mut books = cluster.settled_books()?;
     books.iter_mut().for_each(drop_stuck_transfers);
-    for (id, _) in books.iter().flat_map(|book| &book.lines).filter(|line| (LOST..STUCK).contains(&line.0))
+    for (id, _) in
+        books.iter().flat_map(|book| &book.lines).filter(|line| (LOST..STUCK).contains(&line.0))
     {
         findings.add(Rule::Forgotten, format_args!("the lost transfer {id} is in a book"));
     }
@@ -66,8 +67,9 @@ pub(crate) fn check(
 /// Takes the store from one nest, so that the deposits for its accounts stay in their outboxes.
 fn fill_outboxes(cluster: &Cluster) -> Result<()> {
     cluster.nest(2).ask::<()>(&Order::SetLink(Link::Down))?;
-    let open: Vec<_> =
-        transfers(STUCK).map(|transfer| cluster.nest(0).begin(&Order::Transfer(transfer))).collect();
+    let open: Vec<_> = transfers(STUCK)
+        .map(|transfer| cluster.nest(0).begin(&Order::Transfer(transfer)))
+        .collect();
     open.into_iter().try_for_each(|pending| pending?.wait::<Result<(), String>>().map(drop))
 }
 
@@ -83,7 +85,8 @@ fn drop_stuck_transfers(book: &mut Book) {
 fn go_back(cluster: &Cluster) -> Result<()> {
     cluster.set_links(Link::Down)?;
     cluster.postgres.iter().try_for_each(|server| lock(server).restart())?;
-    let restore = |table| format!("DELETE FROM {table}; INSERT INTO {table} SELECT * FROM old_{table};");
+    let restore =
+        |table| format!("DELETE FROM {table}; INSERT INTO {table} SELECT * FROM old_{table};");
     cluster.execute(&TABLES.map(restore).concat())?;
     // As in a real failover, each nest sees an operation fail.
     PLACES.into_iter().try_for_each(|place| cluster.nest(place).ask::<()>(&Order::UseStore))?;
@@ -106,8 +109,8 @@ fn pay(cluster: &Cluster, first_id: u64) -> Result<Vec<(Transfer, bool)>> {
 
 /// Half of the accounts pay each of the others, which get no call that could make them notice a loss.
 fn transfers(first_id: u64) -> impl Iterator<Item = Transfer> {
-    let pairs =
-        (0..ACCOUNTS / 2).flat_map(|payer| (ACCOUNTS / 2..ACCOUNTS).map(move |payee| (payer, payee)));
+    let pairs = (0..ACCOUNTS / 2)
+        .flat_map(|payer| (ACCOUNTS / 2..ACCOUNTS).map(move |payee| (payer, payee)));
     pairs.zip(first_id..).map(|((payer, payee), id)| Transfer { id, payer, payee, cents: 1 })
 }
 

@@ -141,7 +141,9 @@ impl<'a> Faults<'a> {
             Fault::FreezeWriter => self.freeze_writer(place),
             Fault::KillAll => {
                 self.cluster.kill(&PLACES)?;
-                PLACES.into_iter().try_for_each(|place| self.cluster.refill(place, self.random.random()))
+                PLACES
+                    .into_iter()
+                    .try_for_each(|place| self.cluster.refill(place, self.random.random()))
             }
         }
     }
@@ -247,8 +249,9 @@ impl<'a> Faults<'a> {
 
     /// Waits until some callers have given up. Others still wait for commits that will succeed.
     fn wait_for_failures(&self) -> Result<()> {
-        let has_failed =
-            |entry: &RecordedCall| matches!(entry.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
+        let has_failed = |entry: &RecordedCall| {
+            matches!(entry.outcome, Outcome::Refused(_) | Outcome::Unknown(_))
+        };
         let failed = self.clients.wait_for(8, self.clients.now(), has_failed);
         failed.context("calls don't fail without the store")
     }
@@ -262,8 +265,10 @@ impl<'a> Faults<'a> {
     fn wait_for_appends(&self, places: &[usize], count: usize) -> Result<()> {
         let since = self.clients.now();
         self.cluster.names(places).iter().try_for_each(|name| {
-            (self.clients.wait_for(count, since, |entry| entry.via == *name && entry.is_acknowledged()))
-                .with_context(|| format!("{name} acknowledges too few appends"))
+            (self
+                .clients
+                .wait_for(count, since, |entry| entry.via == *name && entry.is_acknowledged()))
+            .with_context(|| format!("{name} acknowledges too few appends"))
         })
     }
 }
@@ -274,7 +279,8 @@ pub(crate) fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
     while begun.elapsed() < PATIENCE {
         nest.freeze()?;
         let locks = nest.write_locks()?;
-        let fits = if is_locking { locks.iter().any(|kind| kind == "FLOCK") } else { locks.is_empty() };
+        let fits =
+            if is_locking { locks.iter().any(|kind| kind == "FLOCK") } else { locks.is_empty() };
         if fits {
             return Ok(());
         }

@@ -87,7 +87,8 @@ impl Tenancy {
 
     /// How often the name got a new bird after this kind of end.
     pub(crate) fn starts_after(&self, end: Letting) -> u64 {
-        self.steps.windows(2).filter(|pair| pair[0].0 == end && pair[1].1 == Told::Done).count() as u64
+        self.steps.windows(2).filter(|pair| pair[0].0 == end && pair[1].1 == Told::Done).count()
+            as u64
     }
 }
 
@@ -119,8 +120,9 @@ mod tests {
             ];
             Tenancy { name: "tenant".into(), steps, missed: 0 }.contradiction().is_none()
         };
-        let after =
-            |end| [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|list| is_right(end, Told::List(list)));
+        let after = |end| {
+            [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|list| is_right(end, Told::List(list)))
+        };
         assert_eq!(after(Letting::Stop), [true, false, false]);
         assert_eq!(after(Letting::Delete), [false, true, false]);
         assert!(!is_right(Letting::Stop, Told::NoSuchBird));

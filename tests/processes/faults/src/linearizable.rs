@@ -72,7 +72,10 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>], findings: &mut Findin
             let part;
             (part, rest) = rest.split_at(rest.iter().take_while(overlaps).count().max(1));
             let before = view_of(length);
-            length += part.iter().filter(|(_, operation)| matches!(operation, Operation::Append(..))).count();
+            length += part
+                .iter()
+                .filter(|(_, operation)| matches!(operation, Operation::Append(..)))
+                .count();
             if !is_linearizable(before, part, view_of(length.min(views.len()))) {
                 findings
                     .add(Rule::Linearizable, format_args!("bird {bird}, from {:?}", first.start));
@@ -98,13 +101,16 @@ fn operations(
             continue;
         };
         // Without an answer, the append has ended when any answer has shown it.
-        let shown =
-            entries.iter().filter(|other| other.view().is_some_and(|seen| seen.length >= view.length));
+        let shown = entries
+            .iter()
+            .filter(|other| other.view().is_some_and(|seen| seen.length >= view.length));
         let end = match entry.view() {
             Some(_) => entry.time.end,
-            None => {
-                shown.map(|other| other.time.end).min().unwrap_or(Duration::MAX).max(entry.time.start)
-            }
+            None => shown
+                .map(|other| other.time.end)
+                .min()
+                .unwrap_or(Duration::MAX)
+                .max(entry.time.start),
         };
         operations.push((entry.time.start..end, Operation::Append(*number, *view)));
     }

@@ -97,8 +97,9 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
 
 async fn round_members(flock: &Flock) -> u64 {
     let metrics = flock.metrics().await;
-    let value =
-        metrics.lines().find_map(|line| line.strip_prefix("flock_transaction_round_members_total "));
+    let value = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("flock_transaction_round_members_total "));
     value.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
@@ -149,7 +150,9 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
         Order::Tenants => json!(as_text(tenants::stored(flock).await)),
         Order::Query(subject, bird) => json!(views::query(flock, subject, bird).await),
-        Order::Operate(operation) => json!(within(|time| transactions::execute(flock, &operation, time)).await),
+        Order::Operate(operation) => {
+            json!(within(|time| transactions::execute(flock, &operation, time)).await)
+        }
         Order::Purses => json!(as_text(transactions::settled(flock).await)),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),

@@ -49,14 +49,20 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
 
 fn coverage_of(history: &History, tally: Tally) -> Coverage {
     let answered = |is_it: fn(&Action) -> bool| {
-        history.records.iter().filter(|record| is_answered(record) && is_it(&record.operation.action)).count()
+        history
+            .records
+            .iter()
+            .filter(|record| is_answered(record) && is_it(&record.operation.action))
+            .count()
     };
-    let is_declined = |action: &Action| matches!(action, Action::Transfer(action) if action.is_declined);
+    let is_declined =
+        |action: &Action| matches!(action, Action::Transfer(action) if action.is_declined);
     let queries =
         |action: &Action| matches!(action, Action::Transfer(transfer) if transfer.queries);
     let is_audit = |action: &Action| matches!(action, Action::Audit(_));
-    let is_call =
-        |action: &Action| matches!(action, Action::Append(_) | Action::Read(_) | Action::FreshRead(_));
+    let is_call = |action: &Action| {
+        matches!(action, Action::Append(_) | Action::Read(_) | Action::FreshRead(_))
+    };
     let mut coverage = Coverage::default();
     for (what, count, least) in [
         ("answers to transactions with a key", answered(is_keyed_transaction), 100),

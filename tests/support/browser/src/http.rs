@@ -11,8 +11,9 @@ pub const JSON: (&str, &str) = ("content-type", "application/json");
 pub fn open(url: &str, headers: &[(&str, &str)], body: &str) -> Response<ureq::Body> {
     let config = ureq::config::Config::builder().http_status_as_error(false).proxy(None);
     let agent = config.timeout_global(Some(2 * PATIENCE)).build().new_agent();
-    let request =
-        headers.iter().fold(Request::get(url), |request, (name, value)| request.header(*name, *value));
+    let request = headers
+        .iter()
+        .fold(Request::get(url), |request, (name, value)| request.header(*name, *value));
     let response = match body {
         "" => agent.run(request.body(()).unwrap()),
         body => agent.run(request.method("POST").body(body).unwrap()),

@@ -125,7 +125,9 @@ impl Clerk {
         for (edit, map, key) in edits(number) {
             match edit {
                 Edit::Insert => _ = maps[map].insert(key, number),
-                Edit::Add => maps[map].get_mut(&key).into_iter().for_each(|mut value| *value += number),
+                Edit::Add => {
+                    maps[map].get_mut(&key).into_iter().for_each(|mut value| *value += number)
+                }
                 Edit::Remove => _ = maps[map].remove(&key),
                 Edit::Clear => maps[map].clear(),
             }

@@ -180,9 +180,12 @@ impl Books {
         let mut total = 0;
         for ledger in 0..LEDGERS {
             let lines = read(nest, ledger).await?;
-            let mut taken: Vec<_> = lines.iter().filter(|line| line.is_row).map(|line| line.id).collect();
+            let mut taken: Vec<_> =
+                lines.iter().filter(|line| line.is_row).map(|line| line.id).collect();
             total += taken.len();
-            for Statement { ids, .. } in committed.iter().filter(|statement| statement.ledger == ledger) {
+            for Statement { ids, .. } in
+                committed.iter().filter(|statement| statement.ledger == ledger)
+            {
                 let own: Vec<_> = taken.extract_if(.., |id| ids.contains(id)).collect();
                 ensure!(
                     own.iter().copied().eq(ids.clone().filter(|id| !dropped.contains(id))),
@@ -216,7 +219,8 @@ impl Books {
             let rows = nest.view::<Recent>().key(ledger).all().await?;
             let viewed: Vec<_> = rows.iter().map(|row| (row.position, row.id)).collect();
             let newest = &lines[lines.len().saturating_sub(RECENT as usize)..];
-            let is_same = newest.iter().map(|line| (line.count, line.id)).eq(viewed.iter().copied());
+            let is_same =
+                newest.iter().map(|line| (line.count, line.id)).eq(viewed.iter().copied());
             ensure!(is_same, "the view has {viewed:?} for {newest:?}");
         }
         ensure!(answered.is_empty(), "the answered calls {answered:?} are in no log");

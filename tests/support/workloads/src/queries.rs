@@ -114,9 +114,9 @@ pub fn check(
                 rows.starts_with(&list_rows(name, kept, 0))
                     && !rows.iter().any(|(_, _, number)| erased.contains(number))
             }
-            (Found::Incomplete, _) => {
-                rollbacks.iter().any(|rollback| rollback.start <= time.end && time.start <= rollback.end)
-            }
+            (Found::Incomplete, _) => rollbacks
+                .iter()
+                .any(|rollback| rollback.start <= time.end && time.start <= rollback.end),
             (Found::Unavailable, _) => true,
             (Found::Wrong(_), _) => false,
         };
@@ -135,7 +135,9 @@ pub fn recompute(views: &[Vec<Row>], files: &[Files], tenants: &Tenants, finding
                 tenants.iter().flat_map(|(tenant, list)| list_rows(tenant, list, 0)).collect()
             }
             Subject::Turns | Subject::Entries => (CLERKS.zip(files))
-                .flat_map(|(clerk, file)| clerk_rows(subject, clerk, &file.list, &file.maps[VIEWED_MAP]))
+                .flat_map(|(clerk, file)| {
+                    clerk_rows(subject, clerk, &file.list, &file.maps[VIEWED_MAP])
+                })
                 .collect(),
         };
         wanted.sort_unstable();

@@ -95,10 +95,14 @@ fn judge_replies(
         return Some(Rule::SameAnswer);
     }
     replies.iter().find_map(|reply| match reply {
-        Reply::Ok(glance) | Reply::Err(glance) if glances.get(glance.list.length) != Some(glance) => {
+        Reply::Ok(glance) | Reply::Err(glance)
+            if glances.get(glance.list.length) != Some(glance) =>
+        {
             Some(Rule::Unseen)
         }
-        Reply::Ok(glance) if list.get(glance.list.length) != Some(&Step::Called.number(filing.id)) => {
+        Reply::Ok(glance)
+            if list.get(glance.list.length) != Some(&Step::Called.number(filing.id)) =>
+        {
             Some(Rule::Whole)
         }
         Reply::OverLimit if !matches!(filing.ending, Ending::Ok | Ending::Err) => None,

@@ -168,7 +168,9 @@ async fn request_report(
     nest: NestId,
 ) {
     let status =
-        match ask(&plane, &storage, nest, Request::ReportWanted { job_type: job_type.clone() }).await {
+        match ask(&plane, &storage, nest, Request::ReportWanted { job_type: job_type.clone() })
+            .await
+        {
             Ok(Answer::Ignores) | Err(CallError::NotHeard) => ReportStatus::Ignores,
             Ok(Answer::Done) => ReportStatus::Uninvolved,
             _ => return,

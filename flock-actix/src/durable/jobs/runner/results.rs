@@ -40,8 +40,12 @@ impl JobRunner {
             let _crash_exemption = in_flight.crash_exemptions.begin();
             self.turns.change(|parts, _| parts.jobs.end(&job.key));
             let nest_and_bird = (&self.entry.home.name, &self.entry.name);
-            let span =
-                spans::result(job.trace.as_ref(), nest_and_bird, self.handlers.shown_as, &job.message);
+            let span = spans::result(
+                job.trace.as_ref(),
+                nest_and_bird,
+                self.handlers.shown_as,
+                &job.message,
+            );
             let error = span.in_scope(|| self.call_method(actor, &job, &result));
             if error.is_some() && self.turns.is_halted() {
                 return;

@@ -105,7 +105,8 @@ fn a_partition_or_a_pause_only_delays_the_data() {
     let hold = |sim: &Sim<'_>| sim.hold("server", "client");
     let repair = |sim: &Sim<'_>| sim.repair("server", "client");
     let release = |sim: &Sim<'_>| sim.release("server", "client");
-    for (fault, end) in [(&cut as &dyn Fn(&Sim<'_>), &repair as &dyn Fn(&Sim<'_>)), (&hold, &release)]
+    for (fault, end) in
+        [(&cut as &dyn Fn(&Sim<'_>), &repair as &dyn Fn(&Sim<'_>)), (&hold, &release)]
     {
         let mut sim = sim(1);
         server(&mut sim, echo);

@@ -38,8 +38,9 @@ fn get(path: &str) -> Result<Request<Body>> {
 
 fn post_with(key: Option<&str>, path: &str) -> Result<Request<Body>> {
     let request = Request::post(path);
-    let request =
-        key.into_iter().fold(request, |request, key| request.header("Idempotency-Key", key.as_bytes()));
+    let request = key
+        .into_iter()
+        .fold(request, |request, key| request.header("Idempotency-Key", key.as_bytes()));
     Ok(request.body(Body::empty())?)
 }
 

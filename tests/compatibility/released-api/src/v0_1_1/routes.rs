@@ -48,8 +48,8 @@ async fn the_json_api_has_all_released_routes_and_fields() {
     assert_eq!(get(nest, "api/birds?name=OOM-1&after=room-1&limit=1")["next"], "room-10");
     let search = "api/birds?species=trouble&state=grounded&nest=";
     until(|| {
-        let found = ["nest-0", "nest-1"].map(|name| get(nest, &format!("{search}{name}")));
-        found.iter().any(|page| page["total"] == 1).then_some(()).ok_or(format!("{found:?}"))
+        let found = ["nest-0", "nest-1"].map(|it| get(nest, &format!("{search}{it}")));
+        found.iter().any(|it| it["total"] == 1).then_some(()).ok_or(format!("{found:?}"))
     });
     for route in ["api/bird?name=nobody", "api/nothing"] {
         assert_eq!(request(nest, "GET", route, "").status(), 404);
@@ -75,7 +75,7 @@ async fn the_json_api_has_all_released_routes_and_fields() {
 
     // An old nest sends no figures.
     let old = Flock::builder("test").as_first_release().weight(0);
-    let _old = old.seeds(nest.address().map(|address| address.to_string())).join().await.expect("it joins");
+    let _old = old.seeds(nest.address().map(|it| it.to_string())).join().await.expect("it joins");
     read_until(&flock, &mut shapes, |_| false);
 }
 
@@ -88,7 +88,7 @@ fn watched(nest: Builder) -> Builder {
 /// Causes more events than the nests can keep. Returns an id of the event stream from before these.
 async fn overflow_journals(nest: &Flock) -> String {
     let many: Vec<_> = (0..3000).map(|n| format!("many-{n}")).collect();
-    assert!(nest.start_many::<Trouble>(many.iter().map(|name| (name, ()))).await.all_ok());
+    assert!(nest.start_many::<Trouble>(many.iter().map(|it| (it, ()))).await.all_ok());
     let cursor = events(nest, "").find_map(|line| Some(line.strip_prefix("id: ")?.to_owned()));
     assert!(nest.stop_many(&many).await.all_ok());
     cursor.expect("the stream has ids")

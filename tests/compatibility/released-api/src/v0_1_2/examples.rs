@@ -64,7 +64,7 @@ async fn the_starter_has_its_users() {
 #[test]
 fn the_messages_have_their_names_and_shapes() {
     fn names<B: Bird>() -> Vec<&'static str> {
-        B::HANDLERS.iter().map(|handler| handler.name()).filter(|name| !name.starts_with("flock.")).collect()
+        B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
     }
     for name in ["Pay", "Show", "Deposit", "refund", "Credit"] {
         assert!(names::<bank::Account>().contains(&name), "{name}");

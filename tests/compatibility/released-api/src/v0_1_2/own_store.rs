@@ -58,7 +58,7 @@ impl Tables {
     pub(crate) fn write(&mut self, Write { seen, row, changes, .. }: Write) -> bool {
         let (slot, written) = (row.slot(), Instant::now());
         let Row { name, species, stamp, status, wake_at, record, .. } = row;
-        if ![seen, Some(stamp)].contains(&self.birds.get(&name).map(|row| row.stamp)) {
+        if ![seen, Some(stamp)].contains(&self.birds.get(&name).map(|it| it.stamp)) {
             return false;
         }
         let entries = self.entries.entry(name.clone()).or_default();
@@ -122,7 +122,7 @@ impl Store for OwnStore {
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         self.run(flock, move |tables| {
-            let find = |id| tables.receipts.get(id).filter(|(receipt, at)| at.elapsed() < receipt.life);
+            let find = |id| tables.receipts.get(id).filter(|(it, at)| at.elapsed() < it.life);
             wanted.iter().map(|id| find(id).map(|(receipt, _)| receipt.value.clone())).collect()
         })
     }
@@ -132,9 +132,9 @@ impl Store for OwnStore {
             let mut due: Vec<_> = tables
                 .birds
                 .iter()
-                .filter(|(_, row)| row.species == query.species && query.slots.contains(&row.slot))
-                .filter_map(|(name, row)| Some(WakeUp { at: row.wake_at?, name: name.clone() }))
-                .filter(|wake_up| wake_up.at <= query.until && Some(wake_up) > query.after.as_ref())
+                .filter(|(_, it)| it.species == query.species && query.slots.contains(&it.slot))
+                .filter_map(|(name, it)| Some(WakeUp { at: it.wake_at?, name: name.clone() }))
+                .filter(|it| it.at <= query.until && Some(it) > query.after.as_ref())
                 .collect();
             due.sort();
             due.truncate(query.limit);
@@ -151,8 +151,8 @@ impl Store for OwnStore {
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         self.run(flock, move |tables| {
             let later = tables.birds.iter().filter(|(name, _)| Some(*name) > after);
-            let page = later.filter(|(_, row)| row.species == species && row.exists()).take(limit);
-            page.map(|(name, row)| ListedBird { name: name.clone(), status: row.status }).collect()
+            let page = later.filter(|(_, it)| it.species == species && it.exists()).take(limit);
+            page.map(|(name, it)| ListedBird { name: name.clone(), status: it.status }).collect()
         })
     }
 
@@ -183,7 +183,7 @@ impl Store for OwnStore {
             let is_young = |at: Instant| at.elapsed() <= older_than;
             tables
                 .birds
-                .retain(|_, row| row.exists() || row.wake_at.is_some() || is_young(row.written));
+                .retain(|_, it| it.exists() || it.wake_at.is_some() || is_young(it.written));
             tables.receipts.retain(|_, (receipt, at)| at.elapsed() < receipt.life);
             tables.nests.retain(|_, (_, _, at)| is_young(*at));
         })

@@ -48,12 +48,12 @@ async fn the_starter_has_its_users() {
 /// The job of order 7 has failed once, and waits for its second attempt.
 #[tokio::test]
 async fn the_tutorial_has_its_order_and_finishes_its_job() {
-    let (nest, _folder) = open("cafe", |nest| nest.species::<tutorial::Order>()).await;
+    let (nest, _folder) = open("cafe", |it| it.species::<tutorial::Order>()).await;
     let again = nest.by_id::<tutorial::Order>(7).unwrap().place("bob".into());
     assert_eq!(again.deadline(PATIENCE).await, Ok(Err("this order is already placed".into())));
     let confirmed = async {
         let expected = json!([{ "customer": "ada", "id": 7, "is_confirmed": true }]);
-        while nest.view::<tutorial::ByCustomer>().all().await.map_or(Value::Null, |rows| json!(rows))
+        while nest.view::<tutorial::ByCustomer>().all().await.map_or(Value::Null, |it| json!(it))
             != expected
         {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;

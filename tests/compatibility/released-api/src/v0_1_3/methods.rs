@@ -204,8 +204,8 @@ fn calls(board: &BirdRef<Board>) {
 #[test]
 fn the_macros_give_species_and_messages_their_released_names() {
     fn names<B: Bird>() -> Vec<&'static str> {
-        let all = B::HANDLERS.iter().map(|handler| handler.name());
-        let mut own: Vec<_> = all.filter(|name| !name.starts_with("flock.")).collect();
+        let all = B::HANDLERS.iter().map(|it| it.name());
+        let mut own: Vec<_> = all.filter(|it| !it.starts_with("flock.")).collect();
         own.sort_unstable();
         own
     }

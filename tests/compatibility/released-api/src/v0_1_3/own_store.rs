@@ -80,7 +80,7 @@ impl Store for FullStore {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        self.run(flock, |tables, views| writes.iter().map(|change| write(tables, views, change)).collect())
+        self.run(flock, |tables, views| writes.iter().map(|it| write(tables, views, it)).collect())
     }
 
     fn preview<'a>(
@@ -122,8 +122,8 @@ impl Store for FullStore {
 
     fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
         self.run(flock, |tables, _| {
-            let rows = tables.birds.values().filter(|row| row.exists() || row.wake_at.is_some());
-            Some(Vec::from_iter(rows.map(|row| row.species.clone()).collect::<BTreeSet<_>>()))
+            let rows = tables.birds.values().filter(|it| it.exists() || it.wake_at.is_some());
+            Some(Vec::from_iter(rows.map(|it| it.species.clone()).collect::<BTreeSet<_>>()))
         })
     }
 
@@ -182,5 +182,5 @@ async fn a_store_that_was_written_for_the_release_has_named_maps_checks_views_an
     let totals = vec![Total { till: 2, cents: 205 }, Total { till: 1, cents: 100 }];
     assert_eq!(nest.view::<Total>().rev().all().await, Ok(totals));
     let lines = nest.view::<Line>().key("till-2").all().await.expect("the view is complete");
-    assert_eq!(lines.iter().map(|line| line.cents).collect::<Vec<_>>(), [200, 5]);
+    assert_eq!(lines.iter().map(|it| it.cents).collect::<Vec<_>>(), [200, 5]);
 }

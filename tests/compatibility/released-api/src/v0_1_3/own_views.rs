@@ -42,7 +42,7 @@ struct OwnGap {
 
 impl Views {
     fn find(&mut self, ViewId(id): ViewId) -> Option<&mut View> {
-        self.0.iter_mut().find(|view| view.listed.id.0 == id)
+        self.0.iter_mut().find(|it| it.listed.id.0 == id)
     }
 
     pub(super) fn on_written(&mut self, row: &Row, ViewChanges { kept, rows, .. }: &ViewChanges) {
@@ -76,7 +76,7 @@ impl View {
     }
 
     fn has_claim(&self, name: &BirdName, claim: i64) -> bool {
-        self.gaps.get(name).is_some_and(|gap| gap.claim == Some(claim))
+        self.gaps.get(name).is_some_and(|it| it.claim == Some(claim))
     }
 
     /// Without a claim, removes the gap. Returns whether a gap has got the claim.
@@ -89,7 +89,7 @@ impl View {
 
     fn missing(&self) -> u64 {
         let last = self.listed.scanned_to.as_deref();
-        let passed = self.gaps.keys().filter(|name| last.is_none_or(|last| name.as_str() <= last));
+        let passed = self.gaps.keys().filter(|it| last.is_none_or(|last| it.as_str() <= last));
         passed.count() as u64 + last.map_or(0, |_| self.unscanned.max(1))
     }
 
@@ -120,7 +120,7 @@ impl ViewStore for FullStore {
                 return;
             }
             let birds =
-                tables.birds.values().filter(|row| row.species == view.species && row.exists());
+                tables.birds.values().filter(|it| it.species == view.species && it.exists());
             let unscanned = birds.count() as u64;
             let listed = ListedView {
                 id: view.id,
@@ -137,14 +137,14 @@ impl ViewStore for FullStore {
     }
 
     fn list<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedView>> {
-        let list = |view: &View| ListedView { age: view.declared.elapsed(), ..view.listed.clone() };
+        let list = |it: &View| ListedView { age: it.declared.elapsed(), ..it.listed.clone() };
         self.run(flock, move |_, views| views.0.iter().map(list).collect())
     }
 
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
         self.run(flock, |_, views| {
-            let versions = views.0.iter_mut().filter(|version| version.listed.name == view.name);
-            versions.for_each(|version| version.listed.is_shown = version.listed.id == view.id);
+            let versions = views.0.iter_mut().filter(|it| it.listed.name == view.name);
+            versions.for_each(|it| it.listed.is_shown = it.listed.id == view.id);
         })
     }
 
@@ -155,7 +155,7 @@ impl ViewStore for FullStore {
         only_if_begun: bool,
     ) -> StoreFuture<'a, bool> {
         self.run(flock, move |_, views| {
-            views.0.retain(|version| only_if_begun || version.listed.id != view);
+            views.0.retain(|it| only_if_begun || it.listed.id != view);
             true
         })
     }
@@ -164,7 +164,7 @@ impl ViewStore for FullStore {
         self.run(flock, move |_, views| {
             let view = views.find(view)?;
             let mut failures =
-                view.gaps.iter().filter_map(|(name, gap)| Some((name.clone(), gap.error.clone()?)));
+                view.gaps.iter().filter_map(|(name, it)| Some((name.clone(), it.error.clone()?)));
             let failing = failures.clone().count() as u64;
             Some(Progress { missing: view.missing(), failing, first_failure: failures.next() })
         })
@@ -199,9 +199,9 @@ impl ViewStore for FullStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<Gap>> {
         self.run(flock, move |_, views| {
-            let gaps = views.find(view).into_iter().flat_map(|found| &found.gaps);
+            let gaps = views.find(view).into_iter().flat_map(|it| &it.gaps);
             let page = gaps.filter(|(name, _)| name.as_str() > after).take(limit);
-            page.map(|(name, gap)| Gap { name: name.clone(), has_error: gap.error.is_some() })
+            page.map(|(name, it)| Gap { name: name.clone(), has_error: it.error.is_some() })
                 .collect()
         })
     }
@@ -220,7 +220,7 @@ impl ViewStore for FullStore {
             let has_stepped = scan.is_some_and(|step| view.step(step));
             let fill = |BirdFill { name, basis, rows, .. }: &BirdFill| {
                 let holds = match *basis {
-                    Basis::Stamp(stamp) => tables.read(name).is_some_and(|row| row.stamp == stamp),
+                    Basis::Stamp(stamp) => tables.read(name).is_some_and(|it| it.stamp == stamp),
                     Basis::Claim(claim) => view.has_claim(name, claim),
                     Basis::None => false,
                 };
@@ -245,7 +245,7 @@ impl ViewStore for FullStore {
     ) -> StoreFuture<'a, bool> {
         self.run(flock, move |tables, views| {
             let claim = tables.birds.contains_key(name).then_some(claim);
-            views.find(view).is_some_and(|found| found.set_claim(name, claim))
+            views.find(view).is_some_and(|it| it.set_claim(name, claim))
         })
     }
 
@@ -257,7 +257,7 @@ impl ViewStore for FullStore {
     ) -> StoreFuture<'a, bool> {
         self.run(flock, move |tables, views| {
             let EntriesFill { name, claim, next_claim, after, last, entries, .. } = part;
-            let Some(view) = views.find(view).filter(|found| found.has_claim(name, *claim)) else {
+            let Some(view) = views.find(view).filter(|it| it.has_claim(name, *claim)) else {
                 return false;
             };
             view.set_claim(name, *next_claim);
@@ -266,8 +266,8 @@ impl ViewStore for FullStore {
             rows.retain(|source, _| {
                 source <= after || source > last || stored.contains_key(source)
             });
-            let unchanged = entries.iter().filter(|entry| stored.get(&entry.key) == Some(&entry.value));
-            rows.extend(unchanged.map(|entry| (entry.key.clone(), entry.rows.clone())));
+            let unchanged = entries.iter().filter(|it| stored.get(&it.key) == Some(&it.value));
+            rows.extend(unchanged.map(|it| (it.key.clone(), it.rows.clone())));
             true
         })
     }

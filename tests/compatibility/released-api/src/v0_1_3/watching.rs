@@ -111,10 +111,10 @@ impl Client {
     fn restore(&mut self) {
         let listed = self.get("copies?name=till-1", "copies");
         let copies = listed["copies"].as_array().expect("a list");
-        for id in copies.iter().filter_map(|copy| copy["id"].as_str()) {
+        for id in copies.iter().filter_map(|it| it["id"].as_str()) {
             self.get(&format!("copies?name=till-1&copy={id}&after="), "a copy");
         }
-        let copy = &copies.iter().find(|copy| copy["state"] == 1).expect("the old state is kept")["id"];
+        let copy = &copies.iter().find(|it| it["state"] == 1).expect("the old state is kept")["id"];
         self.get("copies?species=till&after=till-0", "copies of a species");
 
         let plan = self.post("restore", json!({ "name": "till-1", "copy": copy }), "restore");
@@ -159,7 +159,7 @@ async fn use_birds(store: &MemoryStore) -> Flock {
     until(|| {
         let failing = get(&nest, "api/failing");
         let mut work = failing["work"].as_array().into_iter().flatten();
-        work.any(|item| item["bird"] == "till-5" && item["error"] == "busy")
+        work.any(|it| it["bird"] == "till-5" && it["error"] == "busy")
             .then_some(())
             .ok_or(failing.to_string())
     });

@@ -63,5 +63,5 @@ fn errors_have_their_released_statuses() {
         CallError::TimedOut.into(),
     ];
     let expected = [400, 400, 403, 404, 404, 409, 410, 422, 500, 500, 503, 504];
-    assert_eq!(statuses.map(|error| error.status()), expected);
+    assert_eq!(statuses.map(|it| it.status()), expected);
 }

@@ -50,13 +50,13 @@ fn write(tables: &mut Tables, inbox: &mut Vec<InboxRow>, write: &Write) -> bool 
     let mut plain = write.clone();
     plain.changes.clears_entries = false;
     for key in tables.entries.get(&row.name).into_iter().flat_map(BTreeMap::keys) {
-        let is_trash = changes.trashed_ranges.iter().any(|range: &Range<Bytes>| range.contains(key));
+        let is_trash = changes.trashed_ranges.iter().any(|it: &Range<Bytes>| it.contains(key));
         if is_trash || (changes.clears_entries && key[..] < *LOG_KEYS) {
             plain.changes.entries.entry(key.clone()).or_insert(None);
         }
     }
     let is_accepted = tables.write(plain);
-    inbox.retain(|row| !(is_accepted && changes.taken_rows.contains(&row.id)));
+    inbox.retain(|it| !(is_accepted && changes.taken_rows.contains(&it.id)));
     is_accepted
 }
 
@@ -76,7 +76,7 @@ impl Store for StoreWithInbox {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        self.run(flock, |tables, inbox| writes.iter().map(|change| write(tables, inbox, change)).collect())
+        self.run(flock, |tables, inbox| writes.iter().map(|it| write(tables, inbox, it)).collect())
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -100,8 +100,8 @@ fn is_meant(order: &Order, row: &InboxRow) -> bool {
         Order::Erase(bird) => return *bird == row.bird,
     };
     failed_at(row).is_some_and(|at| at <= *until)
-        && bird.iter().all(|name| *name == row.bird)
-        && work.iter().all(|name| [&row.method, &row.id.number.to_string()].contains(&name))
+        && bird.iter().all(|it| *it == row.bird)
+        && work.iter().all(|it| [&row.method, &row.id.number.to_string()].contains(&it))
 }
 
 impl InboxStore for StoreWithInbox {
@@ -123,9 +123,9 @@ impl InboxStore for StoreWithInbox {
                 Pick::Due(now) => row.setback.as_ref()?.retry_at.filter(|at| at <= now),
             };
             let birds: BTreeSet<_> =
-                rows.iter().filter_map(|row| Some((rank(row)?, &row.bird))).collect();
+                rows.iter().filter_map(|it| Some((rank(it)?, &it.bird))).collect();
             let heads =
-                birds.iter().filter_map(|(_, bird)| rows.iter().find(|row| row.bird == **bird));
+                birds.iter().filter_map(|(_, bird)| rows.iter().find(|it| it.bird == **bird));
             heads.take(limit).cloned().collect()
         })
     }
@@ -134,15 +134,15 @@ impl InboxStore for StoreWithInbox {
         self.run(flock, move |_, rows| {
             for (id, setback) in new {
                 rows.iter_mut()
-                    .filter(|row| row.id == *id)
-                    .for_each(|row| row.setback = Some(setback.clone()));
+                    .filter(|it| it.id == *id)
+                    .for_each(|it| it.setback = Some(setback.clone()));
             }
         })
     }
 
     fn failing<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<InboxRow>> {
         self.run(flock, move |_, rows| {
-            rows.iter().filter(|row| failed_at(row).is_some()).take(limit).cloned().collect()
+            rows.iter().filter(|it| failed_at(it).is_some()).take(limit).cloned().collect()
         })
     }
 
@@ -157,7 +157,7 @@ impl InboxStore for StoreWithInbox {
                 oldest: rows[0].inserted_at,
             };
             let mut all: Vec<_> = rows.chunk_by(|a, b| a.method == b.method).map(count).collect();
-            all.sort_by_key(|backlog| Reverse(backlog.rows));
+            all.sort_by_key(|it| Reverse(it.rows));
             all.truncate(limit);
             all
         })
@@ -171,10 +171,10 @@ impl InboxStore for StoreWithInbox {
     ) -> StoreFuture<'a, usize> {
         self.run(flock, move |_, rows| match order {
             Order::Retry(_) => {
-                let meant = rows.iter_mut().filter(|row| is_meant(order, row));
-                meant.filter_map(|row| row.setback.take()).take(limit).count()
+                let meant = rows.iter_mut().filter(|it| is_meant(order, it));
+                meant.filter_map(|it| it.setback.take()).take(limit).count()
             }
-            _ => rows.extract_if(.., |row| is_meant(order, row)).take(limit).count(),
+            _ => rows.extract_if(.., |it| is_meant(order, it)).take(limit).count(),
         })
     }
 }

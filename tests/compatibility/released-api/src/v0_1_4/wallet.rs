@@ -1,4 +1,4 @@
-//! A species with a log, a method for the inbox, a job with a limit, and a state with a `downgrade`.
+//! A species with a log, a method for the inbox, a job with a limit, and a state with a way back.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl Wallet {
     }
 
     pub(super) fn at_least(&self, cents: i64) -> Option<i64> {
-        Some(self.cents.read().0).filter(|balance| *balance >= cents)
+        Some(self.cents.read().0).filter(|it| *it >= cents)
     }
 
     pub(super) fn export(&mut self) -> Result<(), MethodError> {

@@ -24,7 +24,7 @@ async fn the_bank_has_both_halves_of_its_transfer_and_its_key() {
     let nest = bank(builder("bank", &folder)).local().await.unwrap();
     // This comes first, because it would succeed in a store without the key.
     assert_eq!(rent(&nest, 1).make().await.err(), Some(CallError::KeyReused));
-    assert_eq!(rent(&nest, 250).make().await.map(|outcome| json!(outcome)), Ok(json!("Paid")));
+    assert_eq!(rent(&nest, 250).make().await.map(|it| json!(it)), Ok(json!("Paid")));
     for (id, cents, why) in [(1, -250, "paid to account-2"), (2, 250, "received")] {
         let account = nest.by_id::<Account>(id).unwrap();
         assert_eq!(account.show().deadline(PATIENCE).await.unwrap().cents, 10_000 + cents);

@@ -41,7 +41,7 @@ impl Jar {
     }
 
     pub(super) fn at_least(&self, cents: i64) -> Result<Option<i64>, String> {
-        Ok(Some(*self.cents.read()).filter(|balance| *balance >= cents))
+        Ok(Some(*self.cents.read()).filter(|it| *it >= cents))
     }
 
     pub(super) fn weigh(&mut self) {

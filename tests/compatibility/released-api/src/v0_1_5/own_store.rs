@@ -25,10 +25,10 @@ struct StoreWithGroups {
 
 fn write_group(tables: &mut Tables, group: &[Write]) -> Vec<bool> {
     let fits = |Write { seen, row, .. }: &Write| {
-        [*seen, Some(row.stamp)].contains(&tables.read(&row.name).map(|stored| stored.stamp))
+        [*seen, Some(row.stamp)].contains(&tables.read(&row.name).map(|it| it.stamp))
     };
     let all_fit = group.iter().all(fits);
-    group.iter().map(|write| all_fit && tables.write(write.clone())).collect()
+    group.iter().map(|it| all_fit && tables.write(it.clone())).collect()
 }
 
 impl Store for StoreWithGroups {
@@ -47,7 +47,7 @@ impl Store for StoreWithGroups {
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         self.base.run(flock, |tables| {
-            let groups = writes.chunk_by(|a, b| a.group.is_some_and(|group: u64| b.group == Some(group)));
+            let groups = writes.chunk_by(|a, b| a.group.is_some_and(|it: u64| b.group == Some(it)));
             groups.flat_map(|group| write_group(tables, group)).collect()
         })
     }

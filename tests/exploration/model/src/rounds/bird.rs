@@ -86,7 +86,11 @@ impl Step<'_> {
     pub(super) fn free(&mut self, bird: usize) {
         let drops_seals = !self.planted(Trap::KeptSeals);
         let bird = &mut self.world.birds[bird];
-        if bird.hold.take().is_some_and(|hold| hold.has_handed_over || (hold.has_sealed && drops_seals)) {
+        if bird
+            .hold
+            .take()
+            .is_some_and(|hold| hold.has_handed_over || (hold.has_sealed && drops_seals))
+        {
             bird.memory = bird.row;
             bird.is_stale = false;
         }

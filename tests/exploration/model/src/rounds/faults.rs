@@ -103,7 +103,8 @@ impl Step<'_> {
                 _ => self.end_transaction(who),
             }
         }
-        let queues = self.world.rounds.keys().copied().filter(|&queue| scene.nest_of(queue) == nest);
+        let queues =
+            self.world.rounds.keys().copied().filter(|&queue| scene.nest_of(queue) == nest);
         for queue in Vec::from_iter(queues) {
             match self.world.round(queue) {
                 round if round.has_all_writes() => round.phase = Phase::Orphaned,

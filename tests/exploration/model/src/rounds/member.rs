@@ -121,7 +121,8 @@ impl Step<'_> {
 
     fn has_turn(&self, queue: Queue, who: usize, bird: usize) -> bool {
         let round = self.world.rounds[&queue];
-        let earlier = (round.members - round.returned).each().filter(|&member| member < who).collect();
+        let earlier =
+            (round.members - round.returned).each().filter(|&member| member < who).collect();
         !self.named_by(earlier).has(bird) || self.planted(Trap::OverlappingMembers)
     }
 

@@ -26,7 +26,8 @@ impl Step<'_> {
             Phase::Taking if has_asked_all => offer(Act::Admit),
             Phase::Taking => {
                 let at_once = if self.planted(Trap::UnorderedWants) { usize::MAX } else { 1 };
-                let free = pending.take(at_once).filter(|&bird| self.world.birds[bird].hold.is_none());
+                let free =
+                    pending.take(at_once).filter(|&bird| self.world.birds[bird].hold.is_none());
                 free.map(Act::Take).for_each(offer);
             }
             Phase::Trying if has_asked_all => offer(Act::LookUpKeys),
@@ -164,7 +165,10 @@ impl Step<'_> {
     /// Returns whether the store has accepted the group. A bird that is no longer held has fenced it off.
     pub(super) fn commit(&mut self, queue: Queue) -> bool {
         let needed = self.needed(queue);
-        if needed.each().any(|bird| !self.world.holds(queue, bird) || self.world.birds[bird].is_stale) {
+        if needed
+            .each()
+            .any(|bird| !self.world.holds(queue, bird) || self.world.birds[bird].is_stale)
+        {
             return false;
         }
         needed.each().for_each(|bird| self.world.birds[bird].row = self.world.birds[bird].memory);

@@ -134,7 +134,8 @@ impl Step<'_> {
 
     /// A bird that isn't free has a due step, unless it waits for a coordinator that isn't done.
     pub(super) fn check_rest(&mut self) {
-        let are_done = self.world.coordinators.iter().all(|coordinator| coordinator.stage == Stage::Done);
+        let are_done =
+            self.world.coordinators.iter().all(|coordinator| coordinator.stage == Stage::Done);
         self.require(are_done, Property::NoDeadlock, "a coordinator waits for ever");
     }
 }

@@ -66,11 +66,13 @@ impl Step<'_> {
         match act {
             Act::Takes(seat) => self.take(&mut coordinator, seat),
             Act::Collects(bird) => self.collect(&mut coordinator, bird),
-            Act::Commits => if self.commit_group(coordinator.group) {
-                coordinator.enter(Stage::Telling(Verdict::Committed, 0));
-            } else {
-                self.give_up(&mut coordinator);
-            },
+            Act::Commits => {
+                if self.commit_group(coordinator.group) {
+                    coordinator.enter(Stage::Telling(Verdict::Committed, 0));
+                } else {
+                    self.give_up(&mut coordinator);
+                }
+            }
             Act::TimesOut => {
                 self.world.late.push(coordinator.group);
                 coordinator.is_in_doubt = true;
@@ -105,7 +107,8 @@ impl Step<'_> {
             coordinator.unconfirmed = [!self.planted(Trap::UncheckedRepeats); BIRDS];
         } else {
             self.world[seat].phase = Phase::Held(coordinator.group.attempt);
-            coordinator.stage = if taken == LAST { Stage::Collecting(0) } else { Stage::Taking(taken + 1) };
+            coordinator.stage =
+                if taken == LAST { Stage::Collecting(0) } else { Stage::Taking(taken + 1) };
         }
     }
 
@@ -122,7 +125,8 @@ impl Step<'_> {
         if commits {
             coordinator.group.writes[usize::from(bird)] = self.hand_over(seat, attempt);
         } else if self.planted(Trap::UncheckedReads) || self.check_row(seat) {
-            coordinator.group.writes[usize::from(bird)].seen.changes = self.world[seat].base.changes;
+            coordinator.group.writes[usize::from(bird)].seen.changes =
+                self.world[seat].base.changes;
             self.world[seat].phase = Phase::Free;
         } else {
             return self.give_up(coordinator);
@@ -139,14 +143,17 @@ impl Step<'_> {
 
     fn give_up(&self, coordinator: &mut Coordinator) {
         let may_land = coordinator.is_in_doubt && !self.planted(Trap::UnknownIsAborted);
-        coordinator.enter(Stage::Telling(if may_land { Verdict::Unknown } else { Verdict::Aborted }, 0));
+        coordinator
+            .enter(Stage::Telling(if may_land { Verdict::Unknown } else { Verdict::Aborted }, 0));
     }
 
     fn tell(&mut self, coordinator: &mut Coordinator, arrives: bool) {
         let Stage::Telling(verdict, bird) = coordinator.stage else { return };
         match self.held(coordinator.group.attempt, bird).filter(|_| arrives) {
             Some(seat) => self.hear(seat, verdict),
-            None => coordinator.unconfirmed[usize::from(bird)] = !self.planted(Trap::NoConfirmation),
+            None => {
+                coordinator.unconfirmed[usize::from(bird)] = !self.planted(Trap::NoConfirmation)
+            }
         }
         match verdict {
             _ if bird < LAST => coordinator.stage = Stage::Telling(verdict, bird + 1),
@@ -166,8 +173,8 @@ impl Step<'_> {
 
     fn repeat(&self, coordinator: &mut Coordinator) {
         coordinator.group.attempt.number += 1;
-        let may_repeat =
-            coordinator.group.attempt.number < self.scene.attempts[usize::from(coordinator.group.attempt.who)];
+        let may_repeat = coordinator.group.attempt.number
+            < self.scene.attempts[usize::from(coordinator.group.attempt.who)];
         coordinator.enter(if may_repeat { Stage::Taking(0) } else { Stage::Done });
     }
 }

@@ -165,7 +165,11 @@ impl World {
                 renumber(&mut instance.base);
                 renumber(&mut instance.proposed);
             }
-            for group in self.coordinators.iter_mut().map(|coordinator| &mut coordinator.group).chain(&mut self.late)
+            for group in self
+                .coordinators
+                .iter_mut()
+                .map(|coordinator| &mut coordinator.group)
+                .chain(&mut self.late)
             {
                 renumber(&mut group.writes[at].seen);
                 renumber(&mut group.writes[at].row);

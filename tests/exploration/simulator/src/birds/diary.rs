@@ -157,7 +157,9 @@ impl Handler<Dwell> for Diary {
     type Result = ResponseActFuture<Self, Vec<Line>>;
     fn handle(&mut self, Dwell(number): Dwell, _: &mut Context<Self>) -> Self::Result {
         self.write(Line::Opened(number));
-        Box::pin(self.write_later(Line::Closed(number)).map(|(), diary, _| diary.lines.read().clone()))
+        Box::pin(
+            self.write_later(Line::Closed(number)).map(|(), diary, _| diary.lines.read().clone()),
+        )
     }
 }
 

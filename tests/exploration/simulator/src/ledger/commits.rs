@@ -78,8 +78,9 @@ pub(crate) fn committed(write: &Write) {
 pub(crate) fn stored_reminder_fires(nest: &str, diary: u64, number: u64) {
     with(|ledger| {
         ledger.note(nest, format_args!("reminder {number} of diary-{diary} fires"));
-        let has_cause =
-            |all| lines_of(all, diary).any(|line| matches!(line, Line::Planned(n, _) if n == number));
+        let has_cause = |all| {
+            lines_of(all, diary).any(|line| matches!(line, Line::Planned(n, _) if n == number))
+        };
         let commits = &ledger.commits;
         let is_excused = commits.is_unnoticed(ledger.now) && has_cause(&commits.former);
         if !has_cause(&commits.stored) && !is_excused {

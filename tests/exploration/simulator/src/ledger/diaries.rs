@@ -72,10 +72,12 @@ pub(crate) fn set_stranger(has_stranger: bool) {
 }
 
 pub(crate) fn set_wrong_clock(nest: &str, is_wrong: bool) {
-    with(|ledger| if is_wrong {
-        ledger.diaries.wrong_clocks.insert(nest.into())
-    } else {
-        ledger.diaries.wrong_clocks.remove(nest)
+    with(|ledger| {
+        if is_wrong {
+            ledger.diaries.wrong_clocks.insert(nest.into())
+        } else {
+            ledger.diaries.wrong_clocks.remove(nest)
+        }
     });
 }
 
@@ -163,7 +165,8 @@ impl Diaries {
         }
         for &line in lines.iter().skip(history.len()) {
             // The repeat of a keyed call sends a lost letter anew.
-            let may_repeat = matches!(line, Line::Received(letter) if self.lost_letters.contains(&letter));
+            let may_repeat =
+                matches!(line, Line::Received(letter) if self.lost_letters.contains(&letter));
             if history.contains(&line) && !may_repeat {
                 return Err(("I24", format!("{line:?} took effect twice")));
             }
@@ -256,8 +259,7 @@ impl Diaries {
         let ids = || self.histories.keys().copied();
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let sent = pairs.map(|(from, to)| self.check_letters(from, to)).sum::<Result<_, _>>()?;
-        let is_letter =
-            |line: &Line| matches!(line, Line::Received(letter) if !self.lost_letters.contains(letter));
+        let is_letter = |line: &Line| matches!(line, Line::Received(letter) if !self.lost_letters.contains(letter));
         if self.count(is_letter) == sent {
             Ok(sent)
         } else {

@@ -116,7 +116,9 @@ impl Ledger {
                     &follower.host,
                     format_args!("{who} starts at {snapshot:?}, {present:?}"),
                 );
-                if last.is_some_and(|previous| previous.life == snapshot.life && previous.count > snapshot.count) {
+                if last.is_some_and(|previous| {
+                    previous.life == snapshot.life && previous.count > snapshot.count
+                }) {
                     return Err(format!("got the older snapshot {snapshot:?}"));
                 }
                 *if last.is_some() { &mut self.did.snapshots } else { &mut self.did.follows } += 1;
@@ -158,7 +160,8 @@ impl Ledger {
 pub(crate) fn feeds_amiss(is_grounded: impl Fn(&str) -> bool) -> Option<(&'static str, String)> {
     with(|ledger| {
         let feeds = &ledger.feeds;
-        for (number, follower) in feeds.followers.iter().filter(|entry| !is_grounded(&entry.1.bird)) {
+        for (number, follower) in feeds.followers.iter().filter(|entry| !is_grounded(&entry.1.bird))
+        {
             let Follower { bird, position, present, .. } = follower;
             let who = format!("follower {number} of {bird}");
             let Some((&life, _)) = ledger.lives.iter().find(|(_, life)| life.bird == *bird) else {
@@ -180,7 +183,9 @@ pub(crate) fn feeds_amiss(is_grounded: impl Fn(&str) -> bool) -> Option<(&'stati
             }
             let seen = feeds.present.get(number).cloned().unwrap_or_default();
             let must = ledger.must_be_present(bird);
-            if let Some(name) = feeds.told.get(number).and_then(|names| names.difference(&must).next()) {
+            if let Some(name) =
+                feeds.told.get(number).and_then(|names| names.difference(&must).next())
+            {
                 return Some(("L9", format!("{bird} wasn't told that {name} has left")));
             }
             (seen != must).then(|| ("L9", format!("{bird} sees {seen:?} instead of {must:?}")))

@@ -100,7 +100,11 @@ impl Books {
 
     pub(super) fn hatched_although_refused(&self) -> Option<u64> {
         let pages = self.pages();
-        pages.hatched.iter().copied().find(|order| pages.outcomes.get(order) == Some(&Outcome::Refused))
+        pages
+            .hatched
+            .iter()
+            .copied()
+            .find(|order| pages.outcomes.get(order) == Some(&Outcome::Refused))
     }
 
     fn pages(&self) -> MutexGuard<'_, Pages> {

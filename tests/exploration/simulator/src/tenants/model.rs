@@ -57,7 +57,8 @@ impl Model {
 
     pub(super) fn on_freeze(&self, host: &str, millis: u64) {
         let mut state = self.state();
-        let earlier = state.excused_until.get(host).map_or(0, |until| until.saturating_sub(AFTERMATH));
+        let earlier =
+            state.excused_until.get(host).map_or(0, |until| until.saturating_sub(AFTERMATH));
         let until = earlier.max(ledger::now()) + millis + AFTERMATH;
         state.excused_until.insert(host.into(), until);
         state.unsettled_until = state.unsettled_until.max(until);
@@ -77,7 +78,8 @@ impl Model {
             state.excused_until.get(&request.host).is_none_or(|until| request.since >= *until)
         };
         let all = state.running.iter().filter(counts).count();
-        let own = state.running.iter().filter(counts).filter(|request| request.tenant == tenant).count();
+        let own =
+            state.running.iter().filter(counts).filter(|request| request.tenant == tenant).count();
         state.starts.extend(counts(&&request).then_some(now));
         // The scenario's clock is coarser than that of the nests.
         state.starts.retain(|start| start + PERIOD > now + 10);

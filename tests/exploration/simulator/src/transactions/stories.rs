@@ -250,7 +250,8 @@ impl Market<'_> {
     fn pick_purses(&mut self, fit: fn(usize, usize) -> bool) -> Option<(Transfer, usize)> {
         let homes = self.homes()?;
         let mut all = (0..PURSES).flat_map(|to| (0..to).map(move |from| between(from, to)));
-        all.find(|transfer| fit(homes[transfer.from], homes[transfer.to])).map(|transfer| (transfer, homes[transfer.to]))
+        all.find(|transfer| fit(homes[transfer.from], homes[transfer.to]))
+            .map(|transfer| (transfer, homes[transfer.to]))
     }
 
     /// Runs a transfer until its commit is on the way, and keeps that from the store.

@@ -69,9 +69,9 @@ pub(super) fn check(rings: &[Ring], calm: &[Range<u64>]) -> Result<(), String> {
     if let Some(pair) = rings.windows(2).find(|pair| pair[0].due >= pair[1].due) {
         return Err(format!("a time has fired again: {pair:?}"));
     }
-    let mut times = calm
-        .iter()
-        .flat_map(|period| (period.start.next_multiple_of(PERIOD)..period.end).step_by(PERIOD as usize));
+    let mut times = calm.iter().flat_map(|period| {
+        (period.start.next_multiple_of(PERIOD)..period.end).step_by(PERIOD as usize)
+    });
     match times.find(|time| rings.iter().all(|ring| ring.due != *time)) {
         Some(time) => Err(format!("the time {time} ms hasn't fired, although all was calm")),
         None => Ok(()),

@@ -173,7 +173,8 @@ fn outcome_at_wallet(credit: &Credit, told: Outcome, asked: &Asked) -> Result<Ou
         return Ok(told);
     }
     let begun = asked.begun.iter().filter(|id| **id == credit.id).count();
-    let ended: Vec<_> = asked.ended.iter().filter(|entry| entry.0 == credit.id).map(|entry| entry.1).collect();
+    let ended: Vec<_> =
+        asked.ended.iter().filter(|entry| entry.0 == credit.id).map(|entry| entry.1).collect();
     match ended[..] {
         [] if begun == 0 && told.allows(0) => Ok(Outcome::Refused),
         // No scenario lasts as long as an ask is repeated, so none may give up.

@@ -126,7 +126,9 @@ impl End {
                 format!("the view has {:?} instead of {balances:?}", self.balances),
             );
         }
-        if let Some(what) = self.rings.iter().find_map(|rings| bells::check(rings, &history.calm).err()) {
+        if let Some(what) =
+            self.rings.iter().find_map(|rings| bells::check(rings, &history.calm).err())
+        {
             ledger::broken("I31", what);
         }
     }
@@ -134,11 +136,13 @@ impl End {
     fn count(&self, History { filings, credits, queries, did, .. }: &mut History) {
         let replies = || filings.iter().flat_map(|filing| &filing.1);
         let is_answer = |reply: &&Reply| matches!(reply, Reply::Ok(_) | Reply::Err(_));
-        let steps = |step: Step| count(self.files.iter().flat_map(|files| step.filings(&files.list)));
+        let steps =
+            |step: Step| count(self.files.iter().flat_map(|files| step.filings(&files.list)));
         did.kept_turns = steps(Step::Called);
         did.undone_turns =
             count(replies().filter(|reply| matches!(reply, Reply::Err(_) | Reply::OverLimit)));
-        did.repeats = count(filings.iter().filter(|filing| filing.1.iter().filter(is_answer).count() > 1));
+        did.repeats =
+            count(filings.iter().filter(|filing| filing.1.iter().filter(is_answer).count() > 1));
         did.deliveries = steps(Step::Delivered);
         did.returns = steps(Step::Returned);
         did.events = count(self.sightings.iter().filter(|sighting| sighting.is_event));
@@ -153,10 +157,15 @@ impl End {
         did.asks = count(self.asked.ended.iter());
         did.firings = count(self.rings.iter().flatten());
         did.queries = count(queries.iter().filter(|query| matches!(query.found, Found::Rows(_))));
-        did.incomplete_queries = count(queries.iter().filter(|query| query.found == Found::Incomplete));
+        did.incomplete_queries =
+            count(queries.iter().filter(|query| query.found == Found::Incomplete));
         did.rows = count(self.views.iter().flatten());
-        did.upgraded_credits =
-            count(self.statements.iter().flat_map(|statement| &statement.credits).filter(|credit| credit.1));
+        did.upgraded_credits = count(
+            self.statements
+                .iter()
+                .flat_map(|statement| &statement.credits)
+                .filter(|credit| credit.1),
+        );
         did.stranded_calls = count(credits.iter().filter(|credit| credit.1 == Outcome::Stranded));
     }
 }
@@ -185,7 +194,8 @@ fn awake_within_budget(
     for host in world.up() {
         let birds = world.ask(host, async |nest| Ok(nest.local_birds().await));
         let birds = birds.map_or_else(|why| fail("L4", why.to_string()), Some)?;
-        let ids = birds.iter().filter_map(|name| name.as_str().strip_prefix("wallet-")?.parse().ok());
+        let ids =
+            birds.iter().filter_map(|name| name.as_str().strip_prefix("wallet-")?.parse().ok());
         let awake = count(ids.filter(|id| balances.contains_key(id)));
         if awake as usize * BALLAST > TIGHT_BUDGET {
             return fail("L13", format!("{} keeps {birds:?} awake", world.posts[host].name()));

@@ -101,7 +101,10 @@ fn nests_of_both_builds_place_birds_by_each_others_labels() {
         let rooms = rooms("labelled", 30);
         let start_on = |label: &str| RoomCommand::StartOn(rooms.clone(), label.to_owned());
         let refused: Outcomes<()> = nests.nest(other).ask(Command::Room(start_on("nowhere")));
-        assert!(refused.values().all(|result| *result == Err("NoEligibleNest".into())), "{refused:?}");
+        assert!(
+            refused.values().all(|result| *result == Err("NoEligibleNest".into())),
+            "{refused:?}"
+        );
 
         ask::<()>(&nests, other, start_on(first));
         let homes = nests.one_life_each(&rooms, SOON);
@@ -127,7 +130,9 @@ fn the_live_page_of_each_build_shows_the_nests_and_birds_of_the_other() {
         let address: String = nests.nest(nest).ask(Command::HttpAddress);
         await_json(&address, "nests", |all| {
             let seen = all.as_array().into_iter().flatten().find(|entry| entry["name"] == other);
-            seen.is_some_and(|entry| entry["figures"]["version"] == version && entry["labels"][0] == other)
+            seen.is_some_and(|entry| {
+                entry["figures"]["version"] == version && entry["labels"][0] == other
+            })
         });
         await_json(&address, "birds?state=running", |found| found["total"] == rooms.len());
         let (room, _) = homes.iter().find(|(_, home)| *home == other).expect("it runs no bird");

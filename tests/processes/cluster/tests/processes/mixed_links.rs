@@ -17,7 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[ignore = "long: needs version 0.1.1"]
 async fn sixteen_workers_and_32_calling_threads_lose_no_call_beside_an_old_nest() {
     let (mut nests, names) = (Nests::of(NEST, 0), names(200));
-    nests.join_of(Build::Of(Release::V0_1_1), "old", |orders| Orders { workers: Some(8), ..orders });
+    nests
+        .join_of(Build::Of(Release::V0_1_1), "old", |orders| Orders { workers: Some(8), ..orders });
     let new = builder("flock-tests").unwrap().name("new").seeds([nests.nest("old").address()]);
     let new = new.species::<CounterBird>().workers(16).join().await.unwrap();
     nests.start_tallies("old", &names, 0);
@@ -35,7 +36,8 @@ async fn sixteen_workers_and_32_calling_threads_lose_no_call_beside_an_old_nest(
     }
 
     // The old nest calls the birds on all 16 workers.
-    let counts = nests.raise_once("old", &names, PATIENCE).into_iter().map(|answer| answer.told.unwrap());
+    let counts =
+        nests.raise_once("old", &names, PATIENCE).into_iter().map(|answer| answer.told.unwrap());
     let counts: Vec<_> = counts.collect();
     assert!(counts.iter().all(|told| told.count == 16 + 32 + 1), "{counts:?}");
     assert!(["old", "new"].iter().all(|nest| counts.iter().any(|told| told.nest == *nest)));

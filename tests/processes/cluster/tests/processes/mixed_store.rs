@@ -72,7 +72,8 @@ fn outboxes_deliver_once_and_in_order_between_the_builds_and_across_a_move() {
             }
         };
         let await_lines = |pair: &Pair, count| {
-            let is_settled = |journal: &Journal| journal.outbox == 0 && journal.lines.len() >= count;
+            let is_settled =
+                |journal: &Journal| journal.outbox == 0 && journal.lines.len() >= count;
             birds.iter().for_each(|bird| pair.until(heir, bird, Read, is_settled));
         };
         birds.iter().for_each(|from| pair.post(leaver, from, "journal-gone", "hello"));
@@ -121,7 +122,9 @@ fn followers_on_both_builds_see_events_presence_a_move_and_an_end() {
                 followed.lines == ["a", "b", "c"] && followed.present.keys().eq([heir])
             });
             pair.tell(heir, bird, Stop);
-            pair.until(heir, bird, JournalCommand::Followed, |followed: &Followed| followed.end == stopped);
+            pair.until(heir, bird, JournalCommand::Followed, |followed: &Followed| {
+                followed.end == stopped
+            });
         }
     });
 }
@@ -181,7 +184,9 @@ fn each_build_takes_over_a_store_that_only_the_other_has_written() {
         pair.join(reader);
         // Only the letter and the reminder wake these birds.
         eventually(SOON, || match pair.nests.census() {
-            awake if [&receiver, "journal-reminded"].iter().all(|name| awake.contains_key(*name)) => {
+            awake
+                if [&receiver, "journal-reminded"].iter().all(|name| awake.contains_key(*name)) =>
+            {
                 Ok(())
             }
             awake => Err(format!("only {awake:?} are awake")),

@@ -74,8 +74,11 @@ pub async fn audit(nest: &Flock, transfers: &[Transfer]) -> Result<(), Fault> {
     }
     for (id, euros) in &expected {
         let account = nest.by_id::<Account>(*id).expect("the id is valid");
-        let found =
-            account.statement().deadline(DEADLINE).await.or_else(|error| Check::Calls.fails(error))?;
+        let found = account
+            .statement()
+            .deadline(DEADLINE)
+            .await
+            .or_else(|error| Check::Calls.fails(error))?;
         if found != [*euros; 2] {
             return Check::Balances.fails(format!("account {id} has {found:?}, not {euros}"));
         }
@@ -91,7 +94,8 @@ pub async fn audit(nest: &Flock, transfers: &[Transfer]) -> Result<(), Fault> {
 /// Returns how often the schedule has fired. A busy machine `may_miss` a time, but none fires twice.
 pub async fn times_fired(nest: &Flock, may_miss: bool) -> Result<usize, Fault> {
     let office = nest.bird::<Office>("office").expect("the name is valid");
-    let times = office.times().deadline(DEADLINE).await.or_else(|error| Check::Calls.fails(error))?;
+    let times =
+        office.times().deadline(DEADLINE).await.or_else(|error| Check::Calls.fails(error))?;
     let is_next = |pair: &[SystemTime]| {
         pair[1].duration_since(pair[0]).is_ok_and(|gap| gap == PERIOD || (may_miss && gap > PERIOD))
     };

@@ -130,7 +130,8 @@ pub struct Till {
 impl Till {
     /// Returns the list of ids as it was before.
     pub fn number(&mut self, id: u64) -> View {
-        let seen = self.numbers.read().iter().fold(View::default(), |view, entry| view.then(entry.0));
+        let seen =
+            self.numbers.read().iter().fold(View::default(), |view, entry| view.then(entry.0));
         let number = self.next.unwrap_or(seen.length as u64);
         self.next = Some(number + 1);
         self.numbers.write().push((id, number));

@@ -151,11 +151,15 @@ impl<'a> Checker<'a> {
     fn check_reads(&mut self, history: &History) {
         for record in &history.records {
             let Outcome::Answered(seen) = &record.outcome else { continue };
-            for (bird, _) in seen.iter().filter(|entry| !self.lists[&entry.0].begins_with(entry.1)) {
+            for (bird, _) in seen.iter().filter(|entry| !self.lists[&entry.0].begins_with(entry.1))
+            {
                 self.found.push((Anomaly::AbortedRead, format!("of bird {bird}: {record:?}")));
             }
         }
-        for seen in history.sightings.iter().filter(|sighting| !self.lists[&sighting.bird].begins_with(sighting.view))
+        for seen in history
+            .sightings
+            .iter()
+            .filter(|sighting| !self.lists[&sighting.bird].begins_with(sighting.view))
         {
             self.found.push((Anomaly::AbortedRead, format!("by a follower: {seen:?}")));
         }
@@ -206,7 +210,9 @@ impl<'a> Checker<'a> {
     }
 
     fn check_numbers(&mut self, history: &History, settled: &Settled) {
-        if let Some((place, (id, number))) = (0..).zip(&settled.numbers).find(|entry| entry.1.1 != entry.0) {
+        if let Some((place, (id, number))) =
+            (0..).zip(&settled.numbers).find(|entry| entry.1.1 != entry.0)
+        {
             self.found.push((Anomaly::Gap, format!("{id} has the number {number}, not {place}")));
         }
         let last: i64 = settled.purses.values().map(|purse| purse.balance).sum();
@@ -224,7 +230,9 @@ impl<'a> Checker<'a> {
         }
         for (id, runs) in &self.runs {
             let Some((_, seen)) = runs.answer else { continue };
-            for (bird, view) in seen.iter().filter(|entry| self.lists[&entry.0].begins_with(entry.1)) {
+            for (bird, view) in
+                seen.iter().filter(|entry| self.lists[&entry.0].begins_with(entry.1))
+            {
                 let (before, after) = self.lists[bird].ids.split_at(view.length);
                 if let Some(writer) = before.last() {
                     graph.add(Node::Operation(*writer), Edge::WriteRead, Node::Operation(*id));
@@ -238,7 +246,8 @@ impl<'a> Checker<'a> {
     }
 
     fn add_real_time(&self, graph: &mut Dependencies) {
-        let moments: BTreeSet<_> = self.runs.values().filter_map(|runs| Some(runs.answer?.0)).collect();
+        let moments: BTreeSet<_> =
+            self.runs.values().filter_map(|runs| Some(runs.answer?.0)).collect();
         for (earlier, later) in moments.iter().zip(moments.iter().skip(1)) {
             graph.add(Node::Moment(*earlier), Edge::RealTime, Node::Moment(*later));
         }

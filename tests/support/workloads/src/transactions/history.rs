@@ -118,7 +118,10 @@ impl Operation {
     pub(super) fn writes(&self) -> BTreeSet<usize> {
         match self.action {
             Action::Transfer(transfer) if !transfer.is_declined && !transfer.panics => {
-                [transfer.from, transfer.to].into_iter().chain(transfer.is_numbered.then_some(TILL)).collect()
+                [transfer.from, transfer.to]
+                    .into_iter()
+                    .chain(transfer.is_numbered.then_some(TILL))
+                    .collect()
             }
             Action::Fund { purse, .. } | Action::Redeem { purse, .. } | Action::Append(purse) => {
                 [purse].into()

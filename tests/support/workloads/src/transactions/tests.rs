@@ -26,7 +26,8 @@ impl Case {
 
     /// All operations overlap, unless a test changes their times.
     fn answer(&mut self, id: u64, action: Action, seen: &[(usize, &[u64])]) -> &mut Record {
-        let outcome = Outcome::Answered(seen.iter().map(|entry| (entry.0, View::of(entry.1))).collect());
+        let outcome =
+            Outcome::Answered(seen.iter().map(|entry| (entry.0, View::of(entry.1))).collect());
         let operation = Operation { id, action };
         let records = &mut self.history.records;
         records.push(Record { operation, began: 0, ended: 10, outcome, may_be_stale: false });

@@ -40,8 +40,10 @@ impl<'a> Progress<'a> {
     pub(crate) fn begin_next(&mut self) -> Option<Scenario> {
         let &Options { time, seeds, first, .. } = self.options;
         let has_time = time.is_none_or(|time| self.begun.elapsed() < time);
-        let goes_on = |count: &&mut Count| count.begun == 0 || (has_time && Some(count.begun) != seeds);
-        let count = self.counts.iter_mut().filter(goes_on).min_by_key(|count| (count.took, count.begun))?;
+        let goes_on =
+            |count: &&mut Count| count.begun == 0 || (has_time && Some(count.begun) != seeds);
+        let count =
+            self.counts.iter_mut().filter(goes_on).min_by_key(|count| (count.took, count.begun))?;
         let seed = first.wrapping_add(count.begun);
         count.begun += 1;
         Some(Scenario { kind: count.kind, seed })
@@ -72,7 +74,8 @@ impl<'a> Progress<'a> {
     pub(crate) fn print_summary(&self) {
         println!("\nkind         scenarios  failed  seconds");
         for Count { kind, begun, took } in &self.counts {
-            let failed = self.failed.iter().filter(|failure| failure.kind.name == kind.name).count();
+            let failed =
+                self.failed.iter().filter(|failure| failure.kind.name == kind.name).count();
             println!("{:<12} {begun:>9} {failed:>7} {:>8}", kind.name, took.as_secs());
         }
         self.print_totals();

@@ -40,9 +40,11 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let in_json = words.iter().any(|word| word == "--json");
-    let words: Vec<&str> = words.iter().map(String::as_str).filter(|word| *word != "--json").collect();
+    let words: Vec<&str> =
+        words.iter().map(String::as_str).filter(|word| *word != "--json").collect();
     let seed = words.first().and_then(|word| word.parse().ok());
-    let bug_named = |name: &str| BUGS.iter().map(|planted| planted.bug).find(|bug| format!("{bug:?}") == name);
+    let bug_named =
+        |name: &str| BUGS.iter().map(|planted| planted.bug).find(|bug| format!("{bug:?}") == name);
     match (seed, words.get(1..).unwrap_or_default()) {
         (Some(seed), []) => tell(&run_scenario(seed), in_json),
         (Some(seed), ["--keyed"]) => tell(&run_with_key(seed), in_json),

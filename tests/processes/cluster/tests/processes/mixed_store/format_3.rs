@@ -90,7 +90,9 @@ fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched
 
         pair.join(OLD);
         // The search for due rows that finds `journal-witness` has found the sender, too.
-        pair.until(OLD, "journal-on-released", Read, |journal: &Journal| journal.lines == ["letter"]);
+        pair.until(OLD, "journal-on-released", Read, |journal: &Journal| {
+            journal.lines == ["letter"]
+        });
         for (bird, command) in [
             ("started", Remind("tea".into())),
             ("journal-sender", Remind("tea".into())),

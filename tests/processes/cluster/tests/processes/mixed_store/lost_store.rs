@@ -48,7 +48,9 @@ fn the_released_nest_takes_the_birds_only_while_it_has_the_store_and_the_current
         pair.tell("released", bird, Remind("tea".into()));
     }
     for bird in &birds {
-        pair.until("released", bird, Read, |journal: &Journal| journal.reminded.contains("tea on released"));
+        pair.until("released", bird, Read, |journal: &Journal| {
+            journal.reminded.contains("tea on released")
+        });
     }
 
     current.heal();

@@ -54,7 +54,8 @@ fn asks_and_deliveries_cross_between_the_builds_and_work_passes_to_the_other_aft
         }
 
         let hitches = [Hitch::AttemptHangs, Hitch::AttemptFails, Hitch::ResultIsRefused];
-        let [hanging, failing, refused] = hitches.map(|hitch| begin(&pair, victim, worker, heir, hitch));
+        let [hanging, failing, refused] =
+            hitches.map(|hitch| begin(&pair, victim, worker, heir, hitch));
         pair.tell(heir, worker, Chime);
         await_chimes(&pair, victim, worker);
         assert_eq!(pair.read(heir, worker).jobs.len(), 3);
@@ -83,7 +84,8 @@ fn each_build_finishes_the_work_that_the_other_has_left_in_the_store() {
 
         pair.join(reader);
         // Only their work wakes these birds.
-        let woken = ["failing", "refusing", "asking", "chiming"].map(|title| format!("journal-{title}"));
+        let woken =
+            ["failing", "refusing", "asking", "chiming"].map(|title| format!("journal-{title}"));
         eventually(SOON, || match pair.nests.census() {
             awake if woken.iter().all(|bird| awake.contains_key(bird)) => Ok(()),
             awake => Err(format!("only {awake:?} are awake")),
@@ -143,7 +145,9 @@ fn await_chimes(pair: &Pair, nest: &str, bird: &str) {
 }
 
 fn await_settled(pair: &Pair, nest: &str, bird: &str) {
-    pair.until(nest, bird, Read, |journal: &Journal| journal.jobs.is_empty() && journal.outbox == 0);
+    pair.until(nest, bird, Read, |journal: &Journal| {
+        journal.jobs.is_empty() && journal.outbox == 0
+    });
 }
 
 /// The sorted lines of a bird, once it has no job and no message left.
@@ -159,6 +163,7 @@ fn views_of(birds: &[String], lines: &[&str]) -> [Viewed; 2] {
     let mut birds = birds.to_vec();
     birds.sort();
     let counts = birds.iter().map(|bird| format!("{bird}: {}", lines.len()));
-    let lines = birds.iter().flat_map(|bird| lines.iter().map(move |line| format!("{bird}: {line}")));
+    let lines =
+        birds.iter().flat_map(|bird| lines.iter().map(move |line| format!("{bird}: {line}")));
     [Viewed::Rows(counts.collect()), Viewed::Rows(lines.collect())]
 }

@@ -121,7 +121,8 @@ fn buyer_of(meters: &Meters, reading: i64) -> u32 {
 pub(super) fn shared_rounds(meters: &Meters, nest: &str) -> u64 {
     let address: String = meters.nests.nest(nest).ask(Command::HttpAddress);
     let metrics = crate::costs::get(&address, "/metrics");
-    let value = metrics.lines().find_map(|line| line.strip_prefix("flock_transaction_rounds_total "));
+    let value =
+        metrics.lines().find_map(|line| line.strip_prefix("flock_transaction_rounds_total "));
     value.expect("the metric exists").parse().unwrap()
 }
 
@@ -146,7 +147,9 @@ fn the_current_client_for_browsers_goes_back_and_forth_between_both_builds() {
     let addresses = nests.map(|nest| meters.ask::<String>(nest, id, Serve).unwrap());
     node.current_dir(env!("CARGO_MANIFEST_DIR"));
     node.arg("tests/processes/mixed_store/since_0_1_5/back_and_forth.mjs");
-    flock_browser::succeeds(node.args(addresses.map(|address| format!("http://{address}/{id}/ada"))));
+    flock_browser::succeeds(
+        node.args(addresses.map(|address| format!("http://{address}/{id}/ada"))),
+    );
 }
 
 /// Each nest serves one socket of a meter that runs on `home`. The users have the names of their nests.
