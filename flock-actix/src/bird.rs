@@ -13,7 +13,6 @@
 //! - `shared`: what the handlers of one instance share. `responses`: wraps their futures.
 //! - `field_rules`: refuses renamed fields in messages.
 //! - `stored_part`: reads a state or an entry without its bird.
-//! - `schedule`: what `#[schedule]` says about a method.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
@@ -40,7 +39,6 @@ pub(crate) mod method;
 mod migrate;
 mod on_demand;
 mod responses;
-pub(crate) mod schedule;
 pub(crate) mod shared;
 pub(crate) mod stored_part;
 mod wire_name;

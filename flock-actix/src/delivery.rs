@@ -36,6 +36,7 @@
 //! - `effects`: the core's other decisions. `commands`: the commands that wait for an instance.
 //! - `first_calls`: which calls start a bird on demand.
 //! - `stored_names`: the interface of the store in which birds may sleep.
+//! - `reminders`: the messages of reminders, and their delivery to birds without a store.
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
@@ -48,6 +49,7 @@
 //! - `timestamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
 //! - `side_thread`: runs user code that belongs to no bird.
 //! - `freeze_detector`: notices that this process was frozen. `gauges`: how long work waits here.
+//! - `load_reports`: asks the other nests how long work waits there, for the shedder.
 //!
 //! For operators:
 //!
@@ -85,6 +87,7 @@ pub(crate) mod hold_state;
 mod inactive_entries;
 pub(crate) mod inbox;
 pub(crate) mod instances;
+pub(crate) mod load_reports;
 pub(crate) mod losses;
 pub(crate) mod members;
 pub(crate) mod missing_labels;
@@ -93,6 +96,7 @@ pub(crate) mod pending_calls;
 pub(crate) mod receive;
 pub(crate) mod recipients;
 mod relay;
+pub(crate) mod reminders;
 pub(crate) mod reply;
 pub(crate) mod save_limit;
 pub(crate) mod send;

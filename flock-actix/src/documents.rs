@@ -28,6 +28,8 @@ pub mod errors;
 pub mod nests;
 pub mod patches;
 #[cfg(feature = "http")]
+pub(crate) mod refusal;
+#[cfg(feature = "http")]
 pub mod repairs;
 pub mod stored;
 #[cfg(feature = "http")]

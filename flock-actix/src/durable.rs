@@ -31,6 +31,7 @@
 //!   jobs.
 //! - `failing`: a bird's stored work that keeps failing, as operators see it. `retry`: the retry logic that all kinds
 //!   of work share.
+//! - `lost_store`: hands the birds to other nests while this nest is the only one that can't use the store.
 //! - `deaths`: pauses work that kills its process.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `unreachable_birds`: the stored birds that no call reaches. `flags`: birds that operators must look at.
@@ -50,6 +51,7 @@ pub(crate) mod inbox;
 pub(crate) mod jobs;
 pub(crate) mod life;
 pub(crate) mod logs;
+pub(crate) mod lost_store;
 pub(crate) mod outbox;
 pub(crate) mod patches;
 pub(crate) mod reminders;

@@ -12,6 +12,7 @@
 //! - `jobs`: why a bird couldn't start a job.
 //! - `logs`: why a page of a log can't be read.
 //! - `method`: the error that a method returns to its caller.
+//! - `store`: how an operation of a store fails.
 //! - `transactions`: why a transaction is refused.
 //! - `views`: why a query has failed.
 
@@ -25,6 +26,7 @@ mod http;
 mod jobs;
 mod logs;
 mod method;
+pub(crate) mod store;
 mod transactions;
 mod views;
 mod wire;
@@ -45,9 +47,9 @@ pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;
 pub use crate::error::logs::LogError;
 pub use crate::error::method::MethodError;
+use crate::error::store::StoreError;
 pub use crate::error::transactions::{Taken, TransactionRefusal};
 pub use crate::error::views::ViewError;
-use crate::store::StoreError;
 
 /// The words with which an error says that a turn couldn't be stored, and has no effect.
 pub(crate) const UNDONE: &str = "the change is undone";

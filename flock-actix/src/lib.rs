@@ -305,12 +305,12 @@ pub mod __private {
     pub use crate::bird::fields::Part;
     pub use crate::bird::message_handler::Restart;
     pub use crate::bird::method::{Method, Returned, handle_with};
-    pub use crate::bird::schedule::{DeclaredSchedule, HAS_CRON};
     pub use crate::bird::stored_part::{StoredField, StoredPart};
     pub use crate::bird::{
         Demand, MessageHandler, Migration, Never, SpeciesInfo, all_distinct, last_segment,
     };
     pub use crate::codec::TypeVersion;
+    pub use crate::delivery::reminders::declared::{DeclaredSchedule, HAS_CRON};
     #[cfg(feature = "ctl")]
     pub use crate::durable::format::damage::damage;
     pub use crate::durable::inbox::arguments::exact_json;

@@ -17,13 +17,13 @@
 //! | 0.1.1 | `/api/config` repeats some settings under their former names. | `released_fields` in `api/builder/http.rs` |
 //! | 0.1.2 | No bird begins to use named maps, starts a job, or sends a message that never gives up. | the callers of `Storage::nest_before_format` |
 //! | 0.1.2 | The reasons for which a bird refuses a keyed call or an outbox message share codes with errors. | `Refusal` in `durable/calls/terms.rs` |
-//! | 0.1.2 | A nest can't say whether it has the store, so it is asked to wake a bird that doesn't exist. | `control/lost_store/probes.rs` |
+//! | 0.1.2 | A nest can't say whether it has the store, so it is asked to wake a bird that doesn't exist. | `durable/lost_store/probes.rs` |
 //! | 0.1.3 | No bird begins to use a log. | `durable/logs/participant.rs` |
 //! | 0.1.3 | A nest ignores the limits and pauses of jobs, so a limit key gets no queue of its own. | the users of `WITH_LIMITS` |
 //! | 0.1.3 | A nest answers `NotHeard` to a waiter of `until_some`, which then polls. | `calls/until_some.rs` |
 //! | 0.1.3 | A nest doesn't know refused followers, so events wait for the snapshots of its followers. | `feeds/joining/admission.rs` |
 //! | 0.1.4 | Transactions are refused. | `durable/transactions/coordinator.rs` |
-//! | 0.1.4 | A nest can't report its load, so a caller that sheds goes by its own. | `overload/watch.rs` |
+//! | 0.1.4 | A nest can't report its load, so a caller that sheds goes by its own. | `delivery/load_reports.rs` |
 //! | 0.1.5 | Transactions share no rounds. | `durable/transactions/joining.rs` |
 //! | 0.1.6 | A nest has no recipients and no members of groups. | `delivery/recipients/sender.rs` |
 //!

@@ -6,7 +6,7 @@
 //! - `gauge`: how long work waits for one thing. `threads`: the same for the workers.
 //! - `load`: what a nest reports of its gauges.
 //! - `window`: how many calls may be in flight to one nest, given its reports.
-//! - `shedder`: the windows of a calling nest. `watch`: fetches the reports for them.
+//! - `shedder`: the windows of a calling nest. `delivery::load_reports` fetches the reports for them.
 //! - `origin`: tells new calls from those of work that was admitted before.
 
 pub(crate) mod gauge;
@@ -14,5 +14,4 @@ pub(crate) mod load;
 pub(crate) mod origin;
 pub(crate) mod shedder;
 pub(crate) mod threads;
-pub(crate) mod watch;
 mod window;

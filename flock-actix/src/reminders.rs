@@ -38,22 +38,11 @@
 //! A species without an id can change from such a reminder to a `#[schedule]`. Give the method the
 //! reminder's name, and it takes the reminder over.
 
-// For contributors. `durable/reminders` has the reminders of durable birds.
-//
-// - `reminder`, `due`: the two messages.
-// - `handle`: the handle `Reminders`.
-// - `in_memory`: delivers the reminders that the nest's core fires.
-
-pub(crate) mod due;
-mod handle;
-pub(crate) mod in_memory;
-pub(crate) mod reminder;
-
+pub use crate::delivery::reminders::due::{Due, Retry};
+pub use crate::delivery::reminders::reminder::Reminder;
 #[cfg(feature = "cron")]
 pub use crate::durable::reminders::cron::Cron;
+pub use crate::durable::reminders::handle::{Remind, Reminders};
 pub use crate::durable::reminders::schedule::{Schedule, When};
 #[cfg(feature = "cron")]
 pub use crate::error::CronError;
-pub use crate::reminders::due::{Due, Retry};
-pub use crate::reminders::handle::{Remind, Reminders};
-pub use crate::reminders::reminder::Reminder;

@@ -11,7 +11,6 @@
 // - `views`: the part of a store that keeps views.
 // - `inbox`: the part that keeps the calls which SQL has inserted.
 // - `capabilities`: what a store may or may not support.
-// - `error`: how an operation fails.
 // - `source`: turns a URL into a store. `credentials`: where a changing login comes from.
 // - `memory`: the store of `TestFlock`.
 // - `sqlite`: the store in one file.
@@ -29,7 +28,6 @@ pub mod conformance;
 mod credentials;
 #[doc(hidden)]
 pub mod ddl;
-mod error;
 pub mod inbox;
 #[cfg(feature = "ctl")]
 mod items;
@@ -55,10 +53,10 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use flock_proto::BirdName;
 
+pub use crate::error::store::{StoreError, StoreErrorKind};
 pub use crate::store::bounded::{Bounds, Preview, PreviewsWithKeys};
 pub use crate::store::capabilities::Capabilities;
 pub use crate::store::changes::{Changes, LOG_KEYS, Receipt};
-pub use crate::store::error::{StoreError, StoreErrorKind};
 pub use crate::store::rows::{
     DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, WakeUp, Write,
 };

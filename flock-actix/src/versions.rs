@@ -1,5 +1,6 @@
 //! The versions of stored types, with their upgrades and downgrades. `codec::versions` has their encoding.
 //!
+//! - `state`: an encoded state with its version.
 //! - `versioned`: a type's version and upgrade. `old_state`: what an upgrade reads.
 //! - `downgrade`: stores a value in the previous version, so that a rollback can read it. A value that can't be
 //!   downgraded is *stranded*.
@@ -11,6 +12,7 @@ pub(crate) mod downgrade;
 pub(crate) mod item_type;
 mod old_state;
 pub(crate) mod rollback;
+pub(crate) mod state;
 pub(crate) mod stranded_entries;
 pub(crate) mod stranded_items;
 pub(crate) mod versioned;

@@ -46,7 +46,7 @@ use crate::control::core_handle::Core;
 use crate::control::events::EventHub;
 use crate::control::nest_actor::NestActor;
 use crate::control::observer::ClusterObserver;
-use crate::control::{directory, epoch_server, lost_store, revivals};
+use crate::control::{directory, epoch_server, revivals};
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::Species;
 use crate::delivery::species::SpeciesTable;
@@ -54,6 +54,7 @@ use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
 use crate::durable;
 use crate::durable::jobs::nest_jobs::{self, JobKinds};
+use crate::durable::lost_store;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
@@ -66,7 +67,6 @@ use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
 use crate::flock::services::NestServices;
 use crate::older;
-use crate::overload;
 use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
@@ -435,7 +435,9 @@ impl Builder {
         let watchdog = Watchdog::new(threads.arbiters());
         let _ = plane.gauges.threads.set(watchdog.gauges());
         let _ = plane.stats.workers.set(watchdog.activities());
-        executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
+        executors
+            .at(None)
+            .spawn(core.clone().until_closed(delivery::load_reports::run(plane.clone())));
         executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();
         let observer = storage.map(|storage| storage as Arc<dyn ClusterObserver>);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_proto::{Input, Nest, NestName, NestState};
 
-use crate::api::request::DEADLINE;
+use crate::control::DEADLINE;
 use crate::error::RequestError;
 use crate::flock::Flock;
 

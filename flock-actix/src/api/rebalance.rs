@@ -5,7 +5,7 @@ use flock_proto::{
     Answer, Input, MAX_WEIGHT, NameError, Nest, NestName, Shown, WhatIf, WhatIfError,
 };
 
-use crate::api::request::DEADLINE;
+use crate::control::DEADLINE;
 use crate::error::RequestError;
 use crate::flock::Flock;
 

@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use crate::api::bulk::Outcomes;
 use crate::calls::bird_ref::BirdRef;
+use crate::control::DEADLINE;
 use crate::error::RequestError;
 use crate::runtime::tasks::BoxFuture;
-
-/// The default deadline of a request.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A request to start, stop or revive birds, made by a method of [`Flock`](crate::Flock) such as
 /// [`stop`](crate::Flock::stop). It does nothing until it is awaited.

@@ -7,9 +7,10 @@ use flock_proto::{BirdName, Input};
 use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::api::request::{DEADLINE, Request};
+use crate::api::request::Request;
 use crate::bird::{Bird, Durable, field_rules};
 use crate::calls::bird_ref::BirdRef;
+use crate::control::DEADLINE;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::RETRY_WINDOW;

@@ -4,11 +4,11 @@ use std::any::TypeId;
 
 use flock_proto::{MessageId, SpeciesId};
 
-use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::stored_part::ReadMessage;
 use crate::codec::ValueType;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
+use crate::delivery::reminders::declared::DeclaredSchedule;
 use crate::durable::inbox::method::InboxMethod;
 use crate::durable::jobs::job::JobType;
 

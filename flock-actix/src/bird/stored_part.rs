@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use crate::codec::{self, Format, Loss, ValueSlot, filled};
 use crate::delivery::field_rules::{Decoder, RejectedValue};
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::State;
 use crate::durable::logs::handle::read_item;
 use crate::durable::logs::stored::position_of;
 use crate::durable::state::stored_map;
 use crate::versions::rollback::{Reading, read_state};
+use crate::versions::state::State;
 use crate::versions::{OldState, versioned};
 
 /// The name of a field's map or log, and what the field keeps in the store.

@@ -11,13 +11,14 @@ use crate::check::rereading::{AddedBy, Rereading, Samples};
 use crate::codec::{self, Loss, Supplied, Unknown};
 use crate::collections::SortedSet;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Record, State};
+use crate::durable::format::record::Record;
 use crate::durable::jobs::stored::{StoredJob, type_name};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::store::{LOG_KEYS, Row, Status};
 use crate::versions::OldState;
 use crate::versions::downgrade::RoundTrip;
 use crate::versions::rollback::{Reading, Rollback};
+use crate::versions::state::State;
 
 /// How much the report shows of a state before and after its upgrade.
 const SAMPLE_BYTES: usize = 400;

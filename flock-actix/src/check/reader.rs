@@ -12,7 +12,7 @@ use crate::codec::Format;
 use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{CreationId, Record, State};
+use crate::durable::format::record::{CreationId, Record};
 use crate::durable::jobs::stored::StoredJob;
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
@@ -20,6 +20,7 @@ use crate::durable::views::definition::OwnView;
 use crate::durable::{jobs, reminders};
 use crate::runtime::panics::caught;
 use crate::versions::rollback::Reading;
+use crate::versions::state::State;
 use crate::versions::{OldState, versioned};
 
 #[derive(Default)]

@@ -18,12 +18,12 @@ use crate::collections::SortedMap;
 use crate::control::core_handle::{Core, CoreMessage};
 use crate::control::observer::ClusterObserver;
 use crate::control::pending_requests::PendingRequests;
+use crate::control::read_lease::Contact;
 use crate::control::status;
 use crate::delivery::DataPlane;
 use crate::delivery::commands::Command;
 use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::HatchOrder;
-use crate::durable::storage::read_lease::Contact;
 use crate::error::StartError;
 use crate::runtime::{heap, lock};
 use crate::spans;
@@ -308,7 +308,7 @@ impl NestActor {
             None if self.nest.reminders_of(&fired.bird).contains(&fired) => {
                 self.plane.nest.submit(Input::Reminded { fired, outcome: Firing::Undelivered });
             }
-            firing => crate::reminders::in_memory::remind(&self.plane, fired, firing),
+            firing => crate::delivery::reminders::in_memory::remind(&self.plane, fired, firing),
         }
     }
 

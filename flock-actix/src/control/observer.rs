@@ -2,7 +2,7 @@
 
 use flock_proto::Time;
 
-use crate::durable::storage::read_lease::Contact;
+use crate::control::read_lease::Contact;
 
 /// These methods run on the control thread, so they must not block.
 pub(crate) trait ClusterObserver: Send + Sync {

@@ -5,8 +5,8 @@ use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
 use tokio::time::Instant;
 
 use crate::collections::SortedMap;
+use crate::control::read_lease::Contact;
 use crate::delivery::DataPlane;
-use crate::durable::storage::read_lease::Contact;
 use crate::older;
 
 /// How many unplaced birds are checked for missing labels. Most birds need the same few labels.

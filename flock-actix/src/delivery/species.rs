@@ -9,12 +9,12 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::bird::schedule::DeclaredSchedule;
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::delivery::builds::types::Types;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
+use crate::delivery::reminders::declared::DeclaredSchedule;
 use crate::delivery::save_limit::SaveLimit;
 use crate::runtime::lock;
 

@@ -1,6 +1,7 @@
-//! The reminders of durable birds. The module `crate::reminders` has their messages.
+//! The reminders of durable birds. The module `delivery::reminders` has their messages.
 //!
 //! - `remind`: how a bird sets and cancels them. `schedule`, `cron`: when they fire.
+//! - `handle`: the handle `Reminders`, which birds without a store use, too.
 //! - `declared`: the schedules that methods declare.
 //! - `changed_times`: when one of those fires next, after a build has changed its times.
 //! - `stored`: their form in the record.
@@ -17,6 +18,7 @@ mod changed_times;
 pub(crate) mod cron;
 pub(crate) mod declared;
 mod firing;
+pub(crate) mod handle;
 pub(crate) mod operators;
 pub(super) mod participant;
 pub(super) mod remind;

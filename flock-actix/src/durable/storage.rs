@@ -19,7 +19,6 @@
 //! - `rollback_detector`: notices that the store has lost commits that it had confirmed.
 //! - `spot_checks`: whether the birds that are awake still match their rows.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
-//! - `read_lease`: whether birds may answer from memory without checking their rows.
 //! - `clocks`: the clocks that durable birds use. `warned`: the warnings that this nest has already logged.
 
 pub(crate) mod client;
@@ -34,7 +33,6 @@ pub(crate) mod metadata;
 pub(crate) mod outage;
 pub(crate) mod pending_commit;
 pub(crate) mod queues;
-pub(crate) mod read_lease;
 pub(crate) mod reads;
 pub(crate) mod rollback_detector;
 pub(crate) mod spot_checks;
@@ -49,6 +47,7 @@ use std::time::Duration;
 use flock_proto::{Event, NestName, Time};
 
 use crate::control::observer::ClusterObserver;
+use crate::control::read_lease::Contact;
 use crate::delivery::send::Target;
 use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
@@ -62,7 +61,6 @@ use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::committer::Committer;
 use crate::durable::storage::queues::Lane;
-use crate::durable::storage::read_lease::Contact;
 use crate::durable::storage::reads::Reads;
 use crate::durable::storage::rollback_detector::RollbackDetector;
 use crate::durable::storage::spot_checks::SpotChecks;

@@ -2,7 +2,7 @@
 
 use flock_proto::Shown;
 
-use crate::store::StoreError;
+use crate::error::store::StoreError;
 
 /// Why a [`LogReader`](crate::logs::LogReader) has failed. A read changes nothing, so it is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use flock_proto::{BirdName, Shown};
 
-use crate::store::StoreError;
+use crate::error::store::StoreError;
 
 /// Why a [query](crate::views::Query) has failed. A query changes nothing, so it is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

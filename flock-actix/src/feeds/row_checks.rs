@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, Time};
 
+use crate::control::read_lease::Epoch;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::NEVER_STARTS;
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
-use crate::durable::storage::read_lease::Epoch;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::runtime::lock;

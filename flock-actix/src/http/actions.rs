@@ -7,13 +7,13 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use flock_proto::{BirdName, NestState, Shown};
 use serde::{Deserialize, Serialize};
 
-use crate::api::request::DEADLINE;
+use crate::control::DEADLINE;
+use crate::documents::refusal::Refusal;
 use crate::durable::retry::Remedy;
 use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::error::RequestError;
 use crate::http::{Context, ErrorKind, access, error};
 use crate::inspector::{Inspector, NoAnswer, Query};
-use crate::repair::restore::request::Refusal;
 use crate::repair::retry_or_drop::Selection;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;

@@ -5,10 +5,11 @@ use actix_web::web::{self, Data, Payload, Query};
 use actix_web::{HttpRequest, HttpResponse, Route};
 use serde::de::DeserializeOwned;
 
+use crate::documents::refusal::Refusal;
 use crate::http::actions::refused;
 use crate::http::{Context, actions, error};
 use crate::inspector::{Inspector, copies};
-use crate::repair::restore::request::{Refusal, Request};
+use crate::repair::restore::request::Request;
 use crate::repair::restore::undo;
 use crate::repair::unflag;
 

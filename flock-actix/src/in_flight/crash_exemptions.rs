@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use actix::Message;
 
-use crate::reminders::due::Retry;
-use crate::reminders::reminder::Reminder;
+use crate::delivery::reminders::due::Retry;
+use crate::delivery::reminders::reminder::Reminder;
 
 /// Counts the handlers of such messages that an instance has begun and not finished.
 #[derive(Default)]

@@ -9,13 +9,13 @@ use crate::codec::as_json;
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
 use crate::documents::copies::{Bird, Head, KeptCopy, OfBird, OfSpecies, PageOfCopy, Values};
+use crate::documents::refusal::Refusal;
 use crate::durable::format::copies::read::{Copies, Listed};
 use crate::durable::format::copies::{Part, Reason};
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::walk::require;
 use crate::inspector::{Inspector, stored, walk};
-use crate::repair::restore::request::Refusal;
 use crate::store::Capabilities;
 
 /// The newest copies come with their state and their first entries. The others are only named.

@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime};
 use flock_proto::{BirdName, Nest, SpeciesId};
 
 use crate::collections::sort_by_key;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::documents::birds::ListedReminder;
 use crate::durable::format::record::Record;
 use crate::durable::reminders::operators as reminders;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
-use crate::reminders::reminder::Reminder;
 use crate::store::Status;
 
 impl From<Reminder> for ListedReminder {

@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
+use crate::documents::refusal::Refusal;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::Inspector;
-use crate::repair::restore::request::Refusal;
 use crate::store::Capabilities;
 
 /// The limits of one page: its number of birds, and the time after which no further visit begins.

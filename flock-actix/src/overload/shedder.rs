@@ -21,7 +21,7 @@ const LEAST_IN_WINDOW: usize = 4;
 const SHOWN_FOR: Duration = Duration::from_secs(2);
 
 pub(crate) struct Shedder {
-    pub(super) target: Duration,
+    pub(crate) target: Duration,
     state: Mutex<State>,
 }
 
@@ -71,7 +71,7 @@ impl Shedder {
     }
 
     /// Returns the nests to ask for their load, and removes the empty windows of all others.
-    pub(super) fn nests_to_ask(&self, view: &View) -> Vec<NestId> {
+    pub(crate) fn nests_to_ask(&self, view: &View) -> Vec<NestId> {
         let targets = self.targets(view);
         let is_asked =
             |nest, window: &Window| window.needs_reports(targets) && view.member(nest).is_some();
@@ -84,7 +84,7 @@ impl Shedder {
             .collect()
     }
 
-    pub(super) fn on_report(&self, view: &View, nest: NestId, load: &Load, now: Time) {
+    pub(crate) fn on_report(&self, view: &View, nest: NestId, load: &Load, now: Time) {
         if let Some(window) = lock(&self.state).windows.get_mut(&nest) {
             window.on_report(load, self.targets(view), now);
         }

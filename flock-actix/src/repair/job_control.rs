@@ -2,12 +2,12 @@
 
 use flock_proto::BirdName;
 
+use crate::documents::refusal::Refusal;
 use crate::durable::jobs::operators as jobs;
 use crate::durable::signals::restart::RESTART;
 use crate::error::{CallError, RequestError};
 use crate::inspector::Inspector;
 use crate::inspector::walk::require;
-use crate::repair::restore::request::Refusal;
 use crate::repair::retry_or_drop::send_order;
 use crate::store::{Capabilities, Status};
 

@@ -21,6 +21,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
+use crate::documents::refusal::Refusal;
 use crate::documents::repairs::{Differences, Report, Since};
 use crate::durable::calls::operators as calls;
 use crate::durable::flags::operators as flags;
@@ -35,7 +36,7 @@ use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::inspector::{Inspector, stored};
 use crate::repair::restore::old_build::OldBuild;
-use crate::repair::restore::request::{Refusal, Request};
+use crate::repair::restore::request::Request;
 use crate::repair::restore::target::{BirdInStore, Source, Target};
 use crate::runtime::tasks::{self, BoxFuture};
 use crate::store::{Capabilities, Changes, StoreError};

@@ -7,10 +7,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::delivery::species::wire_name;
+use crate::documents::refusal::Refusal;
 use crate::documents::repairs::{FlaggedBird, Flags};
 use crate::durable::flags::operators::{self as flags, Flag, Flagged};
 use crate::inspector::Inspector;
-use crate::repair::restore::request::Refusal;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]

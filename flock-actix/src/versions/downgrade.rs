@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, NamedVersion};
 use crate::delivery::field_rules::{Decoder, FieldRules};
-use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
 use crate::versions::OldState;
+use crate::versions::state::State;
 use crate::versions::versioned::StateType;
 
 /// The decoder needn't refuse a dropped field, because the comparison after the round trip notices it.

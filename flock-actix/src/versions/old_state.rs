@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::Loss;
 use crate::delivery::field_rules::{Decoder, RejectedValue};
-use crate::durable::format::record::State;
 use crate::runtime::lock;
+use crate::versions::state::State;
 
 /// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::Versioned).
 pub struct OldState {

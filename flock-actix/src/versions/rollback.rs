@@ -5,9 +5,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Loss, Supplied, Unknown};
-use crate::durable::format::record::State;
 use crate::error::amounts::check_size;
 use crate::versions::downgrade::{Downgrader, RoundTrip};
+use crate::versions::state::State;
 use crate::versions::{OldState, versioned};
 
 /// The result of reading a stored value with this build.

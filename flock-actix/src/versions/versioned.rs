@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, RejectedValue};
-use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
 use crate::versions::OldState;
+use crate::versions::state::State;
 
 /// The version of a [state](crate::Stored), of a [map](crate::StoredMap)'s values or of a bird's
 /// arguments, and how to upgrade older ones. A type without this trait has version 1.

@@ -6,7 +6,7 @@
 use std::any::type_name;
 use std::fmt::{Debug, Display};
 
-use crate::reminders::due::Retry;
+use crate::delivery::reminders::due::Retry;
 
 /// What a method has returned.
 #[derive(Debug)]

@@ -5,12 +5,12 @@ use std::marker::PhantomData;
 
 use actix::Message;
 
+use crate::delivery::reminders::due::{Due, Retry};
+use crate::delivery::reminders::reminder::Reminder;
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::Job;
 use crate::durable::jobs::progress::JobProgress;
 use crate::durable::outbox::undelivered::Undelivered;
-use crate::reminders::due::{Due, Retry};
-use crate::reminders::reminder::Reminder;
 
 /// A message that Flock sends, and sends again if its method fails.
 #[diagnostic::on_unimplemented(

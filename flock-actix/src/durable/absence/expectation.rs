@@ -8,11 +8,11 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Format};
+use crate::delivery::reminders::due::Due;
 use crate::durable::absence::notices::{Absent, Returned};
 use crate::durable::format::time::{LAST_TIME, system_time};
 use crate::durable::reminders::stored::{StoredReminder, Value};
 use crate::feeds::wire::MAX_USER;
-use crate::reminders::due::Due;
 
 /// Precedes the user in the reminder's name.
 const PREFIX: &str = "flock.expected.";

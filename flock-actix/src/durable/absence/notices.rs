@@ -4,8 +4,8 @@ use std::any::TypeId;
 
 use serde::{Deserialize, Serialize};
 
+use crate::delivery::reminders::due::Due;
 use crate::delivery::species::Species;
-use crate::reminders::due::Due;
 
 /// A user whom the bird [expects](crate::Feed::expect) has been away for the given time. Write a method that
 /// takes `Due<Absent>`.

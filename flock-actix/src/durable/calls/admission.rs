@@ -20,6 +20,7 @@ use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::collections::SortedSet;
+use crate::control::read_lease::Epoch;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::repeats;
@@ -29,7 +30,6 @@ use crate::durable::signals::rewrite::{self, PAUSE};
 use crate::durable::signals::wake::CHECK;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::outage::Operation;
-use crate::durable::storage::read_lease::Epoch;
 use crate::durable::storage::spot_checks::SpotCheckRegistration;
 use crate::durable::turns::Turns;
 use crate::error::CallError;

@@ -20,9 +20,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::codec;
 use crate::durable::format::effects::Effects;
 pub(crate) use crate::durable::format::receipts::OF_COPIES;
-use crate::durable::format::record::State;
 use crate::durable::storage::Storage;
 use crate::store::{Changes, Receipt};
+use crate::versions::state::State;
 
 /// The first byte of a head.
 const FORMAT: u8 = 1;

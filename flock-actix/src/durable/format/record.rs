@@ -13,6 +13,7 @@ use crate::durable::outbox::stored::Outbox;
 use crate::durable::reminders::stored::ReminderList;
 use crate::durable::unique_values::stored::OwnedClaims;
 use crate::store::Status;
+use crate::versions::state::State;
 
 /// The greatest first byte of a record. A build refuses a greater one, because it would drop the
 /// fields that it doesn't know when it writes the record back.
@@ -95,19 +96,6 @@ pub(crate) enum CreationId {
     Start(u64),
     /// A call created the bird on demand. The number is random.
     Call(u64),
-}
-
-/// A bird's encoded state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct State {
-    /// The version that the bird's code passed to `Hatching::state_with`.
-    pub(crate) version: u32,
-    pub(crate) value: Bytes,
-}
-
-impl State {
-    /// The version of a snapshot from the time before the species became durable.
-    pub(crate) const MIGRATED: u32 = 0;
 }
 
 impl Record {

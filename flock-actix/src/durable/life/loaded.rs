@@ -5,8 +5,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use flock_proto::{Hlc, Time};
 
+use crate::control::read_lease::Epoch;
 use crate::durable::jobs::attempts::Attempts;
-use crate::durable::storage::read_lease::Epoch;
 use crate::durable::turns::Turns;
 
 pub(crate) struct LoadedInstance {

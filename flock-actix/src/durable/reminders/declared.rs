@@ -17,9 +17,9 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::bird::handlers::{AcceptedMessage, Handlers};
-use crate::bird::schedule::DeclaredSchedule;
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::reminders::declared::DeclaredSchedule;
 use crate::durable::format::record::WITH_JOBS;
 use crate::durable::reminders::changed_times::ScheduleChange;
 use crate::durable::reminders::cron::Cron;

@@ -6,11 +6,11 @@ use flock_proto::BirdName;
 use serde_json::{Value, json};
 
 use crate::codec::as_json::whole;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::durable::format::record::Record;
 use crate::durable::format::time::{rfc3339, span};
 use crate::durable::retry::{Remedy, compact};
 use crate::durable::signals::remedies::RemedyRequest;
-use crate::reminders::reminder::Reminder;
 
 /// The reminders that the bird has set, without those that return undelivered outbox messages.
 pub(crate) fn list(record: &Record) -> impl Iterator<Item = Reminder> {

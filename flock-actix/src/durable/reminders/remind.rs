@@ -5,6 +5,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use crate::delivery::reminders::due::encode_value;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::durable::absence::expectation::Expectation;
 use crate::durable::format::record::WITH_JOBS;
 use crate::durable::handle::EngineHandle;
@@ -13,8 +15,6 @@ use crate::durable::reminders::stored::{PendingChange, ReminderList, StoredRemin
 use crate::durable::state::stored::Stored;
 use crate::durable::turns::Turns;
 use crate::error::RequestError;
-use crate::reminders::due::encode_value;
-use crate::reminders::reminder::Reminder;
 
 impl<T> Stored<T> {
     /// Sets a reminder, or replaces the one with this name. When it is due, the bird wakes and

@@ -12,6 +12,8 @@ use crate::bird::handlers::{AcceptedMessage, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::reminders::due::EncodedDue;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::durable::absence::expectation::Expectation;
 use crate::durable::absence::tracker::AbsenceTracker;
 use crate::durable::alarm::Alarm;
@@ -23,8 +25,6 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
-use crate::reminders::due::EncodedDue;
-use crate::reminders::reminder::Reminder;
 use crate::spans::{self, Parent};
 
 pub(crate) struct ReminderRunner {

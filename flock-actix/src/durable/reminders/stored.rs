@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::collections::SortedSet;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::durable::deaths::Deaths;
 use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::{micros, span, system_time};
@@ -16,7 +17,6 @@ use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
 use crate::durable::retry::{Remedy, shortened};
 use crate::error::RequestError;
-use crate::reminders::reminder::Reminder;
 
 /// How far a time that the bird's code has read from the clock may be from Flock's own `now`, in microseconds.
 const ABOUT_NOW: u64 = 1_000_000;

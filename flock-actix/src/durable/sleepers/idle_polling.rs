@@ -15,10 +15,10 @@ use flock_proto::Fingerprint;
 use tokio::time::{Instant, timeout};
 
 use crate::control::core_handle::Core;
+use crate::control::read_lease::Epoch;
 use crate::durable::format::time::micros;
 use crate::durable::sleepers::search::{POLL_EVERY, Search};
 use crate::durable::sleepers::wake_limiter::WakeLimiter;
-use crate::durable::storage::read_lease::Epoch;
 
 /// How many polls one look ahead replaces.
 const SKIPPED_POLLS: u32 = 8;

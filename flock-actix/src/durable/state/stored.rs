@@ -17,13 +17,13 @@ use crate::delivery::builds::types::PayloadKind;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged};
-use crate::durable::format::record::State;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::durable::turns::unknown_fields::{STATE_KEY, UnknownFields};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::versions::downgrade::{Downgrader, RoundTrip};
+use crate::versions::state::State;
 use crate::versions::{OldState, versioned};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen

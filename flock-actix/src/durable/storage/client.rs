@@ -9,9 +9,9 @@ use std::time::Duration;
 use flock_proto::{Event, Histogram};
 use tokio::time::{sleep, timeout};
 
+use crate::control::read_lease::ReadLease;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::outage::{Operation, Outage};
-use crate::durable::storage::read_lease::ReadLease;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 use crate::store::{Store, StoreError, StoreErrorKind, StoreFuture};

@@ -15,10 +15,10 @@ use slab::Slab;
 use tokio::time::sleep;
 
 use crate::collections::{SortedMap, SortedSet};
+use crate::control::read_lease::Epoch;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
 use crate::durable::storage::gate::Gate;
-use crate::durable::storage::read_lease::Epoch;
 use crate::runtime::{lock, tasks};
 use crate::store::Bounds;
 

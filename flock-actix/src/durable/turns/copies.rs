@@ -16,9 +16,10 @@ use crate::collections::btree_map;
 use crate::durable::format::copies::{Content, CopyId, Head, Part, Patched, Reason};
 use crate::durable::format::effects::Effects;
 use crate::durable::format::receipts::is_from_bird;
-use crate::durable::format::record::{Record, State};
+use crate::durable::format::record::Record;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::{Capabilities, Changes};
+use crate::versions::state::State;
 
 /// Later turns add to a copy for this long, so that a map whose entries change one by one makes few copies.
 /// The copy lives longer by as much.

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, StorableValue};
 use crate::durable::format::copies::Part;
-use crate::durable::format::record::{Record, State};
+use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
 use crate::durable::patches::editor::Editor;
 use crate::durable::storage::gate::Gate;
@@ -23,6 +23,7 @@ use crate::error::UNDONE;
 use crate::error::amounts::Size;
 use crate::store::Changes;
 use crate::versions::downgrade::Downgrader;
+use crate::versions::state::State;
 
 /// Decodes a value when a turn is undone. Only a species with methods needs one.
 pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;

@@ -3,7 +3,7 @@
 use flock_proto::BirdName;
 use serde::Serialize;
 
-use crate::api::request::DEADLINE;
+use crate::control::DEADLINE;
 use crate::durable::transactions::scope;
 use crate::durable::unique_values::owner::{ClaimOwner, FromOwner};
 use crate::durable::unique_values::{look_up, name};

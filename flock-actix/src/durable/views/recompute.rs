@@ -12,7 +12,7 @@ use crate::collections::btree_map;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Record, State};
+use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::nest_views::{Input, Source};
@@ -24,6 +24,7 @@ use crate::store::views::{
 };
 use crate::store::{Bounds, LOG_KEYS, Preview, Row, Status, Store, StoreError, StoreErrorKind};
 use crate::versions::OldState;
+use crate::versions::state::State;
 
 /// A bird within these bounds is read together with others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);

@@ -13,9 +13,9 @@ use flock_proto::BirdName;
 
 use crate::check::reader::Reader;
 use crate::codec;
+use crate::documents::refusal::Refusal;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::operators::position_of;
-use crate::repair::restore::request::Refusal;
 use crate::repair::restore::target::BirdInStore;
 use crate::store::Status;
 

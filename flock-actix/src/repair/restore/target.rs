@@ -4,6 +4,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::collections::{SortedSet, btree_map};
+use crate::documents::refusal::Refusal;
 use crate::documents::repairs::Since;
 use crate::durable::calls::operators::{KeptCalls, may_have_received};
 use crate::durable::format::copies::read::Copies;
@@ -19,7 +20,7 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::version::Version;
 use crate::inspector::walk::require;
-use crate::repair::restore::request::{Exported, Refusal};
+use crate::repair::restore::request::Exported;
 use crate::store::views::Kept;
 use crate::store::{Capabilities, Changes, Row, Status};
 

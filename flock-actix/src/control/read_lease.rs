@@ -89,7 +89,7 @@ impl ReadLease {
 
 #[cfg(test)]
 mod tests {
-    use crate::durable::storage::read_lease::*;
+    use crate::control::read_lease::*;
 
     fn at(seconds: u64) -> Time {
         Time::from_micros((1000 + seconds) * 1_000_000)

@@ -108,7 +108,7 @@ impl WithholdPolicy {
 mod tests {
     use std::ops::Range;
 
-    use crate::control::lost_store::policy::*;
+    use crate::durable::lost_store::policy::*;
 
     /// The seconds in which a nest withholds its species, if it can't use the store during `own`, and its peer
     /// can't during `peers`.

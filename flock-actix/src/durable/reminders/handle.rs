@@ -7,10 +7,12 @@ use flock_proto::{Answer, BirdName, Input, ReminderAction, ReminderRequest, Spec
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::request::DEADLINE;
 use crate::bird::fields::FromHatching;
 use crate::bird::{FenceHandle, Hatching};
 use crate::collections::sort_by_key;
+use crate::control::DEADLINE;
+use crate::delivery::reminders::due::encode_value;
+use crate::delivery::reminders::reminder::Reminder;
 use crate::delivery::species::Species;
 use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::MIN_PERIOD;
@@ -18,8 +20,6 @@ use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::transactions::scope;
 use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::reminders::due::encode_value;
-use crate::reminders::reminder::Reminder;
 use crate::runtime::tasks::BoxFuture;
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from

@@ -10,10 +10,10 @@ use tracing::Instrument;
 
 use crate::codec;
 use crate::delivery::call_info::CallInfo;
+use crate::delivery::reminders::due::{EncodedDue, Retry};
+use crate::delivery::reminders::reminder::Reminder;
 use crate::delivery::{DataPlane, firings};
 use crate::error::CallError;
-use crate::reminders::due::{EncodedDue, Retry};
-use crate::reminders::reminder::Reminder;
 use crate::spans::{self, Parent};
 
 /// A reminder whose handler takes longer than this fires again.

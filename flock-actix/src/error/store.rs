@@ -62,12 +62,12 @@ impl StoreError {
 
     /// Puts the store's name in front of the text.
     #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
-    pub(super) fn of(self, store: impl std::fmt::Display) -> Self {
+    pub(crate) fn of(self, store: impl std::fmt::Display) -> Self {
         Self { text: format!("{store}: {self}"), ..self }
     }
 
     #[cfg(feature = "postgres")]
-    pub(super) fn and(self, sentence: impl std::fmt::Display) -> Self {
+    pub(crate) fn and(self, sentence: impl std::fmt::Display) -> Self {
         Self { text: format!("{}. {sentence}", self.text), ..self }
     }
 
@@ -82,11 +82,11 @@ impl StoreError {
     }
 
     #[cfg(feature = "postgres")]
-    pub(super) fn views_forbidden(text: String) -> Self {
+    pub(crate) fn views_forbidden(text: String) -> Self {
         Self { forbids_views: true, ..Self::misconfigured(text) }
     }
 
-    pub(super) fn misconfigured(text: impl Into<String>) -> Self {
+    pub(crate) fn misconfigured(text: impl Into<String>) -> Self {
         Self::new(StoreErrorKind::Misconfigured, text)
     }
 }

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::collections::{SortedMap, SortedSet};
 use crate::control::core_handle::Core;
-use crate::control::lost_store::policy::WithholdPolicy;
 use crate::delivery::DataPlane;
+use crate::durable::lost_store::policy::WithholdPolicy;
 use crate::durable::storage::Storage;
 use crate::runtime::lock;
 
