@@ -1,6 +1,6 @@
 //! The methods that an application calls on a nest.
 //!
-//! - `builder`: configures and starts a nest.
+//! - `builder`: configures and starts a nest. `settings`: what can be set from outside a program.
 //! - `flock`: starts, stops and finds birds.
 //! - `bulk`: starts, stops or revives many birds with one call.
 //! - `stored`: stops, deletes and lists the birds that a store keeps. `repairs`: visits and patches them.
@@ -33,5 +33,6 @@ pub(crate) mod repairs;
 pub(crate) mod builder;
 mod recent_wakes;
 pub(crate) mod request;
+pub(crate) mod settings;
 #[cfg(not(feature = "http"))]
 mod without_http;

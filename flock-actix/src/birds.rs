@@ -5,9 +5,9 @@
 
 pub use flock_proto::{BirdName, NameError, SpeciesId};
 
-pub use crate::bird::by_id::{AsId, ById};
-pub use crate::bird::fields::FromHatching;
-pub use crate::bird::{
+pub use crate::cluster::delivery::ending::Ending;
+pub use crate::engine::bird::by_id::{AsId, ById};
+pub use crate::engine::bird::fields::FromHatching;
+pub use crate::engine::bird::{
     Awake, Bird, Clock, Gone, HatchWhy, Hatching, Hears, KeepAwake, OnDemand, Wire,
 };
-pub use crate::delivery::ending::Ending;

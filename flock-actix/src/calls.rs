@@ -1,38 +1,10 @@
 //! Calling birds: the futures of a [`BirdRef`](crate::BirdRef), their errors, and the [`Router`].
 
-// For contributors:
-//
-// Uses `bird` (which messages a species accepts) and `delivery` (which carries the messages).
-//
-// - `bird_ref`: a reference to a bird.
-// - `request`: a call, from `BirdRef::send` to its outcome. `underway`, `callee`: the parts without its types.
-// - `any_answer`: hides the answer's type from the next two.
-// - `durable_call`: a call with a key, or one that reads fresh state.
-// - `until_some`: a call that waits for an outcome.
-// - `recipient`: a reference to a bird of any species that accepts a certain message. `untyped_bird`: a decoded one.
-// - `follow`: begins to follow a bird. `following`: the stream of a follower.
-// - `measurement`: records calls for metrics and traces.
-// - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
-
-mod any_answer;
-pub(crate) mod bird_ref;
-mod callee;
-pub(crate) mod durable_call;
-pub(crate) mod follow;
-pub(crate) mod following;
-mod measurement;
-pub(crate) mod recipient;
-pub(crate) mod request;
-pub(crate) mod router;
-mod underway;
-pub(crate) mod until_some;
-mod untyped_bird;
-
-pub use crate::bird::Chirp;
-pub use crate::calls::durable_call::DurableCall;
-pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
-pub use crate::calls::request::{Outgoing, Reply};
-pub use crate::calls::router::{Call, Cast};
-pub use crate::calls::until_some::{MaybeOutcome, UntilSome};
-pub use crate::error::CallError;
-pub use crate::flock::router::Router;
+pub use crate::base::error::CallError;
+pub use crate::engine::bird::Chirp;
+pub use crate::engine::calls::durable_call::DurableCall;
+pub use crate::engine::calls::recipient::{BirdRecipient, RecipientRequest};
+pub use crate::engine::calls::request::{Outgoing, Reply};
+pub use crate::engine::calls::router::{Call, Cast};
+pub use crate::engine::calls::until_some::{MaybeOutcome, UntilSome};
+pub use crate::engine::flock::router::Router;

@@ -58,7 +58,7 @@ mod group;
 mod operations;
 mod request;
 
-pub use crate::error::GroupError;
+pub use crate::base::error::GroupError;
 pub use crate::groups::bird_groups::BirdGroups;
 pub use crate::groups::group::{Answers, Group, Member};
 pub use crate::groups::request::GroupRequest;

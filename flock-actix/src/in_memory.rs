@@ -3,9 +3,9 @@
 pub use flock_proto::Fence;
 
 pub use crate::api::losses::Losses;
-pub use crate::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, Standby};
-pub use crate::delivery::epoch::Loss;
-pub use crate::error::CheckpointError;
+pub use crate::base::error::CheckpointError;
+pub use crate::cluster::delivery::epoch::Loss;
+pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, Standby};
 
 /// Implements [`Migrate`](trait@Migrate) with the whole actor as its snapshot. The actor must implement `Clone`,
 /// `Serialize` and `Deserialize`, and its species needs the word `migrates`.

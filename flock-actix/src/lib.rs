@@ -138,78 +138,34 @@
 //! | `ctl` | the program `flockctl`, for `cargo install`; nothing for the library |
 //! | `turmoil` | nests on simulated hosts, for this project's own tests; it may change at any time |
 
-// For contributors: the modules from top to bottom. A module mostly uses those below it, and no
-// files of different folders import each other in a circle. A module with a folder begins with a list of its files.
+// For contributors: the crate has six layers. A layer imports only those below it, which a test checks. Each
+// layer's file says what lives there, and `docs/internals/architecture.md` has a drawing.
 //
-// - `prelude`, `birds`, `state`, `jobs`, `logs`, `inbox`, `views`, `transactions`, `requests`, `nests`, `watching`, `in_memory`: the
-//   public names, by subject. These modules only re-export.
-// - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
-// - `check`: reads a store with this build, before it is deployed.
-// - `web`: errors and feeds as HTTP responses, for a program's own handlers.
-// - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
-// - `repair`: what operators change in the store.
-// - `settings`: what can be set from outside a program.
-// - `monitor`: health and metrics.
-// - `groups`, `recipient`: groups of actors, and actix's recipients across nests.
-// - `calls`: calls to birds, from `BirdRef::send` to the answer.
-// - `supervision`: starts, restarts and ends birds.
-// - `bird`: what the author of a bird implements.
-// - `durable`: the engine of durable birds, with jobs, reminders, the outbox and views.
-// - `versions`: the upgrades of stored types, and their way back.
-// - `reminders`: the messages and the handle of reminders.
-// - `flock`: the type `Flock`, which holds the parts of a nest. Most of its methods are in `api`.
-// - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
-// - `feeds`: carries the events of birds to their followers.
-// - `in_flight`: the calls that an instance is still handling.
-// - `delivery`: the data plane, which carries a message to a mailbox or a link.
-// - `ancestry`: which of two instances has changed its state.
-// - `codec`: encodes and decodes messages.
-// - `transport`: the connections between nests. `security`: keys, certificates and encryption.
-// - `directory`: the store's table of nests. `store`: the databases that keep durable birds.
-// - `memory`: the budget of memory, beyond which idle birds sleep early.
-// - `spans`: the spans for traces.
-// - `runtime`: the sockets, threads and clock of a nest, real or simulated. `error`: the errors
-//   that programs see.
-// - `documents`: the answers of the JSON API, which `flockctl` shares.
-// - `collections`: maps, sets and sorting that are quick to compile.
-// - `older`: what exists only for older releases.
-// - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
+// 1. The public API:
+//    - One file for each subject, such as `birds`, `calls` or `jobs`. These only document and re-export.
+//    - `api`: the methods of `Builder` and `Flock`.
+//    - `groups`, `recipient`: groups of actors, and actix's recipients across nests.
+//    - `web`: errors, feeds and WebSockets for a program's own HTTP handlers.
+//    - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
+// 2. `ops`: what operators read and change.
+// 3. `engine`: runs birds, and makes them durable.
+// 4. `cluster`: places birds on nests, and carries messages between them.
+// 5. `store`: the databases that keep durable birds.
+// 6. `base`: errors, encoding, threads and clocks.
+//
+// `bin` has the program `flockctl`. `tests` has tests of several modules together, and `pages` makes the manual's
+// examples run as doctests.
 
 // The macros write this path, also for the built-in species.
 extern crate self as flock_actix;
 
-mod ancestry;
 mod api;
-mod bird;
-mod codec;
-mod collections;
-mod control;
-mod delivery;
-mod directory;
-#[doc(hidden)]
-mod documents;
-mod durable;
-mod error;
-mod flock;
-#[cfg(feature = "http")]
-mod http;
-mod in_flight;
-#[cfg(feature = "http")]
-mod inspector;
-mod memory;
-mod monitor;
-mod older;
-mod overload;
+mod base;
+mod cluster;
+mod engine;
+mod ops;
 #[cfg(doctest)]
 mod pages;
-mod repair;
-mod runtime;
-mod security;
-mod settings;
-mod spans;
-mod supervision;
-mod transport;
-mod versions;
 
 pub mod birds;
 pub mod calls;
@@ -239,12 +195,12 @@ pub mod watching;
 pub mod web;
 
 pub use crate::api::builder::Builder;
-pub use crate::bird::fields::Hatch;
-pub use crate::bird::macros::{Hatch, species};
-pub use crate::calls::bird_ref::BirdRef;
-pub use crate::durable::state::stored::Stored;
-pub use crate::error::MethodError;
-pub use crate::flock::Flock;
+pub use crate::base::error::MethodError;
+pub use crate::engine::bird::fields::Hatch;
+pub use crate::engine::bird::macros::{Hatch, species};
+pub use crate::engine::calls::bird_ref::BirdRef;
+pub use crate::engine::durable::state::stored::Stored;
+pub use crate::engine::flock::Flock;
 
 // The paths that released versions have at the root. They keep compiling, and rustdoc shows each item
 // in its module only.
@@ -301,50 +257,50 @@ pub use crate::watching::{Counters, Event, Events, Health, Problem};
 /// Items that the expansions of the macros use. Not part of the public API.
 #[doc(hidden)]
 pub mod __private {
-    pub use crate::bird::expansion::*;
-    pub use crate::bird::fields::Part;
-    pub use crate::bird::message_handler::Restart;
-    pub use crate::bird::method::{Method, Returned, handle_with};
-    pub use crate::bird::stored_part::{StoredField, StoredPart};
-    pub use crate::bird::{
+    pub use crate::base::codec::TypeVersion;
+    pub use crate::cluster::delivery::reminders::declared::{DeclaredSchedule, HAS_CRON};
+    pub use crate::engine::bird::expansion::*;
+    pub use crate::engine::bird::fields::Part;
+    pub use crate::engine::bird::message_handler::Restart;
+    pub use crate::engine::bird::method::{Method, Returned, handle_with};
+    pub use crate::engine::bird::stored_part::{StoredField, StoredPart};
+    pub use crate::engine::bird::{
         Demand, MessageHandler, Migration, Never, SpeciesInfo, all_distinct, last_segment,
     };
-    pub use crate::codec::TypeVersion;
-    pub use crate::delivery::reminders::declared::{DeclaredSchedule, HAS_CRON};
     #[cfg(feature = "ctl")]
-    pub use crate::durable::format::damage::damage;
-    pub use crate::durable::inbox::arguments::exact_json;
-    pub use crate::durable::jobs::job::JobType;
+    pub use crate::engine::durable::format::damage::damage;
+    pub use crate::engine::durable::inbox::arguments::exact_json;
+    pub use crate::engine::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]
-    pub use crate::durable::storage::work_pause::set_work_paused;
+    pub use crate::engine::durable::storage::work_pause::set_work_paused;
+    pub use crate::engine::versions::versioned::{Registered, StateType};
     #[cfg(feature = "ctl")]
-    pub use crate::inspector::plain::plain_json;
-    pub use crate::versions::versioned::{Registered, StateType};
+    pub use crate::ops::inspector::plain::plain_json;
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
 
     pub mod documents {
-        pub use crate::documents::*;
+        pub use crate::base::documents::*;
     }
 
     pub mod tables {
-        pub use crate::durable::views::table::registration::Registration;
-        pub use crate::durable::views::table::source::{
+        pub use crate::engine::durable::views::table::registration::Registration;
+        pub use crate::engine::durable::views::table::source::{
             Container, Identity, Place, TableRow, refuse_hidden,
         };
-        pub use crate::durable::views::table::values::{AnyValue, SortsTable, ValueOf};
+        pub use crate::engine::durable::views::table::values::{AnyValue, SortsTable, ValueOf};
     }
 
     pub mod views {
-        pub use crate::durable::views::cell::Cell;
-        pub use crate::durable::views::continuation::Continuation;
-        pub use crate::durable::views::definition::{Definition, id_of};
-        pub use crate::durable::views::field::warnings::FieldType;
-        pub use crate::durable::views::field::{AsJson, Field, FieldOf, Json};
-        pub use crate::durable::views::key::shape;
-        pub use crate::durable::views::long_keys::shorten;
-        pub use crate::durable::views::row::Rows;
-        pub use crate::durable::views::spelling::{FieldSpelling, Spelling};
+        pub use crate::engine::durable::views::cell::Cell;
+        pub use crate::engine::durable::views::continuation::Continuation;
+        pub use crate::engine::durable::views::definition::{Definition, id_of};
+        pub use crate::engine::durable::views::field::warnings::FieldType;
+        pub use crate::engine::durable::views::field::{AsJson, Field, FieldOf, Json};
+        pub use crate::engine::durable::views::key::shape;
+        pub use crate::engine::durable::views::long_keys::shorten;
+        pub use crate::engine::durable::views::row::Rows;
+        pub use crate::engine::durable::views::spelling::{FieldSpelling, Spelling};
         pub use crate::store::views::{Column, ColumnType, Index};
     }
 }

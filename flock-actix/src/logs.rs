@@ -26,6 +26,6 @@
 //! # fn main() {}
 //! ```
 
-pub use crate::durable::logs::handle::StoredLog;
-pub use crate::durable::logs::reader::{LogPage, LogReader};
-pub use crate::error::LogError;
+pub use crate::base::error::LogError;
+pub use crate::engine::durable::logs::handle::StoredLog;
+pub use crate::engine::durable::logs::reader::{LogPage, LogReader};

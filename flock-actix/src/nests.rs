@@ -7,10 +7,10 @@ pub use flock_proto::{Moves, NestName, NestState, Plan, Policy, Rebalancing, Sha
 pub use crate::api::info::NestInfo;
 pub use crate::api::leave::Ended;
 pub use crate::api::rebalance::{Change, PlanError};
-pub use crate::error::StartError;
-pub use crate::flock::leave::Departure;
+pub use crate::api::settings::{Settings, SettingsError};
+pub use crate::base::error::StartError;
 #[cfg(feature = "tls")]
-pub use crate::security::certificates::{Tls, TlsError};
+pub use crate::cluster::security::certificates::{Tls, TlsError};
 #[cfg(feature = "noise")]
-pub use crate::security::cluster_key::{ClusterKey, KeyError};
-pub use crate::settings::{Settings, SettingsError};
+pub use crate::cluster::security::cluster_key::{ClusterKey, KeyError};
+pub use crate::engine::flock::leave::Departure;

@@ -83,11 +83,13 @@ use std::sync::Arc;
 use actix::{Recipient, WeakRecipient};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use crate::bird::Wire;
-use crate::delivery::decode;
-use crate::delivery::recipients::endpoints::{Destination, MailboxKey};
-use crate::delivery::recipients::registry::{AnyRecipient, AnyWeakRecipient, Registration};
-use crate::delivery::recipients::wire::Address;
+use crate::cluster::delivery::decode;
+use crate::cluster::delivery::recipients::endpoints::{Destination, MailboxKey};
+use crate::cluster::delivery::recipients::registry::{
+    AnyRecipient, AnyWeakRecipient, Registration,
+};
+use crate::cluster::delivery::recipients::wire::Address;
+use crate::engine::bird::Wire;
 pub use crate::recipient::containers::HoldsRecipients;
 use crate::recipient::local_actor::LocalActor;
 

@@ -38,11 +38,11 @@
 //! A species without an id can change from such a reminder to a `#[schedule]`. Give the method the
 //! reminder's name, and it takes the reminder over.
 
-pub use crate::delivery::reminders::due::{Due, Retry};
-pub use crate::delivery::reminders::reminder::Reminder;
 #[cfg(feature = "cron")]
-pub use crate::durable::reminders::cron::Cron;
-pub use crate::durable::reminders::handle::{Remind, Reminders};
-pub use crate::durable::reminders::schedule::{Schedule, When};
+pub use crate::base::error::CronError;
+pub use crate::cluster::delivery::reminders::due::{Due, Retry};
+pub use crate::cluster::delivery::reminders::reminder::Reminder;
 #[cfg(feature = "cron")]
-pub use crate::error::CronError;
+pub use crate::engine::durable::reminders::cron::Cron;
+pub use crate::engine::durable::reminders::handle::{Remind, Reminders};
+pub use crate::engine::durable::reminders::schedule::{Schedule, When};

@@ -6,4 +6,4 @@ pub use crate::api::bulk::{Outcomes, SomeFailed, StartMany};
 pub use crate::api::info::{BirdInfo, Whereabouts};
 pub use crate::api::repairs::EachBird;
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
-pub use crate::error::RequestError;
+pub use crate::base::error::RequestError;

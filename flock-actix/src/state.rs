@@ -37,10 +37,10 @@
 //!   applied within 5 s.
 //! - A bird that is grounded keeps its state. A restart of all nests revives it.
 
-pub use crate::bird::Durable;
-pub use crate::bird::macros::versioned;
-pub use crate::durable::outbox::undelivered::Undelivered;
-pub use crate::durable::state::stored_map::StoredMap;
-pub use crate::error::OutboxError;
-pub use crate::versions::OldState;
-pub use crate::versions::versioned::Versioned;
+pub use crate::base::error::OutboxError;
+pub use crate::engine::bird::Durable;
+pub use crate::engine::bird::macros::versioned;
+pub use crate::engine::durable::outbox::undelivered::Undelivered;
+pub use crate::engine::durable::state::stored_map::StoredMap;
+pub use crate::engine::versions::OldState;
+pub use crate::engine::versions::versioned::Versioned;

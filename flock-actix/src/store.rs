@@ -53,7 +53,7 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use flock_proto::BirdName;
 
-pub use crate::error::store::{StoreError, StoreErrorKind};
+pub use crate::base::error::store::{StoreError, StoreErrorKind};
 pub use crate::store::bounded::{Bounds, Preview, PreviewsWithKeys};
 pub use crate::store::capabilities::Capabilities;
 pub use crate::store::changes::{Changes, LOG_KEYS, Receipt};

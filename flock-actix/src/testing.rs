@@ -17,13 +17,13 @@ use flock_proto::{Features, NestState};
 use tokio::time::Instant;
 
 use crate::api::builder::Builder;
-use crate::durable::format::time::micros;
-use crate::flock::Flock;
-use crate::runtime::host::Host;
-use crate::runtime::sockets::dns::Resolver;
+use crate::base::runtime::host::Host;
+use crate::base::runtime::sockets::dns::Resolver;
 #[cfg(target_os = "linux")]
-use crate::runtime::sockets::held_ports::HeldPorts;
-use crate::runtime::test_time::{NestTime, TestTime};
+use crate::base::runtime::sockets::held_ports::HeldPorts;
+use crate::base::runtime::test_time::{NestTime, TestTime};
+use crate::engine::durable::format::time::micros;
+use crate::engine::flock::Flock;
 pub use crate::store::memory::{Insertion, MemoryStore};
 pub use crate::testing::advance::Advanced;
 

@@ -35,6 +35,6 @@
 
 mod fixture;
 
-pub use crate::runtime::bugs::{Bug, plant};
-pub use crate::runtime::sockets::turmoil::{Host, Traffic};
+pub use crate::base::runtime::bugs::{Bug, plant};
+pub use crate::base::runtime::sockets::turmoil::{Host, Traffic};
 pub use crate::turmoil::fixture::{Run, is_simulated, now, run_test, simulate};

@@ -6,7 +6,7 @@ pub use flock_proto::Event;
 pub use prometheus_client;
 
 pub use crate::api::info::Counters;
-pub use crate::control::events::Events;
-pub use crate::durable::flags::Flag;
-pub use crate::monitor::health::{Health, Problem};
-pub use crate::overload::load::Bottleneck;
+pub use crate::cluster::control::events::Events;
+pub use crate::cluster::overload::load::Bottleneck;
+pub use crate::engine::durable::flags::Flag;
+pub use crate::ops::monitor::health::{Health, Problem};

@@ -55,7 +55,7 @@ mod shutdown;
 pub(crate) mod socket;
 mod sse;
 
-pub use crate::error::{HttpError, HttpResult};
+pub use crate::base::error::{HttpError, HttpResult};
 #[cfg(any(feature = "actix-web", feature = "axum"))]
 pub use crate::web::idempotency_key::IdempotencyKey;
 #[cfg(feature = "actix-ws")]

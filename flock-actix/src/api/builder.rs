@@ -40,46 +40,46 @@ use actix::{AsyncContext, Context};
 use flock_proto::{Config, MAX_WEIGHT, Me, Nest, NestName};
 use tokio::sync::{oneshot, watch};
 
-use crate::bird::handlers::Handlers;
-use crate::check::reader::Reader;
-use crate::control::core_handle::Core;
-use crate::control::events::EventHub;
-use crate::control::nest_actor::NestActor;
-use crate::control::observer::ClusterObserver;
-use crate::control::{directory, epoch_server, revivals};
-use crate::delivery::receive::FrameReceiver;
-use crate::delivery::species::Species;
-use crate::delivery::species::SpeciesTable;
-use crate::delivery::{self, DataPlane};
-use crate::directory::Directory;
-use crate::durable;
-use crate::durable::jobs::nest_jobs::{self, JobKinds};
-use crate::durable::lost_store;
-use crate::durable::storage::Storage;
-use crate::durable::storage::client::Client;
-use crate::durable::storage::clocks::Clocks;
-use crate::durable::views::definition::Definition;
-use crate::durable::views::maintenance::OwnViews;
-use crate::error::StartError;
-use crate::flock::Flock;
-use crate::flock::leave::Leave;
-use crate::flock::parts::NestParts;
-use crate::flock::router::Router;
-use crate::flock::services::NestServices;
-use crate::older;
-use crate::runtime::clock::Clock;
-use crate::runtime::host::Host;
-use crate::runtime::sockets::Listener;
-use crate::runtime::tasks::BoxFuture;
-use crate::runtime::threads::Threads;
+use crate::api::settings::Settings;
+use crate::base::error::StartError;
+use crate::base::older;
+use crate::base::runtime::clock::Clock;
+use crate::base::runtime::host::Host;
+use crate::base::runtime::sockets::Listener;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::base::runtime::threads::Threads;
+use crate::cluster::control::core_handle::Core;
+use crate::cluster::control::events::EventHub;
+use crate::cluster::control::nest_actor::NestActor;
+use crate::cluster::control::observer::ClusterObserver;
+use crate::cluster::control::{directory, epoch_server, revivals};
+use crate::cluster::delivery::receive::FrameReceiver;
+use crate::cluster::delivery::species::Species;
+use crate::cluster::delivery::species::SpeciesTable;
+use crate::cluster::delivery::{self, DataPlane};
+use crate::cluster::directory::Directory;
 #[cfg(feature = "noise")]
-use crate::security::noise::Keyring;
-use crate::settings::Settings;
+use crate::cluster::security::noise::Keyring;
+use crate::cluster::transport::interface::NestHandle;
+use crate::cluster::transport::{Identity, LinkConfig, Links};
+use crate::engine::bird::handlers::Handlers;
+use crate::engine::durable;
+use crate::engine::durable::jobs::nest_jobs::{self, JobKinds};
+use crate::engine::durable::lost_store;
+use crate::engine::durable::storage::Storage;
+use crate::engine::durable::storage::client::Client;
+use crate::engine::durable::storage::clocks::Clocks;
+use crate::engine::durable::views::definition::Definition;
+use crate::engine::durable::views::maintenance::OwnViews;
+use crate::engine::flock::Flock;
+use crate::engine::flock::leave::Leave;
+use crate::engine::flock::parts::NestParts;
+use crate::engine::flock::router::Router;
+use crate::engine::flock::services::NestServices;
+use crate::engine::supervision::bird_supervisor::{Launchers, start_supervisors};
+use crate::engine::supervision::watchdog::Watchdog;
+use crate::ops::check::reader::Reader;
 use crate::store::Store;
-use crate::supervision::bird_supervisor::{Launchers, start_supervisors};
-use crate::supervision::watchdog::Watchdog;
-use crate::transport::interface::NestHandle;
-use crate::transport::{Identity, LinkConfig, Links};
 
 /// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
 /// its former peers are dialling it once a second, and the wait lets them get through.
@@ -162,7 +162,7 @@ struct Resources {
     paused_jobs: std::collections::BTreeSet<String>,
     is_work_paused: bool,
     #[cfg(feature = "http")]
-    site: Arc<crate::http::Site>,
+    site: Arc<crate::ops::http::Site>,
 }
 
 impl Builder {
@@ -227,7 +227,7 @@ impl Builder {
 
     async fn check_and_start(mut self, networked: bool) -> Result<Flock, StartError> {
         self.apply_settings();
-        crate::runtime::panics::record_locations();
+        crate::base::runtime::panics::record_locations();
         self.check_seeds()?;
         self.check_keys()?;
         self.prepare_hosting()?;

@@ -19,13 +19,13 @@ pub use crate::api::bulk::result::{Outcomes, SomeFailed};
 use crate::api::bulk::window::{Completion, ask_all};
 use crate::api::placement::labelled;
 use crate::api::request::{Request, ReviveAll, StopMany};
-use crate::bird::Bird;
-use crate::calls::bird_ref::BirdRef;
-use crate::control::DEADLINE;
-use crate::error::RequestError;
-use crate::flock::Flock;
-use crate::runtime::tasks::BoxFuture;
-use crate::versions::downgrade;
+use crate::base::error::RequestError;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::cluster::control::DEADLINE;
+use crate::engine::bird::Bird;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::flock::Flock;
+use crate::engine::versions::downgrade;
 
 /// [`Flock::revive_all`] reads the list of birds in pages of this size.
 const PAGE: usize = 1024;

@@ -8,13 +8,13 @@ use flock_proto::{Answer, BirdName, Input, NameError, ReqId, SpeciesId, Time};
 use crate::api::builder::Builder;
 use crate::api::placement::labelled;
 use crate::api::request::{Request, Start, StartOrGet};
-use crate::bird::Bird;
-use crate::bird::by_id::{AsId, ById, name_of};
-use crate::calls::bird_ref::BirdRef;
-use crate::error::RequestError;
-use crate::flock::Flock;
-use crate::flock::router::Router;
-use crate::versions::downgrade;
+use crate::base::error::RequestError;
+use crate::engine::bird::Bird;
+use crate::engine::bird::by_id::{AsId, ById, name_of};
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::flock::Flock;
+use crate::engine::flock::router::Router;
+use crate::engine::versions::downgrade;
 
 /// # Creating a nest
 impl Flock {

@@ -7,11 +7,11 @@ use actix_rt::ArbiterHandle;
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
 
 use crate::api::recent_wakes;
-use crate::collections::sort_by;
-use crate::control::events::Events;
-use crate::delivery::DataPlane;
-use crate::error::RequestError;
-use crate::flock::Flock;
+use crate::base::collections::sort_by;
+use crate::base::error::RequestError;
+use crate::cluster::control::events::Events;
+use crate::cluster::delivery::DataPlane;
+use crate::engine::flock::Flock;
 
 /// What this nest knows about a bird. Returned by [`Flock::birds`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Leaving the flock, at the program's request or after a signal.
 
-use crate::error::RequestError;
-use crate::flock::Flock;
-use crate::flock::leave::Departure;
-use crate::runtime::signals::Signals;
+use crate::base::error::RequestError;
+use crate::base::runtime::signals::Signals;
+use crate::engine::flock::Flock;
+use crate::engine::flock::leave::Departure;
 
 /// The reason why [`Flock::run_until_signal`] returned.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use futures_core::future::BoxFuture;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::control::loss_watches::LossWatches;
-use crate::delivery::epoch::Loss;
-use crate::flock::Flock;
+use crate::cluster::control::loss_watches::LossWatches;
+use crate::cluster::delivery::epoch::Loss;
+use crate::engine::flock::Flock;
 
 /// # Noticing that a bird has lost its state
 impl Flock {

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
-use crate::delivery::missing_labels::Need;
-use crate::older;
+use crate::base::older;
+use crate::cluster::delivery::missing_labels::Need;
 use crate::{Bird, Flock, RequestError, Start, StartOrGet};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use flock_proto::{Input, Nest, NestName, NestState};
 
-use crate::control::DEADLINE;
-use crate::error::RequestError;
-use crate::flock::Flock;
+use crate::base::error::RequestError;
+use crate::cluster::control::DEADLINE;
+use crate::engine::flock::Flock;
 
 /// # Quorum
 impl Flock {

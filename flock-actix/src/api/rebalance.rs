@@ -5,9 +5,9 @@ use flock_proto::{
     Answer, Input, MAX_WEIGHT, NameError, Nest, NestName, Shown, WhatIf, WhatIfError,
 };
 
-use crate::control::DEADLINE;
-use crate::error::RequestError;
-use crate::flock::Flock;
+use crate::base::error::RequestError;
+use crate::cluster::control::DEADLINE;
+use crate::engine::flock::Flock;
 
 /// How many bird names [`Flock::plan`] examines in one step. Other requests to this nest wait
 /// during a step, so a step is kept to a few milliseconds.

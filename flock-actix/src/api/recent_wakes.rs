@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId};
 
-use crate::delivery::call_info::NEVER_STARTS;
-use crate::durable::signals::wake;
-use crate::error::CallError;
-use crate::flock::Flock;
+use crate::base::error::CallError;
+use crate::cluster::delivery::call_info::NEVER_STARTS;
+use crate::engine::durable::signals::wake;
+use crate::engine::flock::Flock;
 
 /// Several times the delay with which a nest replicates a batch of wakes.
 const TIMEOUT: Duration = Duration::from_millis(250);

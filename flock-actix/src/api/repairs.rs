@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use flock_proto::{Shown, Time};
 
-use crate::bird::Durable;
-use crate::calls::bird_ref::BirdRef;
-use crate::calls::durable_call::DurableCall;
-use crate::documents::patches::Report;
-use crate::durable::patches::wire::Patch;
-use crate::error::{CallError, RequestError};
-use crate::flock::Flock;
+use crate::base::documents::patches::Report;
+use crate::base::error::{CallError, RequestError};
+use crate::engine::bird::Durable;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::durable_call::DurableCall;
+use crate::engine::durable::patches::wire::Patch;
+use crate::engine::flock::Flock;
 use crate::store::ListedBird;
 
 /// How many names are in memory at a time.

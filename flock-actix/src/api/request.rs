@@ -5,10 +5,10 @@ use std::future::{Future, IntoFuture};
 use std::time::Duration;
 
 use crate::api::bulk::Outcomes;
-use crate::calls::bird_ref::BirdRef;
-use crate::control::DEADLINE;
-use crate::error::RequestError;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::error::RequestError;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::cluster::control::DEADLINE;
+use crate::engine::calls::bird_ref::BirdRef;
 
 /// A request to start, stop or revive birds, made by a method of [`Flock`](crate::Flock) such as
 /// [`stop`](crate::Flock::stop). It does nothing until it is awaited.

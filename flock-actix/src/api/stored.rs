@@ -8,20 +8,20 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::Request;
-use crate::bird::{Bird, Durable, field_rules};
-use crate::calls::bird_ref::BirdRef;
-use crate::control::DEADLINE;
-use crate::durable::format::record::Record;
-use crate::durable::storage::Storage;
-use crate::durable::storage::client::RETRY_WINDOW;
-use crate::durable::transactions::scope;
-use crate::durable::unique_values::operators::ClaimsLeft;
-use crate::error::RequestError;
-use crate::flock::Flock;
-use crate::repair::end_request::{EndRequest, runs_without_store};
-use crate::repair::erasure;
+use crate::base::error::RequestError;
+use crate::cluster::control::DEADLINE;
+use crate::engine::bird::{Bird, Durable, field_rules};
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::durable::format::record::Record;
+use crate::engine::durable::storage::Storage;
+use crate::engine::durable::storage::client::RETRY_WINDOW;
+use crate::engine::durable::transactions::scope;
+use crate::engine::durable::unique_values::operators::ClaimsLeft;
+use crate::engine::flock::Flock;
+use crate::engine::versions::{OldState, versioned};
+use crate::ops::repair::end_request::{EndRequest, runs_without_store};
+use crate::ops::repair::erasure;
 use crate::store::{Capabilities, ListedBird, Status};
-use crate::versions::{OldState, versioned};
 
 /// The most birds that [`Flock::stored_birds`] returns at a time.
 const MAX_PAGE: usize = 10_000;

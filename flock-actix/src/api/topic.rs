@@ -8,15 +8,15 @@ use flock_proto::{MessageId, NameError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::bird::by_id::ById;
-use crate::bird::expansion::Probe;
-use crate::bird::{
+use crate::base::error::CallError;
+use crate::engine::bird::by_id::ById;
+use crate::engine::bird::expansion::Probe;
+use crate::engine::bird::{
     Bird, Chirp, Demand, Feed, Hatching, Hears, MessageHandler, Publishes, SpeciesInfo,
 };
-use crate::calls::bird_ref::BirdRef;
-use crate::calls::follow::FollowRequest;
-use crate::error::CallError;
-use crate::flock::Flock;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::follow::FollowRequest;
+use crate::engine::flock::Flock;
 
 /// The type of the events of a [`Topic`].
 #[diagnostic::on_unimplemented(

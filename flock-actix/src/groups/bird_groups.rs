@@ -6,15 +6,15 @@ use std::time::Duration;
 use actix::{AsyncContext, Context, Recipient};
 use flock_proto::BirdName;
 
-use crate::bird::fields::FromHatching;
-use crate::bird::{Awake, Hatching, Hears, KeepAwake, Wire};
-use crate::calls::bird_ref::BirdRef;
-use crate::calls::recipient::BirdRecipient;
-use crate::delivery::DataPlane;
-use crate::delivery::recipients::endpoints::{Destination, PendingAnswer};
-use crate::delivery::recipients::memberships::Membership;
-use crate::delivery::recipients::wire::GroupName;
-use crate::error::{CallError, GroupError};
+use crate::base::error::{CallError, GroupError};
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients::endpoints::{Destination, PendingAnswer};
+use crate::cluster::delivery::recipients::memberships::Membership;
+use crate::cluster::delivery::recipients::wire::GroupName;
+use crate::engine::bird::fields::FromHatching;
+use crate::engine::bird::{Awake, Hatching, Hears, KeepAwake, Wire};
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::recipient::BirdRecipient;
 use crate::recipient::local_actor::encode;
 use crate::recipient::mailbox_key;
 

@@ -8,12 +8,12 @@ use actix::Recipient;
 use bytes::Bytes;
 use flock_proto::{BirdName, NameError, NestName};
 
-use crate::bird::Wire;
-use crate::delivery::recipients::memberships::Membership;
-use crate::delivery::recipients::wire::{GroupName, Listed, Target};
-use crate::delivery::recipients::{self, lose_cast};
-use crate::error::GroupError;
-use crate::flock::Flock;
+use crate::base::error::GroupError;
+use crate::cluster::delivery::recipients::memberships::Membership;
+use crate::cluster::delivery::recipients::wire::{GroupName, Listed, Target};
+use crate::cluster::delivery::recipients::{self, lose_cast};
+use crate::engine::bird::Wire;
+use crate::engine::flock::Flock;
 use crate::groups::operations::AnyGroup;
 use crate::groups::request::GroupRequest;
 use crate::recipient::local_actor::{LocalActor, encode};

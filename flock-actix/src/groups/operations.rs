@@ -8,15 +8,15 @@ use flock_proto::NestName;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::delivery::DataPlane;
-use crate::delivery::recipients;
-use crate::delivery::recipients::pools::REFRESH_AFTER;
-use crate::delivery::recipients::wire::{
+use crate::base::error::{CallError, GroupError};
+use crate::base::runtime::backoff::Backoff;
+use crate::base::runtime::tasks;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients;
+use crate::cluster::delivery::recipients::pools::REFRESH_AFTER;
+use crate::cluster::delivery::recipients::wire::{
     Failure, GroupName, Id, Listed, Outcome, Question, Target,
 };
-use crate::error::{CallError, GroupError};
-use crate::runtime::backoff::Backoff;
-use crate::runtime::tasks;
 
 /// How often a wait looks whether a nest is still a member, or a group still empty.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::delivery::DataPlane;
-use crate::error::{CallError, GroupError};
-use crate::runtime::tasks::BoxFuture;
+use crate::base::error::{CallError, GroupError};
+use crate::base::runtime::tasks::BoxFuture;
+use crate::cluster::delivery::DataPlane;
 
 /// Stands for any longer deadline, which an `Instant` might not hold.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);

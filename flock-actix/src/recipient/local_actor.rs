@@ -11,13 +11,13 @@ use std::time::Duration;
 use actix::{MailboxError, Recipient};
 use bytes::Bytes;
 
-use crate::bird::Wire;
-use crate::codec::{Format, Value};
-use crate::delivery::DataPlane;
-use crate::delivery::recipients::endpoints::{Destination, PendingAnswer};
-use crate::delivery::recipients::wire::OVERHEAD;
-use crate::error::CallError;
-use crate::runtime::panics::caught;
+use crate::base::codec::{Format, Value};
+use crate::base::error::CallError;
+use crate::base::runtime::panics::caught;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients::endpoints::{Destination, PendingAnswer};
+use crate::cluster::delivery::recipients::wire::OVERHEAD;
+use crate::engine::bird::Wire;
 
 /// A mailbox with this many bytes takes no further message. Each message counts with its encoded size plus
 /// `OVERHEAD`.

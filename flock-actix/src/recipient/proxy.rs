@@ -15,16 +15,16 @@ use actix::{Actor, ActorContext, ActorState, Addr, Handler, MessageResult, Recip
 use flock_proto::NestName;
 use futures_core::Stream;
 
-use crate::bird::Wire;
-use crate::delivery::DataPlane;
-use crate::delivery::recipients::endpoints::Caller;
-use crate::delivery::recipients::registry::Connection;
-use crate::delivery::recipients::wire::{Address, Failure, Id, Outcome, Question, Target};
-use crate::delivery::recipients::{self, lose_cast, warn};
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::base::runtime::lock;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients::endpoints::Caller;
+use crate::cluster::delivery::recipients::registry::Connection;
+use crate::cluster::delivery::recipients::wire::{Address, Failure, Id, Outcome, Question, Target};
+use crate::cluster::delivery::recipients::{self, lose_cast, warn};
+use crate::engine::bird::Wire;
 use crate::recipient::local_actor::encode;
 use crate::recipient::thread_order::{self, Unforwarded};
-use crate::runtime::lock;
 
 pub(super) fn new<M: Wire>(plane: &Arc<DataPlane>, to: &Address) -> (Recipient<M>, Connection) {
     // The capacity 0 means no limit.

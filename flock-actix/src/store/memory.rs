@@ -12,7 +12,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::Instant;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 pub use crate::store::memory::inbox::Insertion;
 use crate::store::{
     Bounds, Capabilities, Changes, DueQuery, LOG_KEYS, ListedBird, ListedNest, MARKER_LIFE,

@@ -23,8 +23,8 @@ use std::time::Duration;
 use flock_proto::Time;
 use tokio::time::{Instant, timeout};
 
-use crate::durable::jobs::job::Job;
-use crate::runtime::clock::SystemClock;
+use crate::base::runtime::clock::SystemClock;
+use crate::engine::durable::jobs::job::Job;
 use crate::testing::TestFlock;
 use crate::testing::advance::always_awake::AlwaysAwakeBirds;
 use crate::testing::advance::nests::Nests;

@@ -5,7 +5,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format};
+use crate::base::codec::{self, Format};
 pub use crate::testing::link_decoders::{LIMITS, SealedLink, frames, knock, word};
 
 /// Decodes a message or a reply as if it came from another nest.

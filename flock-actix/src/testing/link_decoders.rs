@@ -6,12 +6,12 @@ use std::{fmt, io};
 
 use bytes::BytesMut;
 
-use crate::security::cluster_key::ClusterKey;
-use crate::security::noise::{Ciphers, Keyring};
-use crate::security::noise_messages::SecurityFrame;
-use crate::security::noise_record::session;
-use crate::transport::frame::{FrameDecoder, MAX_FRAME, MAX_HELLO, PREFIX};
-use crate::transport::hello::HandshakeFrame;
+use crate::cluster::security::cluster_key::ClusterKey;
+use crate::cluster::security::noise::{Ciphers, Keyring};
+use crate::cluster::security::noise_messages::SecurityFrame;
+use crate::cluster::security::noise_record::session;
+use crate::cluster::transport::frame::{FrameDecoder, MAX_FRAME, MAX_HELLO, PREFIX};
+use crate::cluster::transport::hello::HandshakeFrame;
 
 /// Decodes a frame of the handshake (a hello, its acceptance or a refusal), and encodes it again.
 /// Input and output have no length prefix.

@@ -10,14 +10,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
-use crate::bird::{Bird, Hatching};
-use crate::calls::bird_ref::BirdRef;
-use crate::delivery::species::SpeciesTable;
-use crate::runtime::lock;
-use crate::supervision::bird_supervisor::{Launchers, species};
+use crate::base::runtime::lock;
+use crate::cluster::delivery::species::SpeciesTable;
+use crate::engine::bird;
+use crate::engine::bird::{Bird, Hatching};
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::supervision::bird_supervisor::{Launchers, species};
 use crate::tests::nested_calls::Runner;
 use crate::tests::rehatching::Cache;
-use crate::{FenceHandle, Gone, HatchWhy, bird};
+use crate::{FenceHandle, Gone, HatchWhy};
 
 pub(super) fn all_species() -> (SpeciesTable, Launchers) {
     fn add<B: Bird>((table, launchers): &mut (SpeciesTable, Launchers)) {

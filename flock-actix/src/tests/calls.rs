@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use flock_proto::Input;
 
-use crate::calls::bird_ref::BirdRef;
-use crate::calls::router::{Call, Cast};
-use crate::error::CallError;
-use crate::flock::router::Router;
+use crate::Chirp;
+use crate::base::codec;
+use crate::base::error::CallError;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::router::{Call, Cast};
+use crate::engine::flock::router::Router;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
-use crate::{Chirp, codec};
 
 #[actix::test]
 async fn every_bird_handles_a_chirp() {
@@ -82,7 +83,7 @@ async fn a_call_for_another_species_is_refused_even_if_made_before_the_hatch() {
 
 #[actix::test]
 async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
-    let nest = with_settings(crate::delivery::settings::Settings {
+    let nest = with_settings(crate::cluster::delivery::settings::Settings {
         inbox: mailbox_limit(16),
         ..settings()
     });

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::{EndWhy, Fence, Suspension};
 
-use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
-use crate::delivery::commands::{Command, Commands};
+use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
+use crate::cluster::delivery::commands::{Command, Commands};
 use crate::tests::fake::{alone, name};
 
 const FENCE: Fence = Fence(7);

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use actix::{Actor, Context};
 
+use crate::engine::bird;
 use crate::testing::MemoryStore;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
-use crate::{Bird, Flock, Hatching, Stored, bird};
+use crate::{Bird, Flock, Hatching, Stored};
 
 /// A durable bird that holds a handle to its flock.
 struct Keeper {

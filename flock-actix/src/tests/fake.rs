@@ -15,27 +15,29 @@ use flock_proto::{
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use crate::bird::Bird;
-use crate::calls::bird_ref::BirdRef;
-use crate::codec;
-use crate::control::core_handle::Core;
-use crate::delivery::DataPlane;
-use crate::delivery::commands::Command;
-use crate::delivery::inbox::InboxLimits;
-use crate::delivery::orders::HatchOrder;
-use crate::delivery::settings::Settings;
-use crate::delivery::species::Species;
-use crate::flock::Flock;
-use crate::flock::parts::NestParts;
-use crate::flock::router::Router;
-use crate::flock::services::NestServices;
-use crate::runtime::clock::Clock;
-use crate::runtime::host::Host;
-use crate::runtime::lock;
-use crate::runtime::threads::Threads;
-use crate::supervision::bird_supervisor::{self, start_supervisors};
+use crate::base::codec;
+use crate::base::runtime::clock::Clock;
+use crate::base::runtime::host::Host;
+use crate::base::runtime::lock;
+use crate::base::runtime::threads::Threads;
+use crate::cluster::control::core_handle::Core;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::commands::Command;
+use crate::cluster::delivery::inbox::InboxLimits;
+use crate::cluster::delivery::orders::HatchOrder;
+use crate::cluster::delivery::settings::Settings;
+use crate::cluster::delivery::species::Species;
+use crate::cluster::transport::interface::{
+    DataLink, DataSink, LinkError, LinkId, Links, NestHandle,
+};
+use crate::engine::bird::Bird;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::flock::Flock;
+use crate::engine::flock::parts::NestParts;
+use crate::engine::flock::router::Router;
+use crate::engine::flock::services::NestServices;
+use crate::engine::supervision::bird_supervisor::{self, start_supervisors};
 use crate::tests::birds::{self, Plan, Probe};
-use crate::transport::interface::{DataLink, DataSink, LinkError, LinkId, Links, NestHandle};
 
 /// A timeout so long that only a hang reaches it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
@@ -122,7 +124,7 @@ pub(super) fn with_settings(settings: Settings) -> Plane {
 
 /// Creates `count` nests with ids starting at 1. Each nest has links to all others.
 pub(super) fn planes(count: u64, settings: Settings) -> Vec<Plane> {
-    crate::runtime::panics::record_locations();
+    crate::base::runtime::panics::record_locations();
     let net = Arc::new(MemNet::default());
     let ids: Vec<_> = (1..=count).map(NestId).collect();
     ids.iter().map(|&me| plane(me, &ids, &net, settings.clone())).collect()
@@ -210,7 +212,7 @@ fn flock_around(plane: &Arc<DataPlane>) -> Flock {
 struct NoSite;
 
 #[cfg(feature = "http")]
-impl crate::flock::parts::HttpSite for NoSite {
+impl crate::engine::flock::parts::HttpSite for NoSite {
     fn address(&self) -> Option<std::net::SocketAddr> {
         None
     }

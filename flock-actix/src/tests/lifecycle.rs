@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_proto::{EndWhy, Event, Fence, Input, Route, Why};
 
-use crate::error::CallError;
+use crate::base::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
@@ -88,7 +88,7 @@ async fn a_later_hatch_that_fails_or_panics_is_repeated() {
 
 #[actix::test]
 async fn a_hatch_that_takes_too_long_fails() {
-    let nest = with_settings(crate::delivery::settings::Settings {
+    let nest = with_settings(crate::cluster::delivery::settings::Settings {
         hatch_timeout: Duration::from_millis(30),
         ..settings()
     });
@@ -276,7 +276,7 @@ async fn an_unknown_species_fails_the_hatch() {
 
 #[actix::test]
 async fn a_thousand_panics_lose_no_other_call_and_affect_no_other_bird() {
-    let nest = with_settings(crate::delivery::settings::Settings {
+    let nest = with_settings(crate::cluster::delivery::settings::Settings {
         restarts: u32::MAX,
         backoff: Duration::from_micros(1),
         // All calls wait at once, and a thousand backtraces take long on an overloaded machine.

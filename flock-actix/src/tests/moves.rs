@@ -2,8 +2,8 @@
 
 use flock_proto::{EndWhy, Fence, Input, NestId, Route, Why};
 
-use crate::delivery::bird_entry::BirdPhase;
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
@@ -115,7 +115,7 @@ async fn the_fence_of_a_running_instance_can_be_raised() {
 
 #[actix::test]
 async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
-    let nest = with_settings(crate::delivery::settings::Settings {
+    let nest = with_settings(crate::cluster::delivery::settings::Settings {
         backoff: std::time::Duration::from_secs(600),
         ..settings()
     });

@@ -9,11 +9,11 @@ use actix::prelude::*;
 use flock_proto::{EndWhy, Fence};
 use serde::{Deserialize, Serialize};
 
-use crate::bird;
-use crate::bird::{Bird, Hatching};
-use crate::calls::bird_ref::BirdRef;
-use crate::delivery::settings::Settings;
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::cluster::delivery::settings::Settings;
+use crate::engine::bird;
+use crate::engine::bird::{Bird, Hatching};
+use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 use crate::tests::polling::poll_once;

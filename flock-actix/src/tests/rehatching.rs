@@ -6,9 +6,10 @@ use actix::prelude::*;
 use flock_proto::{Fence, Time};
 use serde::{Deserialize, Serialize};
 
+use crate::engine::bird;
 use crate::tests::birds::signal;
 use crate::tests::fake::*;
-use crate::{Bird, Hatching, bird};
+use crate::{Bird, Hatching};
 
 /// Knows why it hatched, and with which fencing token.
 pub(super) struct Cache(String);

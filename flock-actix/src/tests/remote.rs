@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use flock_proto::{NestId, Route, Via};
 
-use crate::calls::bird_ref::BirdRef;
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
@@ -93,8 +93,10 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
-    let nests =
-        planes(2, crate::delivery::settings::Settings { inbox: mailbox_limit(16), ..settings() });
+    let nests = planes(
+        2,
+        crate::cluster::delivery::settings::Settings { inbox: mailbox_limit(16), ..settings() },
+    );
     let (_nests, far) = on_last_of(nests, "far-full").await;
     let holding = far.send(Atomic("far-full".into())).at_once();
     until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
@@ -110,8 +112,8 @@ async fn a_full_inbox_on_another_nest_rejects_calls() {
 /// Sends three messages to a busy bird whose mailbox holds 10,000 bytes. The first two have the given
 /// lengths, and the third is short. Returns the results of the three calls.
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
-    let inbox = crate::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };
-    let nests = planes(2, crate::delivery::settings::Settings { inbox, ..settings() });
+    let inbox = crate::cluster::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };
+    let nests = planes(2, crate::cluster::delivery::settings::Settings { inbox, ..settings() });
     let (nests, far) = on_last_of(nests, stem).await;
     let holding = far.send(Atomic(stem.into())).at_once();
     until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
@@ -319,9 +321,10 @@ async fn references_in_messages_and_answers_work_on_either_side() {
 
 #[actix::test]
 async fn invalid_frames_are_counted_and_dropped() {
-    use crate::transport::interface::DataSink;
+    use crate::cluster::transport::interface::DataSink;
     let (nests, far) = pair("far-noise").await;
-    let link: std::sync::Arc<dyn crate::transport::interface::DataLink> = nests[0].links.to(2);
+    let link: std::sync::Arc<dyn crate::cluster::transport::interface::DataLink> =
+        nests[0].links.to(2);
     for noise in [&b""[..], b"\x01\x64", b"\x09\x64\0\0", &[1; 70]] {
         nests[0].plane.on_frame(&link, noise);
     }

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use flock_proto::{Event, Input, Why};
 
-use crate::calls::bird_ref::BirdRef;
-use crate::delivery::settings::Settings;
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::cluster::delivery::settings::Settings;
+use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 

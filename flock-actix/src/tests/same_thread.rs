@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use flock_proto::{EndWhy, Fence, MessageId, NestId, SpeciesId};
 
-use crate::bird::message_handler::typed;
-use crate::delivery::call_info::CallInfo;
-use crate::delivery::pending_calls::Completion;
-use crate::error::CallError;
+use crate::base::error::CallError;
+use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::pending_calls::Completion;
+use crate::engine::bird::message_handler::typed;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 use crate::tests::polling::{block_on, poll_once};
@@ -174,11 +174,11 @@ async fn a_dropped_call_is_not_sent_to_another_nest() {
         let call = typed::<Probe, Add>(info, Add(9), Some(completion.clone()));
         nests[0].plane.dispatch_or_fail(there.as_str(), call);
     };
-    let dropped = Completion::<u64>::new(None, crate::delivery::DataPlane::decode);
+    let dropped = Completion::<u64>::new(None, crate::cluster::delivery::DataPlane::decode);
     dropped.abandon();
     send(&dropped);
     assert_eq!(link.held(), 0);
-    let waiting = Completion::<u64>::new(None, crate::delivery::DataPlane::decode);
+    let waiting = Completion::<u64>::new(None, crate::cluster::delivery::DataPlane::decode);
     send(&waiting);
     assert_eq!(link.held(), 1);
 }

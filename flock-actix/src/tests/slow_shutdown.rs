@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::bird_entry::BirdEntry;
+use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use crate::testing::TestFlock;
 use crate::tests::fake::PATIENCE;

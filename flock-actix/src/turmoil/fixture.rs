@@ -8,8 +8,8 @@ use flock_proto::Time;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, timeout};
 
-use crate::runtime::clock::SystemClock;
-use crate::runtime::sockets::turmoil::{Host, Traffic};
+use crate::base::runtime::clock::SystemClock;
+use crate::base::runtime::sockets::turmoil::{Host, Traffic};
 
 /// A test that takes longer in virtual time fails, because it probably hangs.
 const TIME_LIMIT: Duration = Duration::from_secs(600);

@@ -8,7 +8,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{ContentEncoding, ContentType, HeaderValue, RETRY_AFTER};
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Responder, ResponseError};
 
-use crate::error::{
+use crate::base::error::{
     CallError, FollowError, ForClient as _, GroupError, HttpError, LogError, MethodError,
     RequestError, Taken, ViewError,
 };

@@ -8,7 +8,7 @@ use axum_core::response::{IntoResponse, Response};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 
-use crate::error::{
+use crate::base::error::{
     CallError, FollowError, GroupError, HttpError, LogError, MethodError, RequestError, Taken,
     ViewError,
 };

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::error::HttpError;
+use crate::base::error::HttpError;
 
 /// A request's header `Idempotency-Key`, for [`once`](crate::calls::Outgoing::once). Needs the feature
 /// `actix-web` or `axum`.

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use tracing::subscriber::NoSubscriber;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 
 /// The digits of JavaScript's `Number.MAX_SAFE_INTEGER`, which is 2^53 - 1.
 const MAX_SAFE: &[u8] = b"9007199254740991";

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::feeds::Feeds;
-use crate::flock::Flock;
-use crate::runtime::signals::Signals;
+use crate::base::runtime::signals::Signals;
+use crate::engine::feeds::Feeds;
+use crate::engine::flock::Flock;
 
 const LAST_COMMANDS_WITHIN: Duration = Duration::from_secs(5);
 

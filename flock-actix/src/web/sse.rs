@@ -11,10 +11,10 @@ use futures_core::Stream;
 use serde::Serialize;
 use tokio::time::{Sleep, sleep};
 
-use crate::calls::following::{Follow, Following};
-use crate::error::{CallError, FollowError, ForClient as _};
-use crate::feeds::Feeds;
-use crate::feeds::streams::StreamEnd;
+use crate::base::error::{CallError, FollowError, ForClient as _};
+use crate::engine::calls::following::{Follow, Following};
+use crate::engine::feeds::Feeds;
+use crate::engine::feeds::streams::StreamEnd;
 use crate::web::large_integers;
 
 /// Well below the 30 to 60 s after which common proxies cut a silent connection.

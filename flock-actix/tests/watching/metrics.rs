@@ -156,7 +156,7 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
 #[tokio::test]
 async fn each_outcome_of_calls_is_counted_from_0() {
     let nest = watched(Flock::builder("test")).local().await.unwrap();
-    let errors = include_str!("../../src/error.rs");
+    let errors = include_str!("../../src/base/error.rs");
     let (_, body) = errors.split_once("pub enum CallError {\n").unwrap();
     let (body, _) = body.split_once("\n}").unwrap();
     // rustfmt puts each variant on a line of its own, indented by four spaces.

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::api::builder::Builder;
-use crate::collections::sort_by;
-use crate::error::StartError;
+use crate::base::collections::sort_by;
+use crate::base::error::StartError;
 
 impl Builder {
     /// Returns the machine's address to advertise in place of `listener`, if that is needed.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use flock_proto::{NestName, Rebalancing, SpeciesId};
 
-use crate::delivery::species::{Sleep, Species};
-use crate::durable::reminders::declared;
-use crate::durable::unique_values::bird::{self as claim, ClaimBird};
-use crate::memory::{self, DURABLE_IDLE_TIME};
-use crate::supervision::bird_supervisor::species;
+use crate::cluster::delivery::species::{Sleep, Species};
+use crate::cluster::memory::{self, DURABLE_IDLE_TIME};
+use crate::engine::durable::reminders::declared;
+use crate::engine::durable::unique_values::bird::{self as claim, ClaimBird};
+use crate::engine::supervision::bird_supervisor::species;
 use crate::{Bird, Builder, StartError};
 
 /// # Idle birds

@@ -8,16 +8,16 @@ use flock_proto::Features;
 use serde_json::{Value, json};
 
 use crate::api::builder::Builder;
-use crate::error::StartError;
-use crate::flock::Flock;
-use crate::http::access::Access;
-use crate::http::hosts::Hosts;
-use crate::http::{Site, server};
-use crate::inspector::{self, Inspector};
-use crate::older;
-use crate::runtime::sockets::address::without_lookup;
-use crate::settings::Settings;
-use crate::settings::secrets::Token;
+use crate::api::settings::Settings;
+use crate::api::settings::secrets::Token;
+use crate::base::error::StartError;
+use crate::base::older;
+use crate::base::runtime::sockets::address::without_lookup;
+use crate::engine::flock::Flock;
+use crate::ops::http::access::Access;
+use crate::ops::http::hosts::Hosts;
+use crate::ops::http::{Site, server};
+use crate::ops::inspector::{self, Inspector};
 
 /// The HTTP site and its optional listener, both prepared before the nest starts.
 pub(super) struct PreparedHttp {

@@ -16,7 +16,7 @@ impl Builder {
     /// Runs birds on one thread for each core that the process may use. That number respects the
     /// process's CPU affinity, and the CPU limit of its container.
     pub fn worker_per_core(self) -> Self {
-        self.workers(crate::runtime::threads::cores())
+        self.workers(crate::base::runtime::threads::cores())
     }
 
     /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::api::builder::Builder;
-use crate::error::StartError;
-use crate::runtime::sockets::{self, Listener};
-use crate::runtime::threads::Executors;
+use crate::base::error::StartError;
+use crate::base::runtime::sockets::{self, Listener};
+use crate::base::runtime::threads::Executors;
 #[cfg(feature = "tls")]
-use crate::security::certificates::Tls;
+use crate::cluster::security::certificates::Tls;
 #[cfg(feature = "noise")]
-use crate::security::cluster_key::ClusterKey;
+use crate::cluster::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
-use crate::security::noise::Keyring;
+use crate::cluster::security::noise::Keyring;
 
 /// The timeout for resolving the host name in [`Builder::bind`].
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);

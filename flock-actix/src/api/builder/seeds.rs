@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::api::builder::Builder;
-use crate::error::StartError;
-use crate::runtime::sockets::address::fault;
+use crate::base::error::StartError;
+use crate::base::runtime::sockets::address::fault;
 
 /// # Finding the flock
 impl Builder {

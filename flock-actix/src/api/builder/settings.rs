@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::api::builder::Builder;
-use crate::memory::MAX_BUDGET;
-use crate::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
+use crate::api::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
+use crate::cluster::memory::MAX_BUDGET;
 
 /// The upper limit of [`Builder::drain_timeout`], so that adding it to the current time can't
 /// overflow.

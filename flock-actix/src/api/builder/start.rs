@@ -7,14 +7,14 @@ use std::time::Duration;
 use tracing::Instrument;
 
 use crate::api::builder::Builder;
-use crate::bird::{Bird, message_handler};
-use crate::check::reader::Reader;
-use crate::control::events::Events;
-use crate::durable::views::table::registration::tables_of;
-use crate::error::StartError;
-use crate::flock::Flock;
-use crate::spans;
-use crate::supervision::bird_supervisor::species;
+use crate::base::error::StartError;
+use crate::base::spans;
+use crate::cluster::control::events::Events;
+use crate::engine::bird::{Bird, message_handler};
+use crate::engine::durable::views::table::registration::tables_of;
+use crate::engine::flock::Flock;
+use crate::engine::supervision::bird_supervisor::species;
+use crate::ops::check::reader::Reader;
 
 /// # Starting a nest
 impl Builder {

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use flock_proto::NestName;
 
-use crate::check::Check;
-use crate::check::reader::{Build, Reader};
-use crate::delivery::species::Species;
-use crate::directory::{Directory, row_id};
-use crate::durable::format::record;
-use crate::durable::jobs::pauses;
-use crate::durable::storage::work_pause::is_work_paused;
-use crate::durable::unique_values::bird::ClaimBird;
-use crate::durable::views::widening;
-use crate::monitor::health::Problem;
-use crate::runtime::threads::Executors;
+use crate::base::runtime::threads::Executors;
+use crate::cluster::delivery::species::Species;
+use crate::cluster::directory::{Directory, row_id};
+use crate::engine::durable::format::record;
+use crate::engine::durable::jobs::pauses;
+use crate::engine::durable::storage::work_pause::is_work_paused;
+use crate::engine::durable::unique_values::bird::ClaimBird;
+use crate::engine::durable::views::widening;
+use crate::ops::check::Check;
+use crate::ops::check::reader::{Build, Reader};
+use crate::ops::monitor::health::Problem;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
 use crate::{Builder, StartError};

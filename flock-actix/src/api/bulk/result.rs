@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::error::RequestError;
+use crate::base::error::RequestError;
 
 /// The outcome of each name in a bulk request, in the order in which the names were given. Returned
 /// by [`Flock::start_many`](crate::Flock::start_many),

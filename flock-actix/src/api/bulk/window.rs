@@ -8,9 +8,9 @@ use std::time::Duration;
 use flock_proto::{Input, ReqId, Time};
 use tokio::sync::mpsc;
 
-use crate::control::core_handle::RequestBatch;
-use crate::error::RequestError;
-use crate::flock::Flock;
+use crate::base::error::RequestError;
+use crate::cluster::control::core_handle::RequestBatch;
+use crate::engine::flock::Flock;
 
 /// The bytes charged against [`MAX_LOAD`] for each request, on top of its payload.
 const OVERHEAD: usize = 4096;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::timeout;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::conformance::fixture::{SPECIES, row};
 use crate::store::conformance::{CHECK_LIMIT, Failures};
 use crate::store::inbox::InboxStore;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::StoreFuture;
 use crate::store::inbox::{Backlog, Failing, InboxRow, InboxStore, Order, Pick, RowId, Setback};
 use crate::store::memory::MemoryStore;

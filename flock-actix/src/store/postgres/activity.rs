@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 
 /// The time of a connection's last activity: it got a new statement, received bytes from the server, or became
 /// writable again.

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::config::{LoadBalanceHosts, SslMode, SslNegotiation};
 use tokio_postgres::{Client, Config};
 
-use crate::runtime::tasks;
+use crate::base::runtime::tasks;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::activity::Activity;
 use crate::store::postgres::failure::Failure;

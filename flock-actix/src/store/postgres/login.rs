@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::runtime::lock;
-use crate::runtime::text_file;
+use crate::base::runtime::lock;
+use crate::base::runtime::text_file;
 use crate::store::StoreError;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::settings::{DEFAULT_SOCKET, Login, Server, Settings};

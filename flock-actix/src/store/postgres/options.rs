@@ -3,7 +3,7 @@
 use std::env;
 use std::str::FromStr;
 
-use crate::collections::SortedMap;
+use crate::base::collections::SortedMap;
 
 /// What is wrong with a URL. It continues the sentence "the PostgreSQL URL …", and quotes no value, which might be a
 /// password.

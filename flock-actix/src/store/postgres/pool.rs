@@ -11,8 +11,8 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::runtime::lock;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::runtime::lock;
+use crate::base::runtime::tasks::BoxFuture;
 use crate::store::postgres::access;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::failure::Failure;

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::session::checksum::CheckedStatement;
 use crate::store::postgres::settings::Prepare;

@@ -18,7 +18,7 @@ use flock_proto::BirdName;
 use serde_json::Value;
 use tokio_postgres::Client;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::Write;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{PREPARED, SESSION};

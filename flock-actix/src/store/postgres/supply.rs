@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::runtime::{lock, tasks};
+use crate::base::runtime::{lock, tasks};
 use crate::store::StoreError;
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::supply::limit::{ConnectionLimit, FreeConnections};

@@ -16,7 +16,7 @@ use flock_proto::BirdName;
 use rusqlite::{Connection, OptionalExtension as _};
 use tokio::sync::Semaphore;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::sqlite::database::Role;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::worker::Worker;

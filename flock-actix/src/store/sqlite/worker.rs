@@ -16,7 +16,7 @@ use rusqlite::Connection;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::sqlite::database::{Database, Flush, Role};
 use crate::store::sqlite::failure::Failure;

@@ -75,7 +75,7 @@ pub(crate) const fn is_same(mut one: &[u8], mut other: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::runtime::panics::caught;
+    use crate::base::runtime::panics::caught;
     use crate::store::views::index::*;
 
     #[test]

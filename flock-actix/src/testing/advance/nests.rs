@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use flock_proto::{BirdName, Input, Nest, Time};
 
-use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{BirdPhase, State};
-use crate::delivery::species::Species;
-use crate::durable::storage::Storage;
-use crate::flock::Flock;
-use crate::runtime::test_time::NestTime;
+use crate::base::runtime::test_time::NestTime;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::bird_entry::{BirdPhase, State};
+use crate::cluster::delivery::species::Species;
+use crate::engine::durable::storage::Storage;
+use crate::engine::flock::Flock;
 use crate::testing::TestFlock;
 use crate::testing::advance::survey::Survey;
 

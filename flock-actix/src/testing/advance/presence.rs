@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::durable::absence::notices::{Absent, hears};
-use crate::feeds::Feeds;
+use crate::engine::durable::absence::notices::{Absent, hears};
+use crate::engine::feeds::Feeds;
 use crate::testing::advance::nests::Nests;
 
 /// A follower may never arrive, for example because its bird can't hatch.

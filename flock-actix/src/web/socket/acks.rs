@@ -9,8 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 
-use crate::feeds::upstream::FeedPosition;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::engine::feeds::upstream::FeedPosition;
 use crate::web::socket::downstream::Downstream;
 
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flock_proto::Shown;
 
-use crate::error::HttpError;
+use crate::base::error::HttpError;
 use crate::web::socket::Socket;
 
 const OTHER_ORIGIN: &str = "the page comes from another origin, or a proxy has replaced the header Host; \

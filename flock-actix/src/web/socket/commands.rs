@@ -15,12 +15,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::calls::bird_ref::BirdRef;
-use crate::error::{HttpError, HttpResult};
-use crate::flock::Flock;
-use crate::runtime::backoff::Backoff;
-use crate::runtime::panics::caught;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::error::{HttpError, HttpResult};
+use crate::base::runtime::backoff::Backoff;
+use crate::base::runtime::panics::caught;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::flock::Flock;
 use crate::web::socket::protocol;
 
 /// The pauses before a command is repeated.

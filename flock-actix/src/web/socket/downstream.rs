@@ -8,14 +8,14 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::PresenceChange;
-use crate::collections::SortedMap;
-use crate::delivery::DataPlane;
-use crate::error::CallError;
-use crate::feeds::follower::{Read, Reader, Start};
-use crate::feeds::record::{Change, Content, Record};
-use crate::feeds::upstream::FeedPosition;
-use crate::feeds::wire::is_ok;
+use crate::base::collections::SortedMap;
+use crate::base::error::CallError;
+use crate::cluster::delivery::DataPlane;
+use crate::engine::bird::PresenceChange;
+use crate::engine::feeds::follower::{Read, Reader, Start};
+use crate::engine::feeds::record::{Change, Content, Record};
+use crate::engine::feeds::upstream::FeedPosition;
+use crate::engine::feeds::wire::is_ok;
 use crate::web::socket::history::History;
 use crate::web::socket::protocol::{self, Close, Message, json};
 

@@ -15,11 +15,11 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::durable::logs::reader::LogReader;
-use crate::error::{CallError, LogError};
-use crate::feeds::record::{LogItem, Record};
-use crate::feeds::wire::LogExtent;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::error::{CallError, LogError};
+use crate::base::runtime::tasks::BoxFuture;
+use crate::engine::durable::logs::reader::LogReader;
+use crate::engine::feeds::record::{LogItem, Record};
+use crate::engine::feeds::wire::LogExtent;
 use crate::web::socket::protocol::{Close, LogStart, Message};
 
 type Reading = BoxFuture<'static, Result<Page, Close>>;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{CallError, FollowError, ForClient as _, HttpError, LogError};
+use crate::base::error::{CallError, FollowError, ForClient as _, HttpError, LogError};
 use crate::web::large_integers;
 use crate::web::socket::owner::Owner;
 

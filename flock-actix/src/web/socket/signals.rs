@@ -10,9 +10,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
-use crate::error::{HttpError, HttpResult};
-use crate::feeds::follower::Reader;
-use crate::runtime::tasks::BoxFuture;
+use crate::base::error::{HttpError, HttpResult};
+use crate::base::runtime::tasks::BoxFuture;
+use crate::engine::feeds::follower::Reader;
 use crate::web::socket::protocol::{self, Message};
 
 /// Each signal goes to all sockets of its bird, so signals must be small and few.

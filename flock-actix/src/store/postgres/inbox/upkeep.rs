@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::inbox::sql::Names;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::inbox::{calls, exposure};

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::{Functions, UsableFunctions};
 use crate::store::postgres::migrations::{Migration, SchemaPart};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::collections::SortedMap;
+use crate::base::collections::SortedMap;
 
 /// A nest opens this many connections as soon as it has a use for them, and keeps them.
 pub(in crate::store::postgres) const MIN_CONNECTIONS: usize = 2;

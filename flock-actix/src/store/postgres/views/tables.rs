@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use tokio_postgres::Client;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::views::catalog;
 use crate::store::views::Kept;

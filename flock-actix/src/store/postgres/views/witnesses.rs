@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 
-use crate::runtime::lock;
+use crate::base::runtime::lock;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::migrations::MISSING_READS_THE_ROWS;
 use crate::store::postgres::queries::texts;

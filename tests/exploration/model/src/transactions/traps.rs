@@ -3,7 +3,7 @@
 use super::check::Property;
 use super::scenes::{self, Scene};
 
-/// A mistake in the protocol. Most are also in `flock-actix/src/runtime/bugs.rs`, by the same name.
+/// A mistake in the protocol. Most are also in `flock-actix/src/base/runtime/bugs.rs`, by the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trap {
     /// The store gives a verdict for each row.

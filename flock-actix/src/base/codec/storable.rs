@@ -1,0 +1,114 @@
+//! Encodes the values that nests store: a bird's arguments (kept for its whole life) and its state.
+//!
+//! The plain format is used wherever it can represent the value, even if all nests read the
+//! extended one. This keeps the values readable after a rollback to version 0.1.0. It also lets
+//! programs parse the bytes of a [`SnapshotError`](crate::SnapshotError) as ordinary MessagePack.
+
+use bytes::Bytes;
+use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::base::codec::format::{Format, NIL};
+use crate::base::codec::read::slot::filled;
+use crate::base::codec::write::value::{Value, ValueSlot, with_slot_like};
+use crate::base::codec::write::{EncodeNotes, Encoded, read_back, write_value};
+use crate::base::older;
+
+/// An encoded value that is to be stored.
+pub(crate) struct StorableValue {
+    pub(crate) bytes: Bytes,
+    /// Why the value doesn't survive a round trip: decoding fails or yields a different value.
+    /// `None` if the round trip works.
+    pub(crate) round_trip_error: Option<String>,
+}
+
+/// Encodes a value and checks that it can be decoded. `latest` is the newest format that all nests
+/// can read.
+pub(crate) fn encode_for_storage(
+    latest: Format,
+    value: &dyn Value,
+) -> Result<StorableValue, String> {
+    with_slot_like(value, |copy| encode_with_slot(latest, value, copy))
+}
+
+fn encode_with_slot(
+    latest: Format,
+    value: &dyn Value,
+    copy: &mut dyn ValueSlot,
+) -> Result<StorableValue, String> {
+    let Encoded(scratch) = &mut Encoded::empty();
+    let notes = write_value(scratch, Format::Plain, value)?;
+    let plain = check_plain(scratch, &notes)
+        .and_then(|()| read_back(scratch, &notes, copy))
+        .and_then(|()| {
+            // A type that calls `is_human_readable` can decode successfully and still come back
+            // changed. For example, an `IpAddr` in an untagged enum may come back as a list. So in
+            // that case, compare the decoded value with the original.
+            if !notes.asked_if_human_readable.get() || are_alike(value, filled(copy.value()))? {
+                return Ok(());
+            }
+            Err(older::CHANGED_BY_PLAIN.into())
+        });
+    let round_trip_error = match plain {
+        Err(_) if latest == Format::Extended => {
+            scratch.clear();
+            let notes = write_value(scratch, latest, value)?;
+            read_back(scratch, &notes, copy).err()
+        }
+        plain => plain.err(),
+    };
+    // `()`, the most frequent value, needs no allocation.
+    let is_nil = scratch.as_slice() == [NIL];
+    let bytes = if is_nil { Bytes::from_static(&[NIL]) } else { Bytes::copy_from_slice(scratch) };
+    Ok(StorableValue { bytes, round_trip_error })
+}
+
+/// Checks the limits of version 0.1.0. That walks through all the bytes, so it is done only if the value may
+/// exceed one. Whether the bytes are well-formed shows when they are read back.
+fn check_plain(bytes: &[u8], notes: &EncodeNotes) -> Result<(), String> {
+    let is_small = usize::from(notes.levels) <= MAX_DEPTH && bytes.len() <= MAX_VALUES;
+    if is_small && !notes.some_became_none {
+        return Ok(());
+    }
+    older::check_plain(bytes, notes.some_became_none)
+}
+
+/// Whether two values encode to the same bytes, ignoring the order of the bytes. The order is
+/// ignored because equal `HashMap`s may write their entries in different orders.
+fn are_alike(one: &dyn Value, other: &dyn Value) -> Result<bool, String> {
+    let sorted = |value: &dyn Value| {
+        let mut bytes = Vec::new();
+        write_value(&mut bytes, Format::Extended, value)?;
+        bytes.sort_unstable();
+        Ok::<_, String>(bytes)
+    };
+    Ok(sorted(one)? == sorted(other)?)
+}
+
+pub(crate) fn encode_args(
+    species: &str,
+    latest: Format,
+    args: &dyn Value,
+) -> Result<Bytes, String> {
+    require_round_trip(species, encode_for_storage(latest, args))
+}
+
+/// Like [`encode_args`], and also returns the value that the bytes decode to.
+pub(crate) fn encode_and_read_back<T: Serialize + DeserializeOwned>(
+    what: &str,
+    value: &T,
+) -> Result<(Bytes, T), String> {
+    let mut copy = None::<T>;
+    let bytes = require_round_trip(what, encode_with_slot(Format::Extended, value, &mut copy))?;
+    Ok((bytes, filled(copy)))
+}
+
+fn require_round_trip(what: &str, encoded: Result<StorableValue, String>) -> Result<Bytes, String> {
+    match encoded {
+        Ok(StorableValue { bytes, round_trip_error: None }) => Ok(bytes),
+        Ok(StorableValue { round_trip_error: Some(why), .. }) | Err(why) => {
+            Err(format!("{what}: {why}"))
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The errors of groups.
+
+use flock_proto::NameError;
+
+use crate::base::error::CallError;
+
+/// Why an actor couldn't join a [group](crate::groups), or a group couldn't be reached.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum GroupError {
+    /// The group's name is invalid.
+    #[error("the name of the group is invalid")]
+    BadName(#[from] NameError),
+    /// The actor hasn't joined, because a limit of its nest is reached.
+    #[error(
+        "a nest may have 50,000 members in one group, and a million in all; use more groups or more nests"
+    )]
+    Full,
+    /// The group had no member until the deadline, or the called member has left. The message wasn't handled.
+    #[error("the group has no member, or the called one has left; the message wasn't handled")]
+    NoMember,
+    /// A call has failed. The error says whether the member may have handled it.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}

@@ -1,0 +1,211 @@
+//! Pauses a bird while its nest looks for a build that reads more of a message or a stored value.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Waker;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, BuildId, Fence, Input, Member, NestId, NestState, SpeciesId};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::base::codec::{self, Format, Unknown};
+use crate::base::collections::SortedMap;
+use crate::base::runtime::bugs::{Bug, planted};
+use crate::base::runtime::lock;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::bird_entry::{BirdEntry, State};
+use crate::cluster::delivery::builds::sample::PayloadSample;
+use crate::cluster::delivery::builds::types::PayloadKind;
+use crate::cluster::delivery::builds::wait::{BuildWait, SearchProgress};
+use crate::cluster::delivery::builds::{BuildVerdict, Generation};
+use crate::cluster::delivery::reply::ReplyTo;
+use crate::cluster::delivery::service::{self, READS};
+
+/// A build that takes longer to answer counts as reading more.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+
+/// One search of one instance.
+struct BuildSearch {
+    entry: Arc<BirdEntry>,
+    /// The instance's fencing token, whose address also tells it from later instances.
+    fence: Arc<AtomicU64>,
+    generation: Generation,
+}
+
+impl BirdEntry {
+    /// Notes a stored value that the hatching bird may be unable to decode completely, with its `unknown` fields if
+    /// it has found any.
+    #[cold]
+    pub(crate) fn note_unread(
+        &self,
+        part: &PayloadKind,
+        stored: impl FnOnce() -> Bytes,
+        unknown: Option<&Unknown>,
+    ) {
+        match unknown.map(Unknown::digests) {
+            Some(digests) => lock(&self.state).build_wait().add(part, digests, stored),
+            None => {
+                let stored = stored();
+                let digests = (0, xxh3_64(&stored));
+                lock(&self.state).build_wait().add(part, digests, || stored);
+            }
+        }
+    }
+
+    /// Forgets the stored values of an earlier hatch.
+    pub(crate) fn forget_unread(&self) {
+        lock(&self.state).build_wait_if_any().into_iter().for_each(BuildWait::forget_stored);
+    }
+
+    /// Whether the bird may go on in this build, and take this message if there is one. If not, its task is
+    /// woken when it may, unless the core moves it. Call this only while builds differ.
+    #[cold]
+    pub(crate) fn suits_build(self: &Arc<Self>, message: Option<(PayloadKind, &[u8])>) -> bool {
+        let plane = &self.home;
+        let Some(species) = self.species() else { return true };
+        let generation = plane.builds.generation();
+        let stored = match lock(&self.state).build_wait_if_any() {
+            None => Vec::new(),
+            Some(BuildWait { progress: SearchProgress::Waiting(_), .. }) => return false,
+            Some(wait) if wait.progress == SearchProgress::Stays(generation) => return true,
+            Some(wait) if wait.progress == SearchProgress::StoredChecked(generation) => Vec::new(),
+            Some(wait) => wait.stored.clone(),
+        };
+        let payloads = stored.iter().map(|value| (value.part.clone(), &value.bytes[..]));
+        let samples: Vec<_> = payloads
+            .chain(message)
+            .filter_map(|(part, payload)| PayloadSample::take(plane, species, &part, payload))
+            .filter(|sample| sample.lacks.is_err() || !planted(Bug::IgnoredFields))
+            .filter(|sample| plane.builds.verdict(sample.digest).is_none())
+            .collect();
+        if samples.is_empty() {
+            if !stored.is_empty() {
+                lock(&self.state).build_wait().progress = SearchProgress::StoredChecked(generation);
+            }
+            return true;
+        }
+        let mut state = lock(&self.state);
+        let Some(fence) = state.instance.as_ref().map(|instance| instance.fence.clone()) else {
+            return true;
+        };
+        state.build_wait().progress = SearchProgress::Waiting(generation);
+        drop(state);
+        plane.spawn(BuildSearch { entry: self.clone(), fence, generation }.run(samples));
+        false
+    }
+
+    /// Ends the wait of the entry's instance, if `is_meant` returns `true` for its fencing token.
+    fn resume(
+        &self,
+        is_meant: impl Fn(&Arc<AtomicU64>) -> bool,
+        next: fn(Generation) -> SearchProgress,
+    ) {
+        let mut state = lock(&self.state);
+        if state.instance.as_ref().is_some_and(|instance| is_meant(&instance.fence))
+            && let Some(wait) = state.build_wait_if_any()
+            && let SearchProgress::Waiting(generation) = wait.progress
+        {
+            wait.progress = next(generation);
+            state.waker.iter().for_each(Waker::wake_by_ref);
+        }
+    }
+}
+
+impl State {
+    fn build_wait(&mut self) -> &mut BuildWait {
+        self.rare().build_wait.get_or_insert_default()
+    }
+
+    fn build_wait_if_any(&mut self) -> Option<&mut BuildWait> {
+        self.rare.as_mut()?.build_wait.as_deref_mut()
+    }
+}
+
+impl BuildSearch {
+    async fn run(self, samples: Vec<PayloadSample>) {
+        let plane = &self.entry.home;
+        let mut to = Vec::new();
+        for sample in samples {
+            let mut best = BuildVerdict::NoBetter;
+            for (build, nest) in plane.nest_of_each_other_build(sample.species, self.entry.hash) {
+                let verdict = ask(plane, nest, &sample).await;
+                best = best.max(verdict);
+                if verdict == BuildVerdict::ReadsMore {
+                    to.push(build);
+                    self.report_if_stranded(&sample, build);
+                }
+            }
+            if best != BuildVerdict::ReadsMore {
+                plane.builds.remember(self.generation, sample.digest, best);
+            }
+        }
+        let is_own = |fence: &Arc<AtomicU64>| Arc::ptr_eq(fence, &self.fence);
+        if to.is_empty() {
+            return self.entry.resume(is_own, |_| SearchProgress::Unchecked);
+        }
+        let fence = Fence(self.fence.load(Ordering::Acquire));
+        plane.nest.submit(Input::Divert { name: self.entry.name.clone(), fence, to });
+    }
+
+    /// Reports a bird whose stored values only a build that was started earlier can decode.
+    ///
+    /// The build that was started last will probably replace the others. Without this report, a faulty canary would
+    /// look healthy until the other builds are gone.
+    fn report_if_stranded(&self, sample: &PayloadSample, other: BuildId) {
+        let plane = &self.entry.home;
+        let view = plane.view();
+        let mut others = view.other_builds(sample.species).filter(|(_, build)| *build == other);
+        if let Err(why) = &sample.lacks
+            && matches!(
+                sample.part,
+                PayloadKind::Args | PayloadKind::State | PayloadKind::Entries(_)
+            )
+            && others.all(|(member, _)| member.id < view.me())
+            && let Some(species) = plane.species(sample.species)
+        {
+            plane.builds.unread.note_bird(species.shown_as, &self.entry.name, why, plane.now());
+        }
+    }
+}
+
+async fn ask(plane: &Arc<DataPlane>, nest: NestId, sample: &PayloadSample) -> BuildVerdict {
+    let Ok(body) = codec::encode_for("", Format::Plain, sample).map(|body| body.0.clone()) else {
+        return BuildVerdict::ReadsMore;
+    };
+    plane.call_service(nest, READS, &body, ANSWER_WITHIN).await.unwrap_or(BuildVerdict::ReadsMore)
+}
+
+impl DataPlane {
+    /// Prefers the nests that are up, and spreads the birds over them.
+    fn nest_of_each_other_build(
+        &self,
+        species: SpeciesId,
+        bird: u64,
+    ) -> SortedMap<BuildId, NestId> {
+        let view = self.view();
+        let mut members: Vec<_> = view.other_builds(species).collect();
+        let rank = |member: &Member| (member.state == NestState::Up, member.id.0 ^ bird);
+        members.sort_unstable_by_key(|(member, _)| rank(member));
+        let mut nests = SortedMap::new();
+        for (member, build) in members {
+            nests.insert(build, member.id);
+        }
+        nests
+    }
+
+    pub(in crate::cluster::delivery) fn on_sample(self: &Arc<Self>, body: &[u8], reply: ReplyTo) {
+        match codec::decode::<PayloadSample>(body) {
+            Ok(sample) => service::answer(reply, &sample.compare_builds(self)),
+            Err(error) => reply.fail(error),
+        }
+    }
+
+    /// Applies `Effect::Stay`.
+    pub(crate) fn let_stay(&self, name: &BirdName, fence: Fence) {
+        let is_meant = |own: &Arc<AtomicU64>| own.load(Ordering::Acquire) == fence.0;
+        if let Some(entry) = self.table.find(name.as_str(), name.hash64()) {
+            entry.resume(is_meant, SearchProgress::Stays);
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! A call or cast on its way to a bird. It is either a typed message from this process or encoded
+//! bytes.
+//!
+//! Either form can be delivered to a bird, sent to another nest, or rejected with an error. Each
+//! message completes its call exactly once, at the latest when the message is dropped.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use flock_proto::Time;
+use smallvec::SmallVec;
+
+use crate::base::codec::{self, Format, Value};
+use crate::base::error::CallError;
+use crate::base::runtime::panics::caught;
+use crate::base::spans::Parent;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::boxed_call::BoxedCall;
+use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::reply::ReplyTo;
+use crate::cluster::transport::interface::{DataLink, LinkError};
+
+pub(crate) enum Envelope {
+    /// Made in this process and not encoded so far.
+    Typed(Box<dyn TypedMessage>),
+    /// A message as bytes. Either it arrived over a link, or this nest sent it and got it back
+    /// undelivered.
+    Encoded(BoxedCall),
+}
+
+/// Appends an encoded message to a link.
+pub(crate) type Append<'a> = &'a mut dyn FnMut(&[u8]) -> Appended;
+type Appended = Result<(), LinkError>;
+
+/// A type-erased message for a bird of any species.
+pub(crate) trait TypedMessage: Send {
+    fn info(&self) -> &CallInfo;
+    fn info_mut(&mut self) -> &mut CallInfo;
+    /// Whether the caller has stopped waiting, or the call has already completed.
+    fn is_cancelled(&self) -> bool;
+    /// Runs the bird's handler for this message. Fails the call instead if the bird has the wrong
+    /// species or the caller has stopped waiting. `species` names the bird's actual species in the
+    /// error. `shared` is the instance's `Shared`, which this layer doesn't know.
+    fn run(
+        self: Box<Self>,
+        bird: &mut dyn Any,
+        ctx: &mut dyn Any,
+        shared: &dyn Any,
+        species: &'static str,
+    );
+    fn fail(&mut self, error: CallError);
+    /// The name of the bird's species, and the user's message, which is about to leave the nest.
+    fn message(&self) -> (&'static str, &dyn Value);
+    /// Keeps the drop of the message from failing its call.
+    fn disarm(&mut self);
+    /// The caller's span, if the message is traced.
+    fn parent(&self) -> Option<&Parent> {
+        None
+    }
+}
+
+/// A message with its caller's span. A wrapper, so that messages without a span stay small.
+pub(crate) struct Traced(pub(crate) Box<dyn TypedMessage>, pub(crate) Parent);
+
+impl TypedMessage for Traced {
+    fn info(&self) -> &CallInfo {
+        self.0.info()
+    }
+
+    fn info_mut(&mut self) -> &mut CallInfo {
+        self.0.info_mut()
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.0.is_cancelled()
+    }
+
+    fn run(
+        self: Box<Self>,
+        bird: &mut dyn Any,
+        ctx: &mut dyn Any,
+        shared: &dyn Any,
+        species: &'static str,
+    ) {
+        self.0.run(bird, ctx, shared, species);
+    }
+
+    fn fail(&mut self, error: CallError) {
+        self.0.fail(error);
+    }
+
+    fn message(&self) -> (&'static str, &dyn Value) {
+        self.0.message()
+    }
+
+    fn disarm(&mut self) {
+        self.0.disarm();
+    }
+
+    fn parent(&self) -> Option<&Parent> {
+        Some(&self.1)
+    }
+}
+
+/// A call or cast that was received as bytes.
+pub(crate) struct EncodedCall {
+    pub(crate) info: CallInfo,
+    pub(crate) body: Payload,
+    /// For a large body, a guard that counts its size in `WaitingBytes`.
+    pub(crate) held: Option<Reservation>,
+    pub(crate) reply: ReplyTo,
+    pub(crate) parent: Option<Box<Parent>>,
+}
+
+impl Envelope {
+    pub(crate) fn info(&self) -> &CallInfo {
+        match self {
+            Self::Typed(message) => message.info(),
+            Self::Encoded(call) => &call.info,
+        }
+    }
+
+    pub(super) fn info_mut(&mut self) -> &mut CallInfo {
+        match self {
+            Self::Typed(message) => message.info_mut(),
+            Self::Encoded(call) => &mut call.info,
+        }
+    }
+
+    /// Attaches the caller's span.
+    #[cold]
+    pub(crate) fn traced(self, parent: Parent) -> Self {
+        match self {
+            Self::Typed(message) => Self::Typed(Box::new(Traced(message, parent))),
+            Self::Encoded(mut call) => {
+                call.parent = Some(Box::new(parent));
+                Self::Encoded(call)
+            }
+        }
+    }
+
+    /// The caller's span, if the message is traced.
+    pub(crate) fn parent(&self) -> Option<&Parent> {
+        match self {
+            Self::Typed(message) => message.parent(),
+            Self::Encoded(call) => call.parent.as_deref(),
+        }
+    }
+
+    /// The size of the encoded message on the heap. 0 for a message that was made in this process,
+    /// because its size isn't known.
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Encoded(call) if call.body.spilled() => call.body.len(),
+            _ => 0,
+        }
+    }
+
+    /// Whether to skip this message because its deadline has passed or its caller has stopped
+    /// waiting.
+    pub(crate) fn is_over(&self, now: Time) -> bool {
+        self.info().deadline <= now || self.is_cancelled()
+    }
+
+    /// Whether a local call has already completed, or its caller has dropped it. A call whose
+    /// deadline has passed is soon completed with a timeout, so it counts as cancelled too.
+    #[inline]
+    pub(crate) fn is_cancelled(&self) -> bool {
+        match self {
+            Self::Typed(message) => message.is_cancelled(),
+            Self::Encoded(_) => false,
+        }
+    }
+
+    /// Ends the call with an error, and drops the user's message. Catches a panic in the message's
+    /// `drop`. For a message that may be a cast, use [`Losses::fail`](super::losses::Losses::fail).
+    pub(crate) fn fail(self, error: CallError) {
+        let _ = caught(|| match self {
+            Self::Typed(mut message) => message.fail(error),
+            Self::Encoded(call) => call.into_reply().fail(error),
+        });
+    }
+
+    /// Passes the encoded message to `append`, and returns the result of `append`.
+    pub(crate) fn with_body(
+        &self,
+        plane: &Arc<DataPlane>,
+        format: Format,
+        append: Append<'_>,
+    ) -> Result<Appended, CallError> {
+        match self {
+            Self::Typed(message) => {
+                let (species, message) = message.message();
+                Ok(append(&plane.encode(species, format, message)?.0))
+            }
+            // This call is already encoded in the extended format, but a nest running version 0.1.0
+            // has since joined and can't read that format. Fail with `Overloaded`, which tells the
+            // caller that the call wasn't handled and is safe to retry.
+            Self::Encoded(call) if !codec::is_readable(format, &call.body) => {
+                Err(CallError::Overloaded)
+            }
+            Self::Encoded(call) => Ok(append(&call.body)),
+        }
+    }
+
+    /// The link that the message arrived over, if it came from another nest.
+    pub(crate) fn came_over(&self) -> Option<&Arc<dyn DataLink>> {
+        match self {
+            Self::Typed(_) => None,
+            Self::Encoded(call) => call.reply.link.as_ref(),
+        }
+    }
+
+    /// Drops the message without failing its call. Used once another nest is responsible for the
+    /// reply.
+    pub(crate) fn disarm(self) {
+        let _ = caught(|| match self {
+            Self::Typed(mut message) => message.disarm(),
+            Self::Encoded(call) => call.into_reply().disarm(),
+        });
+    }
+}
+
+/// The bytes of an encoded message. Short messages are stored inline, without an allocation.
+pub(crate) type Payload = SmallVec<[u8; 96]>;
+
+/// Messages of at least this size count towards `WaitingBytes`. Counting smaller ones would make
+/// threads contend for the counter, and the message limit per mailbox already bounds their memory.
+const COUNTED: usize = 4096;
+
+/// The total size of messages from other nests that are in a mailbox or awaiting a route. Only large
+/// messages are counted.
+#[derive(Debug, Default)]
+pub(crate) struct WaitingBytes(Arc<AtomicUsize>);
+
+impl WaitingBytes {
+    /// Whether another message of this length fits within the limit. A small message always fits.
+    /// So does a large message of any size, as long as it is the only large one.
+    #[inline]
+    pub(crate) fn has_room(&self, length: usize, limit: usize) -> bool {
+        if length < COUNTED {
+            return true;
+        }
+        let held = self.0.load(Ordering::Relaxed);
+        held == 0 || held.saturating_add(length) <= limit
+    }
+
+    /// Counts even a small message, which the usual limit of a mailbox doesn't bound. Returns whether it fits.
+    pub(super) fn hold_small(&self, envelope: &mut Envelope, limit: usize) -> bool {
+        if let Envelope::Encoded(call) = envelope
+            && call.held.is_none()
+        {
+            let length = size_of::<EncodedCall>() + call.body.len();
+            let before = self.0.fetch_add(length, Ordering::Relaxed);
+            call.held = Some(Reservation { length, sum: self.0.clone() })
+                .filter(|_| before.saturating_add(length) <= limit);
+            return call.held.is_some();
+        }
+        true
+    }
+
+    /// Counts a message of this length until the returned value is dropped.
+    #[inline]
+    pub(crate) fn hold(&self, length: usize) -> Option<Reservation> {
+        (length >= COUNTED).then(|| {
+            self.0.fetch_add(length, Ordering::Relaxed);
+            Reservation { length, sum: self.0.clone() }
+        })
+    }
+}
+
+/// A guard that subtracts one message's size from [`WaitingBytes`] when dropped.
+pub(crate) struct Reservation {
+    length: usize,
+    sum: Arc<AtomicUsize>,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.sum.fetch_sub(self.length, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::delivery::envelope::*;
+
+    #[test]
+    fn long_messages_fit_up_to_the_limit_and_a_single_one_always_fits() {
+        let waiting = WaitingBytes::default();
+        assert!(waiting.has_room(3 * COUNTED, COUNTED));
+        let held = waiting.hold(2 * COUNTED);
+        assert!(waiting.has_room(COUNTED, 3 * COUNTED));
+        assert!(!waiting.has_room(COUNTED + 1, 3 * COUNTED));
+        assert!(waiting.has_room(COUNTED - 1, 0), "short messages aren't counted");
+        drop(held);
+        assert!(waiting.has_room(3 * COUNTED, COUNTED));
+    }
+}

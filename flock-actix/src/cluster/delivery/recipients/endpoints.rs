@@ -1,0 +1,52 @@
+//! The two ends of a call, without the type of its message.
+
+use std::any::TypeId;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use crate::base::error::CallError;
+use crate::base::runtime::tasks::BoxFuture;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients::wire::Outcome;
+
+/// Equal for equal recipients: the address of the actor's mailbox, and the type of the message.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct MailboxKey(pub(crate) usize, pub(crate) TypeId);
+
+pub(crate) type PendingAnswer = BoxFuture<'static, Result<Bytes, CallError>>;
+
+/// An actor on this nest that takes one type of message. `cast` and `call` run the user's code, so hold no lock.
+pub(crate) trait Destination: Send + Sync {
+    fn is_connected(&self) -> bool;
+
+    fn cast(&self, plane: &Arc<DataPlane>, message: &[u8]) -> Result<(), CallError>;
+
+    /// Puts the message into the mailbox at once.
+    fn call(
+        &self,
+        plane: &Arc<DataPlane>,
+        message: &[u8],
+        within: Option<Duration>,
+    ) -> Result<PendingAnswer, CallError>;
+}
+
+/// Waits for the outcome of a call. It is dropped without one if that will never be known.
+pub(crate) trait Caller: Send {
+    fn is_waiting(&self) -> bool;
+
+    /// May run the user's code, so hold no lock.
+    fn finish(self: Box<Self>, plane: &Arc<DataPlane>, outcome: Outcome);
+}
+
+impl Caller for oneshot::Sender<Outcome> {
+    fn is_waiting(&self) -> bool {
+        !self.is_closed()
+    }
+
+    fn finish(self: Box<Self>, _: &Arc<DataPlane>, outcome: Outcome) {
+        let _ = self.send(outcome);
+    }
+}

@@ -1,0 +1,169 @@
+//! The queues for all other nests. Each exists from its first use until its nest has ended.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{NestName, Time};
+use tokio::sync::Notify;
+
+use crate::base::collections::SortedMap;
+use crate::base::error::CallError;
+use crate::base::runtime::lock;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::recipients::endpoints::Caller;
+use crate::cluster::delivery::recipients::peer::{Full, Peer};
+use crate::cluster::delivery::recipients::sender::Sender;
+use crate::cluster::delivery::recipients::wire::{Failure, Id, Item, Question};
+use crate::cluster::delivery::recipients::{new_id, warn};
+
+/// Far more than a flock has nests. The names come from received values.
+const MAX_PEERS: usize = 4096;
+
+/// How long a move or a leave waits for a nest that doesn't acknowledge.
+const FLUSH_WITHIN: Duration = Duration::from_secs(1);
+
+const PRUNE_CALLS_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct Peers {
+    by_name: Mutex<SortedMap<NestName, Peer>>,
+    pub(super) has_ack: Notify,
+    pruned_calls: Mutex<Time>,
+}
+
+impl Peers {
+    pub(super) fn send(
+        &self,
+        plane: &Arc<DataPlane>,
+        to: &NestName,
+        item: Item,
+    ) -> Result<(), Full> {
+        self.with_new(plane, to, |peer| peer.push(item))?
+    }
+
+    pub(super) fn send_if_known(&self, to: &NestName, item: Item) {
+        self.with(to, |peer| peer.push(item));
+    }
+
+    pub(super) fn call(
+        &self,
+        plane: &Arc<DataPlane>,
+        to: &NestName,
+        question: Question,
+        caller: Box<dyn Caller>,
+    ) {
+        let mut refused = Some(caller);
+        let _ = self.with_new(plane, to, |peer| {
+            // The id is made under the lock, so that the ids grow along the queue.
+            let call = new_id(plane);
+            if peer.push(Item::Call(call, question)).is_ok() {
+                peer.calls.extend(refused.take().map(|caller| (call, caller)));
+            }
+        });
+        if let Some(caller) = refused {
+            caller.finish(plane, Err(CallError::Overloaded.into()));
+        }
+    }
+
+    pub(super) fn take_call(&self, nest: &NestName, call: Id) -> Option<Box<dyn Caller>> {
+        self.with(nest, |peer| peer.calls.remove(&call))?
+    }
+
+    pub(super) fn with<R>(&self, nest: &NestName, then: impl FnOnce(&mut Peer) -> R) -> Option<R> {
+        lock(&self.by_name).get_mut(nest).map(then)
+    }
+
+    /// Like [`Self::with`], but makes the queue if there is none.
+    pub(super) fn with_new<R>(
+        &self,
+        plane: &Arc<DataPlane>,
+        nest: &NestName,
+        then: impl FnOnce(&mut Peer) -> R,
+    ) -> Result<R, Full> {
+        let mut peers = lock(&self.by_name);
+        if let Some(peer) = peers.get_mut(nest) {
+            return Ok(then(peer));
+        }
+        if plane.is_closed() || peers.len() >= MAX_PEERS {
+            return Err(Full);
+        }
+        let peer = peers.entry(nest.clone()).or_insert(Peer::new(new_id(plane), plane.now()));
+        plane.spawn(Sender::new(plane.clone(), nest.clone(), peer).run());
+        Ok(then(peer))
+    }
+
+    /// Waits until the members have all that is queued for them now. A bird does so before it moves, so that the
+    /// messages from its next nest don't overtake these.
+    pub(crate) async fn flush(&self, plane: &DataPlane) {
+        let view = plane.view();
+        let is_member = |nest: &NestName| view.members().iter().any(|member| member.name == *nest);
+        let behind: Vec<_> = lock(&self.by_name)
+            .iter()
+            .filter(|(nest, peer)| peer.acknowledged < peer.queued && is_member(nest))
+            .map(|(nest, peer)| (nest.clone(), peer.queued))
+            .collect();
+        if !behind.is_empty() {
+            let _ = Box::pin(tokio::time::timeout(FLUSH_WITHIN, self.acknowledged(behind))).await;
+        }
+    }
+
+    async fn acknowledged(&self, counts: Vec<(NestName, u64)>) {
+        for (nest, count) in counts {
+            loop {
+                let next_ack = pin!(self.has_ack.notified());
+                if self.with(&nest, |peer| peer.acknowledged >= count).unwrap_or(true) {
+                    break;
+                }
+                next_ack.await;
+            }
+        }
+    }
+
+    /// Gives up the nests that have ended, and forgets the calls for which nobody waits.
+    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
+        let mut pruned = lock(&self.pruned_calls);
+        let prunes = now >= *pruned + PRUNE_CALLS_EVERY;
+        if prunes {
+            *pruned = now;
+        }
+        let mut ended = Vec::new();
+        let mut unsent = Vec::new();
+        lock(&self.by_name).retain(|nest, peer| {
+            if prunes {
+                peer.calls.retain(|_, caller| caller.is_waiting());
+            }
+            let is_unresponsive = peer.is_unresponsive(now);
+            let is_over =
+                is_unresponsive || plane.recipients.departures.has_ended(nest, peer.process);
+            if is_over {
+                unsent.extend(peer.take_unsent_calls());
+                ended.push((nest.clone(), peer.casts, is_unresponsive));
+            }
+            !is_over
+        });
+        for caller in unsent {
+            caller.finish(plane, Err(Failure::Gone));
+        }
+        for (nest, casts, is_unresponsive) in ended {
+            plane.recipients.registry.give_up(&nest);
+            plane.losses.count_lost_casts(casts);
+            if is_unresponsive {
+                let effect = "its recipients are disconnected";
+                warn(
+                    plane,
+                    &format_args!("the nest {nest} hasn't answered for too long: {effect}"),
+                );
+            }
+        }
+    }
+
+    /// How many calls wait for their answers.
+    pub(crate) fn open_calls(&self) -> usize {
+        lock(&self.by_name).values().map(|peer| peer.calls.len()).sum()
+    }
+
+    pub(super) fn close(&self) {
+        lock(&self.by_name).clear();
+    }
+}

@@ -1,0 +1,192 @@
+//! What nests send to each other for recipients and groups: plain MessagePack, with structs as arrays.
+//!
+//! The payload of the call [`BATCH`] is a [`Head`], followed by the [`Item`]s. Its answer is an [`Ack`].
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, MessageId, NestId, NestName};
+use serde::{Deserialize, Serialize};
+
+use crate::base::error::CallError;
+
+pub(crate) const BATCH: MessageId = MessageId::of("flock.recipients");
+
+/// The maximum number of items in a batch.
+pub(super) const MAX_ITEMS: usize = 2048;
+
+/// A batch of errors must fit into a frame, and the text of a panic has any length.
+const MAX_ERROR_TEXT: usize = 1024;
+
+/// Roughly the memory that a waiting message needs beside its encoded bytes.
+pub(crate) const OVERHEAD: usize = 128;
+
+/// The names of groups follow the rules for those of birds.
+pub(crate) type GroupName = BirdName;
+
+/// A process, and a number that it uses only once. It identifies an actor, a member, a call, a batch or a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct Id(pub(super) NestId, pub(super) u64);
+
+/// A recipient within a user's value. The flag says whether it was connected when it was encoded.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Address(pub(crate) NestName, pub(crate) Id, pub(crate) bool);
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub(super) from: NestName,
+    pub(super) to: NestName,
+    pub(super) batch: Id,
+    /// The incarnation that the batch was first sent to. If that was another process, it may have handled the batch.
+    pub(super) first_receiver: NestId,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum Ack {
+    /// The batch is handled, and its answers go through this queue. If the id changes, the receiver has restarted or
+    /// has given the sender up, and so has forgotten the earlier calls and watches.
+    Handled(Id),
+    /// A nest of version 0.1.0 or 0.1.1 has taken the call for one to a bird, and has passed it on.
+    WrongNest,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Item {
+    Cast(Target, Bytes),
+    Call(Id, Question),
+    Answer(Id, Outcome),
+    /// Asks for an `Ended` when this actor has ended.
+    Watch(Id),
+    Ended(Id),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Target {
+    Actor(Id),
+    Member(GroupName, Id),
+    /// All members on the receiving nest. Only for casts.
+    Group(GroupName),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Question {
+    /// A user's message, and the deadline if it has one.
+    Message(Target, Bytes, Option<Duration>),
+    /// The answer is a list of [`Listed`].
+    Members(GroupName),
+}
+
+/// A member of a group, with its name if it is a bird.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Listed(pub(crate) Id, pub(crate) Option<BirdName>);
+
+pub(crate) type Outcome = Result<Bytes, Failure>;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Failure {
+    /// The target doesn't exist, so the message wasn't handled.
+    Gone,
+    /// The code and the text of a [`CallError`].
+    Error(u8, String),
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        let text = error.text();
+        Self::Error(error.code(), text[..text.floor_char_boundary(MAX_ERROR_TEXT)].into())
+    }
+}
+
+impl Item {
+    /// The size of the user's value. `None` for the small items that even a full queue takes.
+    pub(super) fn payload(&self) -> Option<usize> {
+        match self {
+            Self::Cast(_, value)
+            | Self::Call(_, Question::Message(_, value, _))
+            | Self::Answer(_, Ok(value)) => Some(value.len()),
+            Self::Call(_, Question::Members(_)) => Some(0),
+            Self::Answer(_, Err(_)) | Self::Watch(_) | Self::Ended(_) => None,
+        }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Answer(_, Err(Failure::Error(_, text))) => OVERHEAD + text.len(),
+            _ => OVERHEAD + self.payload().unwrap_or(0),
+        }
+    }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Bytes {
+    let mut bytes = Vec::new();
+    append(&mut bytes, value);
+    bytes.into()
+}
+
+pub(super) fn encode_batch(head: &Head, items: &[Item]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(OVERHEAD + items.iter().map(Item::size).sum::<usize>());
+    append(&mut bytes, head);
+    items.iter().for_each(|item| append(&mut bytes, item));
+    bytes
+}
+
+fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
+    rmp_serde::encode::write(bytes, value).expect("these types have only plain data");
+}
+
+/// `None` if the bytes are invalid.
+pub(super) fn decode_batch(mut bytes: &[u8]) -> Option<(Head, Vec<Item>)> {
+    let head = rmp_serde::from_read(&mut bytes).ok()?;
+    let mut items = Vec::new();
+    while !bytes.is_empty() && items.len() < MAX_ITEMS {
+        items.push(rmp_serde::from_read(&mut bytes).ok()?);
+    }
+    bytes.is_empty().then_some((head, items))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::delivery::recipients::wire::*;
+
+    const ID: Id = Id(NestId(1), 2);
+
+    fn head() -> Head {
+        let [from, to] = ["a", "b"].map(|name| NestName::new(name).unwrap());
+        Head { from, to, batch: ID, first_receiver: NestId(3) }
+    }
+
+    #[test]
+    fn a_batch_keeps_its_bytes() {
+        let group = GroupName::new("g").unwrap();
+        let member = Target::Member(group.clone(), ID);
+        let items = vec![
+            Item::Cast(Target::Actor(ID), "m".into()),
+            Item::Cast(Target::Group(group.clone()), "m".into()),
+            Item::Call(ID, Question::Message(member, "m".into(), Some(Duration::from_secs(5)))),
+            Item::Call(ID, Question::Members(group)),
+            Item::Answer(ID, Err(Failure::Gone)),
+            Item::Watch(ID),
+            Item::Ended(ID),
+        ];
+        let bytes = b"\x94\xa1a\xa1b\x92\x01\x02\x03\
+            \x81\xa4Cast\x92\x81\xa5Actor\x92\x01\x02\xc4\x01m\
+            \x81\xa4Cast\x92\x81\xa5Group\xa1g\xc4\x01m\
+            \x81\xa4Call\x92\x92\x01\x02\x81\xa7Message\x93\x81\xa6Member\x92\xa1g\x92\x01\x02\xc4\x01m\x92\x05\x00\
+            \x81\xa4Call\x92\x92\x01\x02\x81\xa7Members\xa1g\
+            \x81\xa6Answer\x92\x92\x01\x02\x81\xa3Err\xa4Gone\
+            \x81\xa5Watch\x92\x01\x02\
+            \x81\xa5Ended\x92\x01\x02";
+        assert_eq!(encode_batch(&head(), &items), bytes);
+        assert_eq!(decode_batch(bytes), Some((head(), items)));
+    }
+
+    #[test]
+    fn a_forged_length_and_too_many_items_are_invalid() {
+        let mut forged = encode_batch(&head(), &[]);
+        forged.extend(b"\x81\xa4Cast\x92\x81\xa5Actor\x92\x01\x02\xc6\xff\xff\xff\xff");
+        assert_eq!(decode_batch(&forged), None);
+        let items: Vec<_> = (0..=MAX_ITEMS).map(|_| Item::Watch(ID)).collect();
+        assert!(decode_batch(&encode_batch(&head(), &items[1..])).is_some());
+        assert!(decode_batch(&encode_batch(&head(), &items)).is_none());
+    }
+}

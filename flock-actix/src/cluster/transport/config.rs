@@ -1,0 +1,83 @@
+//! The settings of the links.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::older;
+use crate::base::runtime::clock::Clock;
+use crate::cluster::directory::Directory;
+#[cfg(feature = "tls")]
+use crate::cluster::security::certificates::Tls;
+#[cfg(feature = "noise")]
+use crate::cluster::security::noise::Keyring;
+
+#[derive(Clone, Debug)]
+pub(crate) struct LinkConfig {
+    /// Peers must have one of these keys. `None`: links aren't protected by a key.
+    #[cfg(feature = "noise")]
+    pub(crate) keys: Option<Keyring>,
+    /// Peers must have a certificate from this authority. `None`: links don't use TLS.
+    #[cfg(feature = "tls")]
+    pub(crate) tls: Option<Tls>,
+    /// The store's table of nests. A peer that has a store must have a row in it. `None`: this nest has no store.
+    pub(crate) directory: Option<Arc<Directory>>,
+    /// Only dial addresses of this machine.
+    pub(crate) loopback_only: bool,
+    /// Whether this nest's hello asks peers to send trace contexts.
+    pub(crate) reads_traces: bool,
+    /// Timeout for name lookups, for connecting, and for the handshake.
+    pub(crate) handshake: Duration,
+    /// Maximum number of bytes buffered on a control link. If a frame doesn't fit, the link is
+    /// closed.
+    pub(crate) control_limit: usize,
+    /// Maximum number of bytes buffered on a data link. If a frame doesn't fit, it is rejected.
+    pub(crate) data_limit: usize,
+    /// A data link is closed if sent data stays unacknowledged for this long. The timeout is
+    /// generous (as long as the default call timeout), because healthy links can stall too. That
+    /// happens when a bird blocks the reading thread and the socket buffers fill up.
+    pub(crate) acks_within: Duration,
+    /// How often a keep-alive frame is sent over an idle data link, in whole seconds. Firewalls
+    /// drop idle connections after a few minutes, so the interval must be shorter than that. It
+    /// must also be long enough to keep thousands of links cheap.
+    pub(crate) keep_alive: Duration,
+    /// Maximum number of unauthenticated connections.
+    pub(crate) half_open: usize,
+    /// Maximum number of unauthenticated connections per remote IP address; loopback is exempt.
+    pub(crate) half_open_each: usize,
+    /// Maximum number of links across all peers, not counting the data links that this nest
+    /// dialled. Further connections are refused.
+    pub(crate) most_links: usize,
+    /// Maximum number of incoming data links per peer. Above the limit, the peer's oldest link is
+    /// closed, because it is probably dead.
+    pub(crate) data_links_each: usize,
+    pub(crate) clock: Clock,
+    /// A peer whose clock differs by more than this is refused. Timestamps must be comparable,
+    /// because they decide which of two conflicting records wins, and birds' fencing tokens are
+    /// derived from them.
+    pub(crate) max_skew: Duration,
+}
+
+impl Default for LinkConfig {
+    fn default() -> Self {
+        Self {
+            reads_traces: true,
+            #[cfg(feature = "noise")]
+            keys: None,
+            #[cfg(feature = "tls")]
+            tls: None,
+            directory: None,
+            loopback_only: true,
+            handshake: Duration::from_secs(3),
+            control_limit: 32 << 20,
+            data_limit: 8 << 20,
+            acks_within: Duration::from_secs(5),
+            keep_alive: Duration::from_secs(15),
+            half_open: 64,
+            half_open_each: 8,
+            most_links: 4096,
+            data_links_each: older::MAX_ACCEPTED_LINKS,
+            clock: Clock::new(),
+            max_skew: Duration::from_secs(10),
+        }
+    }
+}

@@ -1,0 +1,336 @@
+//! Links that this nest dials, and the dialler's side of the handshake.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{DialFailure, Event, Input, NestId, NestName, Peer};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use crate::base::runtime::backoff::Backoff;
+use crate::base::runtime::lock;
+use crate::base::runtime::sockets::{self, Stream};
+use crate::base::runtime::threads::{Lane, WorkerIndex};
+use crate::cluster::security::handshake_error::HandshakeError;
+use crate::cluster::transport::admission::ClockOffsets;
+use crate::cluster::transport::connection::Connection;
+use crate::cluster::transport::dial_failure::DialFailed;
+use crate::cluster::transport::handshake::NewConnection;
+use crate::cluster::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
+use crate::cluster::transport::link_table::LinkEnds;
+use crate::cluster::transport::links::Links;
+
+/// The pauses before the seeds are redialled to look for a separate flock. The first is short, because
+/// nests that start at the same time may form separate flocks, which should merge quickly.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
+
+impl Links {
+    /// Opens control links to the nests behind `address`, which may be a host name with several
+    /// addresses. The protocol core receives `LinkOpened`, `Reached` or `DialFailed` as the result.
+    /// Does nothing if the address is already being dialled.
+    pub(crate) fn dial(&self, address: String) {
+        let Some(links) = self.this.upgrade() else { return };
+        let mut open = lock(&self.open);
+        if open.closed || !open.dialling.insert(address.clone()) {
+            return;
+        }
+        drop(open);
+        self.spawn(async move {
+            let me = links.id();
+            let dialled = links.dial_all(&address).await;
+            if links.id() != me {
+                // The result is stale: this nest's id changed during the dial. The protocol core
+                // has already dialled again under the new id.
+                return;
+            }
+            lock(&links.open).dialling.remove(&address);
+            links.on_dialled(address, dialled);
+        });
+    }
+
+    async fn dial_all(self: &Arc<Self>, address: &str) -> Vec<(String, Result<(), DialFailed>)> {
+        let found = match self.find(address).await {
+            Ok(found) => found,
+            Err(e) => return vec![(address.to_owned(), Err(e.into()))],
+        };
+        // If the host name has several addresses, this nest may already be linked to some of them.
+        // `dial_one` then checks for an existing link first.
+        let may_be_linked = found.len() > 1 && !lock(&self.open).control.is_empty();
+        let mut dials = JoinSet::new();
+        for at in found {
+            let (links, address) = (self.clone(), address.to_owned());
+            dials.spawn(async move {
+                (at.to_string(), links.dial_one(at, address, may_be_linked).await)
+            });
+        }
+        let mut ends = Vec::new();
+        while let Some(end) = dials.join_next().await {
+            ends.extend(end.ok());
+        }
+        ends
+    }
+
+    async fn dial_one(
+        self: &Arc<Self>,
+        at: SocketAddr,
+        address: String,
+        may_be_linked: bool,
+    ) -> Result<(), DialFailed> {
+        if may_be_linked && let Some(nest) = self.linked_at(at).await? {
+            self.control.submit(Input::Reached { address, nest });
+            return Ok(());
+        }
+        let me = self.id();
+        let (by, connection) = self.handshake_with(at, LinkKind::Control, None).await?;
+        let link = self.connection(&by, true);
+        if self.id() == me {
+            self.open_control(&link, Some(address), connection);
+        }
+        Ok(())
+    }
+
+    /// Returns the name of the nest at this address, if this nest already has a control link to it.
+    ///
+    /// Identifying the peer takes a handshake. That handshake requests a data link, because a
+    /// second control link would replace the existing one.
+    pub(super) async fn linked_at(&self, at: SocketAddr) -> Result<Option<NestName>, DialFailed> {
+        let (by, _) = self.handshake_with(at, LinkKind::Data, None).await?;
+        Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
+    }
+
+    /// Dials one address of each seed at growing intervals, until the links are closed.
+    ///
+    /// Nests that couldn't reach each other when they started may have formed separate flocks.
+    /// These checks let the flocks find each other.
+    pub(crate) fn watch(&self, seeds: Vec<String>) {
+        let Some(links) = self.this.upgrade().filter(|_| !seeds.is_empty()) else { return };
+        self.spawn(async move {
+            let mut backoff = BACKOFF;
+            for check in 0.. {
+                tokio::time::sleep(backoff.advance()).await;
+                for seed in &seeds {
+                    links.check_seed(seed, check).await;
+                }
+            }
+        });
+    }
+
+    /// Opens a control link to one of the seed's addresses, unless that nest is already linked.
+    /// Successive calls rotate through the addresses.
+    pub(super) async fn check_seed(&self, seed: &str, check: usize) {
+        if lock(&self.open).control.is_empty() {
+            // No check is needed: while this nest has no links, the protocol core dials all seeds
+            // itself.
+            return;
+        }
+        let found = self.find(seed).await.unwrap_or_default();
+        let Some(&at) = found.get(check % found.len().max(1)) else { return };
+        if let Ok(None) = self.linked_at(at).await {
+            self.dial(at.to_string());
+        }
+    }
+
+    /// Opens a data link in the background. Until the link is open, `link` buffers the frames.
+    ///
+    /// The handshake waits for one of the `dial_permits`, which limit the concurrent dials to the peer. It runs on
+    /// the data thread, so that a caller whose thread is blocked can't keep a permit.
+    pub(super) fn dial_data(
+        &self,
+        link: Arc<Connection>,
+        ends: LinkEnds,
+        dial_permits: Arc<Semaphore>,
+    ) {
+        let Some(links) = self.this.upgrade() else { return };
+        let dialled = link.clone();
+        let task = self.executors.at(None).spawn(async move {
+            let Ok(_permit) = dial_permits.acquire().await else { return links.on_end(&link) };
+            let Ok(connection) = links.handshake_with_peer(&link.peer, ends.there).await else {
+                // The dials that wait for a permit fail too, and the peer isn't redialled at once.
+                dial_permits.close();
+                lock(&links.open).failed.insert(link.peer.id, links.now());
+                return links.on_end(&link);
+            };
+            match ends.here {
+                Lane::Shared => links.run(&link, connection),
+                Lane::Runtime(number) => links.run_for(number, &link, connection),
+                Lane::Worker(index) => {
+                    let (worker, open) = (links.executors.at(Some(index)).clone(), link.clone());
+                    let task = worker.spawn(async move {
+                        connection.move_here();
+                        links.run(&open, connection);
+                    });
+                    link.own(task.abort_handle());
+                }
+            }
+        });
+        dialled.own(task.abort_handle());
+    }
+
+    /// Performs a handshake for a data link with the nest at `address`, and closes the connection.
+    /// For tests.
+    #[cfg(feature = "testing")]
+    pub(crate) async fn handshake(&self, address: String) -> Result<(), String> {
+        let Some(links) = self.this.upgrade() else { return Err("this nest is shut down".into()) };
+        let made = self.executors.at(None).spawn(async move {
+            let found = links.find(&address).await.map_err(|e| e.to_string())?;
+            let at = *found.first().ok_or("the name has no address")?;
+            let done = links.handshake_with(at, LinkKind::Data, None).await;
+            done.map(drop).map_err(|failed| failed.to_string())
+        });
+        made.await.unwrap_or_else(|e| Err(e.to_string()))
+    }
+
+    fn on_dialled(&self, address: String, dialled: Vec<(String, Result<(), DialFailed>)>) {
+        let is_linked = dialled.iter().any(|(_, end)| end.is_ok());
+        let failures: Vec<_> =
+            dialled.into_iter().filter_map(|(at, end)| Some((at, end.err()?))).collect();
+        if is_linked {
+            lock(&self.open).refused_for_clock.remove(&address);
+        }
+        for (at, failed) in &failures {
+            let peer = if *at == address { at.clone() } else { format!("{address} ({at})") };
+            self.note_failed_dial(&address, failed);
+            match failed {
+                DialFailed::Handshake(HandshakeError::Distrusted(why)) => {
+                    self.refused("credentials", peer, why.clone())
+                }
+                DialFailed::PeerRejected(Refusal { code, why, unproven: None, .. }) => {
+                    self.refused(code.label(), peer, why.clone());
+                }
+                DialFailed::Refused(Refusal { code: Reason::TOO_MANY_LINKS, .. }) => {}
+                // Report a refusal for clock skew only once per address, because a clock may stay
+                // wrong for days.
+                DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })
+                    if !lock(&self.open).refused_for_clock.insert(address.clone()) => {}
+                _ if matches!(failed.how(), DialFailure::Barred | DialFailure::Excluded) => {
+                    let why = format!("this nest was refused: {failed}");
+                    if let Some(why) = self.refused_by_peers.report(self.now(), why) {
+                        self.control.event(Event::Refused { peer, why });
+                    }
+                }
+                _ => {}
+            }
+        }
+        if !is_linked {
+            let (how, why) = DialFailed::combine(&failures);
+            self.control.submit(Input::DialFailed { address, how, why });
+        }
+        for (_, failed) in failures {
+            let DialFailed::Refused(refuse) = failed else { continue };
+            let Refusal { code, above, soon_free, silent_ms, .. } = refuse;
+            if code == Reason::OUTDATED && above > NestId(0) {
+                self.control.submit(Input::Outdated { above });
+            }
+            if code == Reason::NAME_TAKEN {
+                let silent_for = silent_ms.map(Duration::from_millis);
+                self.control.submit(Input::NameTaken { soon_free, silent_for });
+            }
+        }
+    }
+
+    pub(super) async fn find(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+        let time_limit = self.config.handshake;
+        if self.partition.is_cut(address) {
+            tokio::time::sleep(time_limit).await;
+            return Err(io::Error::other("connecting timed out"));
+        }
+        sockets::find(&self.executors.host, address, self.config.loopback_only, time_limit).await
+    }
+
+    /// Opens a data connection to this peer. If its host name has several addresses, each is tried
+    /// until the peer itself answers.
+    async fn handshake_with_peer(
+        &self,
+        peer: &Peer,
+        worker: WorkerIndex,
+    ) -> Result<NewConnection, DialFailed> {
+        let mut last = other("a different nest answers at this address");
+        for at in self.find(&peer.address).await? {
+            match self.handshake_with(at, LinkKind::Data, worker).await {
+                Ok((by, connection)) if by.id == peer.id => return Ok(connection),
+                // A later incarnation of the peer, or a different nest, answered at this address.
+                Ok(_) => {}
+                Err(failed) => last = failed,
+            }
+        }
+        Err(last)
+    }
+
+    /// Connects and performs the handshake. Returns the peer's welcome and the connection.
+    async fn handshake_with(
+        &self,
+        at: SocketAddr,
+        kind: LinkKind,
+        worker: WorkerIndex,
+    ) -> Result<(Hello, NewConnection), DialFailed> {
+        let mut hello = self.hello(kind, self.fresh_number());
+        hello.worker = worker;
+        let ClockOffsets { ahead, system } = *lock(&self.clock);
+        let done = self.connect(at, hello.clone(), ahead).await;
+        match (&done, system) {
+            // The peer refused this nest because of clock skew. The system clock has been adjusted
+            // since the nest started and may now be correct, so retry with the system time.
+            (Err(DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })), Some(system)) => {
+                self.connect(at, hello, system).await
+            }
+            _ => done,
+        }
+    }
+
+    /// Connects and performs the handshake. Adds `ahead` microseconds to the hello's timestamp.
+    async fn connect(
+        &self,
+        at: SocketAddr,
+        hello: Hello,
+        ahead: i64,
+    ) -> Result<(Hello, NewConnection), DialFailed> {
+        let time_limit = self.config.handshake;
+        let stream = sockets::dial(&self.executors.host, at, time_limit).await?;
+        let done = tokio::time::timeout(time_limit, self.introduce(stream, hello, ahead)).await;
+        done.unwrap_or_else(|_| {
+            Err(other(
+                "something accepts connections there, but doesn't answer as a nest: check the \
+                 address and port",
+            ))
+        })
+    }
+
+    async fn introduce(
+        &self,
+        stream: Stream,
+        mut hello: Hello,
+        ahead: i64,
+    ) -> Result<(Hello, NewConnection), DialFailed> {
+        let mut connection = NewConnection::new(stream);
+        self.secure(&mut connection, true).await?;
+        hello.clock = self.stamp(ahead);
+        let frame = HandshakeFrame::Hello(hello.clone()).encode();
+        connection.outgoing.write_all(&frame).await.map_err(HandshakeError::from)?;
+        match connection.read_frame(HandshakeFrame::decode).await? {
+            HandshakeFrame::Refusal(refusal) => Err(self.check_refuser(refusal).await),
+            // The welcome echoes the nonce to show that it answers this hello. The nonce isn't a
+            // secret, so a counter is enough.
+            HandshakeFrame::Welcome(mut by)
+                if by.nonce == hello.nonce && by.flock == hello.flock =>
+            {
+                connection.incoming.check_name(&by.nest).map_err(HandshakeError::Distrusted)?;
+                self.check_excluded(&by).map_err(DialFailed::PeerRejected)?;
+                self.check_store(&by).await.map_err(DialFailed::PeerRejected)?;
+                self.partition.healed(by.nest.as_str()).await;
+                // The welcome's own `link` field doesn't matter: this nest decided the link's kind
+                // when it dialled.
+                by.link = hello.link;
+                Ok((by, connection))
+            }
+            HandshakeFrame::Welcome(_) | HandshakeFrame::Hello(_) => {
+                Err(other("the answer doesn't match this nest's hello"))
+            }
+        }
+    }
+}
+
+fn other(why: &str) -> DialFailed {
+    HandshakeError::Other(why.into()).into()
+}

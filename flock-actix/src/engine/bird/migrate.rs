@@ -1,0 +1,258 @@
+//! Birds whose state moves with them to another nest.
+
+use std::any::TypeId;
+use std::cell::Cell;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::Shown;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::base::codec::{self, StorableValue};
+use crate::base::runtime::panics::caught;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::decode::BindingPurpose;
+use crate::engine::bird::any_actor::Merged;
+use crate::engine::bird::{Bird, Hatching, Standby};
+
+/// A bird whose state moves with it to another nest.
+///
+/// Declare the species with `migrates` in [`bird!`](crate::bird!):
+/// `bird!(Counter as "counter", migrates { Add });`. Without `migrates`, [`hatch`](Bird::hatch)
+/// builds the bird from scratch after each move. If you implement `Migrate` but omit `migrates`,
+/// [`Builder::species`](crate::Builder::species) logs a warning.
+///
+/// The snapshot is taken after in-flight calls finish and before any later call begins, so it
+/// includes the effects of all answered calls.
+///
+/// If the state is lost, `hatch` builds the bird instead. This happens in these cases:
+///
+/// - The bird crashes.
+/// - Its nest dies, and the bird has no [checkpoint](Self::STANDBY).
+/// - The snapshot can't be taken in time, exceeds
+///   [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be restored.
+///   [`Event::StateLost`](crate::Event::StateLost) gives the reason.
+///
+/// ```
+/// # use actix::prelude::*;
+/// # use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::in_memory::{Migrate, SnapshotError};
+/// # use serde::{Deserialize, Serialize};
+/// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "u64")] struct Add(u64);
+/// # struct Counter { total: u64 }
+/// # impl Actor for Counter { type Context = Context<Self>; }
+/// # impl Handler<Add> for Counter {
+/// #     type Result = u64;
+/// #     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 { self.total += n; self.total }
+/// # }
+/// # impl Bird for Counter {
+/// #     type Args = u64;
+/// #     async fn hatch(start: u64, _: &Hatching) -> anyhow::Result<Self> { Ok(Counter { total: start }) }
+/// # }
+/// impl Migrate for Counter {
+///     type Snapshot = u64;
+///
+///     fn snapshot(&mut self) -> u64 {
+///         self.total
+///     }
+///
+///     fn restore(
+///         _start: u64,
+///         snapshot: Result<u64, SnapshotError>,
+///         _: &Hatching,
+///     ) -> anyhow::Result<Self> {
+///         Ok(Counter { total: snapshot? })
+///     }
+/// }
+/// bird!(Counter as "counter", migrates { Add });
+/// # fn main() {}
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` does not implement `Migrate`",
+    note = "the option `migrates` requires `impl Migrate for {Self}`"
+)]
+pub trait Migrate: Bird {
+    /// The serializable form of the bird's state. While old and new builds share a flock, add only
+    /// fields with `#[serde(default)]`.
+    type Snapshot: Serialize + DeserializeOwned;
+
+    /// Sets when another nest receives a copy of the state (a checkpoint). By default there are no
+    /// checkpoints.
+    ///
+    /// If the process that runs the bird dies, the bird resumes from the last checkpoint. Later
+    /// changes are lost, even if callers were already answered. To prevent that, the bird can wait
+    /// for a checkpoint before it answers:
+    /// [`Checkpoints::checkpoint`](crate::Checkpoints::checkpoint).
+    ///
+    /// Checkpoints aren't used after a panic. The state is then lost, and `hatch` builds the
+    /// bird.
+    const STANDBY: Standby = Standby::OFF;
+
+    /// Returns the current state. It is called when the instance on this nest ends; the actor is
+    /// dropped soon after. With a [`STANDBY`](Self::STANDBY) it is also called while the bird runs,
+    /// so it must not take anything out of the actor.
+    ///
+    /// After a partition, Flock compares an instance's state with its first snapshot, to see whether it has changed.
+    /// With a `STANDBY`, that snapshot is taken before the instance's
+    /// first message. Without one, it is taken only while a lost nest may still be running: the actor
+    /// from `hatch` is then replaced, before it starts, by one that is restored from its snapshot.
+    fn snapshot(&mut self) -> Self::Snapshot;
+
+    /// Builds the actor from a snapshot, in place of [`hatch`](Bird::hatch). It runs on the bird's
+    /// own thread.
+    ///
+    /// `snapshot` is an error if the snapshot can't be decoded, for example because another build
+    /// wrote it. Decode it as another type with [`SnapshotError::read`].
+    ///
+    /// # Errors
+    /// After an error or a panic the state is lost, and `hatch` builds the bird.
+    fn restore(
+        args: Self::Args,
+        snapshot: Result<Self::Snapshot, SnapshotError>,
+        bird: &Hatching,
+    ) -> anyhow::Result<Self>;
+
+    /// Merges the state of another instance of this bird, which ran on the other side of a
+    /// partition that has healed.
+    ///
+    /// It is called once for each such instance, before [`Event::Merged`](crate::Event::Merged).
+    /// Both instances may have started from the same state, so take care not to count that shared
+    /// part twice. For example, two counters that both started at 10 can't simply be added.
+    ///
+    /// # Without this method
+    /// If only one instance has changed its snapshot since they parted, that state survives. If both
+    /// have, the instance on the name's owner keeps its state, and the nest warns with
+    /// [`Event::StateLost`](crate::Event::StateLost). If the other state wins, this instance ends as
+    /// [`Superseded`](crate::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
+    ///
+    /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has
+    ///   changed since its own `hatch` counts.
+    /// - If both have changed, an instance that was frozen loses to the one that was restored from its checkpoint.
+    /// - The order of a map doesn't count. A new order of a list or set beats no change, and loses to any
+    ///   other change, with a warning.
+    /// - A state never wins if its bird was started with other arguments, or if it comes from a nest of
+    ///   version 0.1.6 or older. After more than 7 moves since the parting, it counts as changed.
+    /// - Without a [`STANDBY`](Self::STANDBY), an instance must end to show its snapshot. So it also ends
+    ///   if both have changed, and is restored from its own state.
+    fn merge(&mut self, other: Self::Snapshot) {
+        drop(other);
+        UNMERGED.set(Some(TypeId::of::<Self>()));
+    }
+}
+
+thread_local! {
+    /// The species whose default `merge` has just run. Rust can't tell whether an impl overrides a method.
+    static UNMERGED: Cell<Option<TypeId>> = const { Cell::new(None) };
+}
+
+/// The error for a snapshot that can't be decoded. It holds the encoded snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the snapshot is {}", Shown(why))]
+pub struct SnapshotError {
+    why: String,
+    bytes: Bytes,
+}
+
+impl SnapshotError {
+    /// Returns the snapshot as it was received. This is normally plain MessagePack. Flock uses its
+    /// own extended format only for values that MessagePack can't represent, such as `Some(None)`.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Decodes the snapshot as another type, such as the snapshot type of an earlier build. Any
+    /// [`BirdRef`](crate::BirdRef) in the result is unbound: it isn't attached to a flock.
+    ///
+    /// # Errors
+    /// The snapshot can't be decoded as this type either.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, Self> {
+        codec::decode(&self.bytes)
+            .map_err(|error| Self { why: error.to_string(), bytes: self.bytes.clone() })
+    }
+}
+
+/// The functions that take, restore and merge the state of a bird of this species. Made by
+/// [`bird!`](crate::bird!).
+pub struct Migration<B> {
+    /// Takes the bird's snapshot and encodes it. A panic in `snapshot` becomes an error.
+    pub(crate) take: fn(&Arc<DataPlane>, &mut B) -> Result<StorableValue, String>,
+    /// Builds a bird from its arguments and a snapshot. A panic in `restore` becomes an error.
+    pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
+    /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
+    /// bird.
+    pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<Merged, String>,
+    /// When another nest receives a checkpoint of the bird.
+    pub(crate) standby: Standby,
+}
+
+impl<B> fmt::Debug for Migration<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Migration")
+    }
+}
+
+impl<B: Migrate> Migration<B> {
+    /// The functions for a species that implements [`Migrate`].
+    pub const fn new() -> Self {
+        Self { take: take::<B>, restore: restore::<B>, merge: merge::<B>, standby: B::STANDBY }
+    }
+}
+
+impl<B: Migrate> Default for Migration<B> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValue, String> {
+    let encode = || codec::encode_for_storage(plane.members.format(), &bird.snapshot());
+    match plane.bound(BindingPurpose::Encoding, || caught(encode)) {
+        Ok(Ok(kept)) => Ok(kept),
+        Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
+        Err(panic) => Err(format!("taking its snapshot {panic}")),
+    }
+}
+
+fn read<B: Migrate>(plane: &Arc<DataPlane>, bytes: Bytes) -> Result<B::Snapshot, SnapshotError> {
+    plane.decode(&bytes).map_err(|error| SnapshotError { why: error.to_string(), bytes })
+}
+
+fn restore<B: Migrate>(
+    plane: &Arc<DataPlane>,
+    args: &Bytes,
+    state: Bytes,
+    hatching: &Hatching,
+) -> Result<B, String> {
+    let args = super::field_rules::decode_args::<B>(plane, args)?;
+    let snapshot = read::<B>(plane, state);
+    // The error's `Display` is user code and may panic, so it runs within `caught`, too.
+    let restored = || B::restore(args, snapshot, hatching).map_err(|error| format!("{error:#}"));
+    plane
+        .bound(BindingPurpose::Restoring, || caught(restored))
+        .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
+}
+
+fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<Merged, String> {
+    let other = read::<B>(plane, state).map_err(|error| error.to_string())?;
+    UNMERGED.set(None);
+    bird.merge(other);
+    Ok(if UNMERGED.take() == Some(TypeId::of::<B>()) { Merged::No } else { Merged::BySpecies })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::base::codec::Format;
+    use crate::engine::bird::migrate::*;
+
+    #[test]
+    fn a_snapshot_of_an_earlier_build_can_be_read_as_its_type() {
+        let old = Some(Some(("wren".to_owned(), 7)));
+        for format in [Format::Plain, Format::Extended] {
+            let bytes = Bytes::from(codec::encode(format, &old).expect("the value can be encoded"));
+            let error = SnapshotError { why: String::new(), bytes };
+            assert_eq!(error.read().as_ref(), Ok(&old));
+            assert!(error.read::<u8>().is_err_and(|error| error.to_string().contains("`u8`")));
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Calls to birds, from `BirdRef::send` to the answer.
+//!
+//! Uses `bird` (which messages a species accepts) and `delivery` (which carries the messages).
+//!
+//! - `bird_ref`: a reference to a bird.
+//! - `request`: a call, from `BirdRef::send` to its outcome. `underway`, `callee`: the parts without its types.
+//! - `any_answer`: hides the answer's type from the next two.
+//! - `durable_call`: a call with a key, or one that reads fresh state.
+//! - `until_some`: a call that waits for an outcome.
+//! - `recipient`: a reference to a bird of any species that accepts a certain message. `untyped_bird`: a decoded one.
+//! - `follow`: begins to follow a bird. `following`: the stream of a follower.
+//! - `measurement`: records calls for metrics and traces.
+//! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
+
+mod any_answer;
+pub(crate) mod bird_ref;
+mod callee;
+pub(crate) mod durable_call;
+pub(crate) mod follow;
+pub(crate) mod following;
+mod measurement;
+pub(crate) mod recipient;
+pub(crate) mod request;
+pub(crate) mod router;
+mod underway;
+pub(crate) mod until_some;
+mod untyped_bird;

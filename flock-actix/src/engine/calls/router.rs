@@ -1,0 +1,167 @@
+//! The messages and handlers of the [`Router`], an actor that calls birds for other actors.
+//!
+//! It accepts [`Call`] and [`Cast`] as ordinary actix messages, and sends them as
+//! [`BirdRef::send`] does, with the same limits. It has no state, so any number of routers can run.
+//!
+//! actix's backpressure can't bound a router's mailbox: it applies to each `Addr` clone separately,
+//! and `do_send` bypasses it. So this module adds a process-wide limit on the messages queued for
+//! routers.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use actix::prelude::*;
+use tracing::Span;
+
+use crate::base::error::CallError;
+use crate::base::runtime::panics::caught;
+use crate::base::spans;
+use crate::cluster::delivery::stats::CallKind;
+use crate::cluster::overload::origin::CallOrigin;
+use crate::engine::bird::{Hears, Wire};
+use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::request::{Reply, Unsent};
+use crate::engine::durable::transactions::deferred_casts::DeferredCasts;
+use crate::engine::durable::transactions::scope;
+use crate::engine::flock::router::Router;
+
+impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
+    type Result = ResponseFuture<Result<M::Result, CallError>>;
+
+    fn handle(
+        &mut self,
+        Call { to, message, span, deferred, origin, deadline }: Call<B, M>,
+        _: &mut Context<Self>,
+    ) -> Self::Result {
+        let _entered = span.map(|span| span.entered());
+        let send = |message| {
+            origin
+                .of_calls_in(|| Unsent { deadline, ..Unsent::new(to.clone(), message) }.send(None))
+        };
+        let reply = match message.take() {
+            // The call is sent here and not when the future is polled, so that calls keep their
+            // order.
+            Some(message) => {
+                caught(|| DeferredCasts::within(deferred, || send(message))).unwrap_or_else(
+                    |panic| {
+                        tracing::error!("the code of a message for {} {panic}", to.name());
+                        // The outcome is unknown, because the call may have been sent before the panic.
+                        Reply::failed(CallError::OutcomeUnknown)
+                    },
+                )
+            }
+            None => {
+                super::measurement::rejected(&to.to, &CallKind::new(B::SPECIES, B::NAME));
+                Reply::failed(CallError::Overloaded)
+            }
+        };
+        Box::pin(reply)
+    }
+}
+
+impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
+    type Result = ();
+
+    fn handle(&mut self, Cast { to, message, span, deferred }: Cast<B, M>, _: &mut Context<Self>) {
+        let _entered = span.map(|span| span.entered());
+        let Some(message) = message.take() else {
+            return to.to.home().into_iter().for_each(|plane| plane.losses.count_lost_cast());
+        };
+        if let Err(panic) = caught(|| DeferredCasts::within(deferred, || to.do_send(message))) {
+            tracing::error!("the code of a message for {} {panic}", to.name());
+        }
+    }
+}
+
+/// Asks the [`Router`] to call a bird. Other actors send it as an ordinary actix
+/// message.
+#[derive(Debug)]
+pub struct Call<B, M> {
+    pub(crate) to: BirdRef<B>,
+    pub(crate) message: Queued<M>,
+    span: Option<Span>,
+    deferred: Option<DeferredCasts>,
+    origin: CallOrigin,
+    deadline: Option<Duration>,
+}
+
+impl<B: Hears<M>, M: Wire> Call<B, M> {
+    /// Creates a call to this bird.
+    pub fn new(to: &BirdRef<B>, message: M) -> Self {
+        let Cast { to, message, span, deferred } = Cast::new(to, message);
+        Self { to, message, span, deferred, origin: CallOrigin::current(), deadline: None }
+    }
+
+    /// Sets how long the router waits for the answer, as [`Outgoing::deadline`](crate::calls::Outgoing::deadline)
+    /// does. actix's own `timeout` can only shorten that wait.
+    #[must_use]
+    pub fn deadline(self, within: Duration) -> Self {
+        Self { deadline: Some(within), ..self }
+    }
+}
+
+impl<B: Hears<M>, M: Wire> Message for Call<B, M> {
+    type Result = Result<M::Result, CallError>;
+}
+
+/// Asks the [`Router`] to send a bird a message without waiting for an answer.
+#[derive(Debug)]
+pub struct Cast<B, M> {
+    pub(crate) to: BirdRef<B>,
+    pub(crate) message: Queued<M>,
+    span: Option<Span>,
+    deferred: Option<DeferredCasts>,
+}
+
+impl<B: Hears<M>, M: Wire> Cast<B, M> {
+    /// Creates a message to this bird that needs no answer.
+    pub fn new(to: &BirdRef<B>, message: M) -> Self {
+        // A message to a durable bird is dropped within a transaction. The refusal ends that transaction.
+        let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
+        let message =
+            if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
+        let deferred = B::DURABLE.then(DeferredCasts::current).flatten();
+        Self { to: to.clone(), message, span: spans::are_on().then(Span::current), deferred }
+    }
+}
+
+impl<B: Hears<M>, M: Wire> Message for Cast<B, M> {
+    type Result = ();
+}
+
+/// The maximum number of messages queued for all routers in this process. A message beyond this
+/// limit is dropped as soon as it is created, and its call fails with `Overloaded`.
+const MOST: usize = 1 << 20;
+
+/// Counts the messages queued for routers: each message holds a clone of this `Arc`.
+static QUEUED: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+
+/// A message for a router. It holds a clone of [`QUEUED`], so that it counts towards the limit.
+/// `None` if the limit was already reached when the message was created.
+#[derive(Debug)]
+pub(crate) struct Queued<M>(Option<(M, Arc<()>)>);
+
+impl<M> Queued<M> {
+    fn within(most: usize, queued: &Arc<()>, message: M) -> Self {
+        Self((Arc::strong_count(queued) <= most).then(|| (message, queued.clone())))
+    }
+
+    pub(crate) fn take(self) -> Option<M> {
+        self.0.map(|(message, _)| message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::engine::calls::router::*;
+
+    #[test]
+    fn one_message_too_many_is_dropped_and_makes_room_for_no_other() {
+        let queued = Arc::default();
+        let queue = |n: u8| Queued::within(2, &queued, n);
+        let (first, second, third) = (queue(1), queue(2), queue(3));
+        assert_eq!((third.take(), first.take()), (None, Some(1)));
+        assert_eq!((queue(4).take(), second.take()), (Some(4), Some(2)));
+        assert_eq!(Arc::strong_count(&queued), 1);
+    }
+}

@@ -1,0 +1,102 @@
+//! Calls the bird of a decoded `BirdRecipient`, whose species this build may not even contain.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, MessageId, SpeciesId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::base::codec::Value;
+use crate::base::error::CallError;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::send::Target;
+use crate::engine::calls::callee::Callee;
+use crate::engine::calls::request::Reply;
+use crate::engine::calls::underway::Attempt;
+use crate::engine::durable::transactions::{deferred_casts, scope};
+
+/// How a `BirdRecipient` is sent and stored.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum BirdAddress {
+    /// The hashes are those of the wire names. They are text, because a state may be exported as JSON.
+    V1 { bird: BirdName, species: HexHash, message: HexHash, durable: bool },
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(super) struct HexHash(pub(super) u64);
+
+impl From<HexHash> for String {
+    fn from(hash: HexHash) -> Self {
+        format!("{:016x}", hash.0)
+    }
+}
+
+impl TryFrom<String> for HexHash {
+    type Error = std::num::ParseIntError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        u64::from_str_radix(&text, 16).map(Self)
+    }
+}
+
+pub(super) struct UntypedBird {
+    pub(super) to: Target,
+    pub(super) address: BirdAddress,
+    callee: &'static Callee,
+}
+
+impl UntypedBird {
+    pub(super) fn new(address: BirdAddress, home: Option<Arc<DataPlane>>) -> Self {
+        let BirdAddress::V1 { bird, durable, .. } = &address;
+        let callee = if *durable { &Callee::ANY_DURABLE } else { &Callee::NONE };
+        Self { to: Target::new(bird.clone(), home), callee, address }
+    }
+
+    pub(super) fn try_call<R: DeserializeOwned + Send + 'static>(
+        &self,
+        message: &dyn Value,
+        deadline: Option<Duration>,
+    ) -> Result<Reply<R>, CallError> {
+        let plane = self.to.home().ok_or(CallError::Unbound)?;
+        let body = plane.encode(self.to.name().as_str(), plane.members.format(), message)?;
+        let attempt = Attempt {
+            to: &self.to,
+            callee: self.callee,
+            info: self.info(plane),
+            body: &body.0,
+            within: deadline.unwrap_or(plane.settings.call_deadline),
+            wait: false,
+        };
+        Ok(Reply::of_attempt(plane, attempt, DataPlane::decode))
+    }
+
+    pub(super) fn do_send(&self, message: &dyn Value) {
+        let Some(plane) = self.to.home() else { return };
+        let name = self.to.name();
+        // The refusal ends the transaction from which this is sent.
+        if self.callee.is_durable && scope::refuse_plain_call(name).is_err() {
+            return;
+        }
+        let body = match plane.encode(name.as_str(), plane.members.format(), message) {
+            Ok(body) => body,
+            Err(error) => return plane.losses.lose_cast(name, &error),
+        };
+        let awaits_commit = self.callee.is_durable && deferred_casts::applies();
+        let extra = if awaits_commit { deferred_casts::EXTRA_TIME } else { Duration::ZERO };
+        let within = plane.settings.call_deadline.saturating_add(extra);
+        match plane.own_envelope(name.as_str(), &self.info(plane), &body.0, within) {
+            Some(envelope) if awaits_commit => deferred_casts::keep(&self.to, envelope),
+            Some(envelope) => plane.dispatch_or_fail(name.as_str(), envelope),
+            None => {}
+        }
+    }
+
+    fn info(&self, plane: &DataPlane) -> CallInfo {
+        let BirdAddress::V1 { species, message, .. } = self.address;
+        let info = CallInfo::new(plane.me(), SpeciesId(species.0), MessageId(message.0));
+        CallInfo { made: plane.hlc(), ..info }
+    }
+}

@@ -1,0 +1,68 @@
+//! The message `flock.patch`. `docs/internals/wire.md` specifies it.
+
+use flock_proto::MessageId;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::base::codec::{self, Format};
+use crate::base::error::amounts::check_size;
+use crate::engine::durable::inbox::arguments::exact_json;
+
+/// With a key, the bird applies the patch. As a fresh read, it only reports what would change.
+pub(crate) const PATCH: MessageId = MessageId::of("flock.patch");
+
+const MAX_BYTES: usize = 64 << 10;
+
+/// The bird may have to decode its value once for each field.
+const MAX_FIELDS: usize = 256;
+
+const MAX_REASON: usize = 255;
+
+/// A later version may add a condition, which this one must not ignore.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Patch {
+    /// JSON within a text, so that its numbers stay exact.
+    pub(crate) changes: String,
+    /// The key of a map's entry, as JSON or as a plain text. `None` for the state.
+    pub(crate) entry: Option<String>,
+    /// `None` for the map without a name.
+    pub(crate) map: Option<String>,
+    pub(crate) reason: String,
+    /// The digest of an earlier report, which the differences must still have.
+    pub(crate) expect: Option<String>,
+}
+
+impl Patch {
+    /// Checks all that needs no bird, and returns the message's payload.
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
+        self.parse()?;
+        codec::encode(Format::Extended, self).map_err(|error| error.text().to_owned())
+    }
+
+    pub(super) fn parse(&self) -> Result<Value, String> {
+        if self.reason.trim().is_empty() {
+            return Err("a patch needs a reason, such as the number of a ticket".into());
+        }
+        if self.map.is_some() && self.entry.is_none() {
+            return Err("a patch of a map needs the key of an entry".into());
+        }
+        check_size("the reason", self.reason.len(), MAX_REASON)?;
+        check_size("the patch", self.changes.len(), MAX_BYTES)?;
+        check_size("the entry's key", self.entry.as_ref().map_or(0, String::len), MAX_BYTES)?;
+        let changes =
+            exact_json(&self.changes).map_err(|why| format!("the patch isn't JSON: {why}"))?;
+        match count_fields(&changes) {
+            ..=MAX_FIELDS => Ok(changes),
+            fields => Err(format!("a patch can have {MAX_FIELDS} fields, not {fields}; split it")),
+        }
+    }
+}
+
+fn count_fields(json: &Value) -> usize {
+    match json {
+        Value::Object(fields) => fields.len() + fields.values().map(count_fields).sum::<usize>(),
+        Value::Array(items) => items.iter().map(count_fields).sum(),
+        _ => 0,
+    }
+}

@@ -1,0 +1,84 @@
+//! Writes the row of a durable bird from outside, while the bird may run.
+//!
+//! Such a write is conditional on the stamp that its author has read, so a busy bird would always commit first. After
+//! the store has refused the write, the message `flock.pause` therefore makes the bird leave its row alone for a
+//! moment. `docs/internals/wire.md` specifies it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+
+use crate::base::codec::{self, Format};
+use crate::base::error::{CallError, RequestError};
+use crate::base::runtime::backoff::Backoff;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::boxed_call::BoxedCall;
+use crate::cluster::delivery::call_info::CallInfo;
+use crate::engine::durable::signals::wake::NIL;
+use crate::engine::durable::storage::gate::Gate;
+use crate::engine::durable::storage::version::Version;
+
+pub(crate) const PAUSE: MessageId = MessageId::of("flock.pause");
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
+
+/// The writes of one request to one row.
+pub(crate) struct Rewrite<'a> {
+    plane: &'a Arc<DataPlane>,
+    name: &'a BirdName,
+    deadline: Time,
+    backoff: Backoff,
+    paused_until: Time,
+}
+
+impl<'a> Rewrite<'a> {
+    pub(crate) fn new(plane: &'a Arc<DataPlane>, name: &'a BirdName, deadline: Time) -> Self {
+        Self { plane, name, deadline, backoff: BACKOFF, paused_until: plane.now() }
+    }
+
+    /// Commits through a gate of its own. Returns `false` if somebody else was faster: read the row
+    /// again then. After `TimedOut`, the write may have taken effect.
+    pub(crate) async fn commit(
+        &mut self,
+        gate: Arc<Gate>,
+        species: SpeciesId,
+        version: Version,
+    ) -> Result<bool, RequestError> {
+        gate.set_deadline(self.deadline);
+        match gate.commit_alone(version).await {
+            Ok(()) => Ok(true),
+            Err(CallError::NotStored { .. }) => self.pause_bird(species).await.map(|()| false),
+            Err(_) => Err(RequestError::TimedOut),
+        }
+    }
+
+    /// Asks the bird to pause. Call this before another attempt. It wakes and starts no bird. A bird on an older nest
+    /// doesn't know the message, and goes on.
+    pub(crate) async fn pause_bird(&mut self, species: SpeciesId) -> Result<(), RequestError> {
+        let Self { plane, name, backoff, .. } = *self;
+        let within = self.deadline.since(plane.now()).min(BACKOFF.longest);
+        if within.is_zero() {
+            return Err(RequestError::TimedOut);
+        }
+        let body = codec::encode_for("", Format::Extended, &(backoff.next.as_millis() as u64));
+        if let Ok(body) = body.map(|encoded| encoded.0.to_vec())
+            && plane.now() >= self.paused_until
+        {
+            let info = CallInfo::new(plane.me(), species, PAUSE);
+            let _ = plane.call_encoded::<()>(name.as_str(), info, &body, within).await;
+            self.paused_until = plane.now() + self.backoff.advance();
+        }
+        Ok(())
+    }
+}
+
+/// Answers the message, and returns how long the bird must pause.
+#[cold]
+pub(crate) fn grant_pause(call: BoxedCall) -> Duration {
+    let asked = call.reply.plane.decode(&call.body).map(Duration::from_millis);
+    let pause = asked.as_ref().map_or(Duration::ZERO, |asked| BACKOFF.longest.min(*asked));
+    call.into_reply().send(asked.map(|_| Bytes::from_static(NIL)));
+    pause
+}

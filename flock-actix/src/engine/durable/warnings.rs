@@ -1,0 +1,62 @@
+//! Warns of risky patterns in the code of durable birds, once for each species.
+
+use flock_proto::{Event, Shown};
+
+use crate::engine::durable::format::key_space::KeySpace;
+use crate::engine::durable::reminders::stored::StoredReminder;
+use crate::engine::durable::storage::gate::Gate;
+use crate::engine::durable::storage::warned::Pattern;
+
+pub(super) fn of_handler(gate: &Gate, reminder: &StoredReminder) {
+    let message = reminder.value.as_ref().map(|value| value.message.clone());
+    if is_new(gate, Pattern::HandlerAtRisk(message)) {
+        let bird = gate.name().clone();
+        let reminder = reminder.name.clone();
+        gate.storage().report(Event::HandlerAtRisk { bird, reminder });
+    }
+}
+
+pub(super) fn of_guard(gate: &Gate) {
+    if is_new(gate, Pattern::GuardAcrossAwait) {
+        tracing::warn!(
+            "{} holds a guard of its state or map across an await, so its messages and answers \
+                 wait; drop the guard before the await",
+            Shown(gate.name().as_str())
+        );
+    }
+}
+
+pub(super) fn of_unused(gate: &Gate, space: KeySpace) {
+    if is_new(gate, Pattern::Unused(space.clone())) {
+        let (kind, parts) = if space.is_log() { ("log", "items") } else { ("map", "entries") };
+        tracing::warn!(
+            "{} doesn't ask for {space}, whose {parts} stay in the store; if you have renamed the \
+                 {kind}, give it its old name again",
+            Shown(gate.name().as_str())
+        );
+    }
+}
+
+pub(super) fn of_no_copies(gate: &Gate, why: &str) {
+    if is_new(gate, Pattern::NoCopies) {
+        tracing::warn!(
+            "an upgrade or a dropped field overwrites stored values of {} and other birds of its \
+                 species, and no copy is kept: {why}",
+            Shown(gate.name().as_str())
+        );
+    }
+}
+
+pub(super) fn of_unlisted_followers(gate: &Gate) {
+    if is_new(gate, Pattern::UnlistedFollowers) {
+        tracing::warn!(
+            "{} finds a user absent, and none of its followers is present under a name; if that \
+                 user is among them, follow with `present_as`",
+            Shown(gate.name().as_str())
+        );
+    }
+}
+
+fn is_new(gate: &Gate, pattern: Pattern) -> bool {
+    gate.storage().warned.insert(gate.species(), pattern)
+}

@@ -1,0 +1,134 @@
+//! [`Flock`], the handle to a nest and, through it, to the whole flock. Most of its methods are in
+//! `api`. Uses `control` and everything below it.
+//!
+//! - `parts`: the running parts of a nest, and the order in which they shut down.
+//! - `leave`: how a nest leaves its flock.
+//! - `router`: the actor that calls birds for other actors.
+//! - `services`: the feeds and the storage, for code that has only the data plane.
+
+pub(crate) mod leave;
+pub(crate) mod parts;
+pub(crate) mod router;
+pub(crate) mod services;
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::cluster::control::core_handle::Core;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::transport::Links;
+use crate::engine::durable::storage::Storage;
+use crate::engine::flock::parts::NestParts;
+use crate::engine::flock::services::NestServices;
+
+/// A handle to a nest and, through it, to the whole flock. It is cheap to clone, and works on any
+/// thread and under any async runtime.
+///
+/// When the last handle is dropped, the nest shuts down as if its process had been killed. Its
+/// birds then hatch again on other nests. To hand the birds over first, call [`Flock::leave`].
+///
+/// ```
+/// # use actix::prelude::*;
+/// # use flock_actix::birds::{Bird, Hatching}; use flock_actix::{Flock, bird};
+/// # struct Ticker;
+/// # impl Actor for Ticker { type Context = Context<Self>; }
+/// # impl Bird for Ticker {
+/// #     type Args = u32;
+/// #     async fn hatch(_: u32, _: &Hatching) -> anyhow::Result<Self> { Ok(Ticker) }
+/// # }
+/// # bird!(Ticker as "ticker" {});
+/// # #[actix::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let flock = Flock::builder("zoo").species::<Ticker>().local().await?;
+/// let (ticker, is_new) = flock.start_or_get::<Ticker>("user-42", 100).await?;
+/// assert!(is_new);
+///
+/// // Any nest of the flock can get a reference by name.
+/// assert_eq!(flock.bird::<Ticker>("user-42")?, ticker);
+///
+/// flock.stop("user-42").await?;
+/// flock.leave().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Flock {
+    parts: Arc<NestParts>,
+    /// `None` in the handles that birds get, so that a bird doesn't keep its own nest running.
+    shutdown_guard: Option<Arc<ShutdownGuard>>,
+}
+
+/// Shuts the nest down when it is dropped. All handles that keep the nest running share one
+/// `ShutdownGuard`.
+struct ShutdownGuard(Arc<NestParts>);
+
+impl Drop for ShutdownGuard {
+    fn drop(&mut self) {
+        self.0.shut_down();
+    }
+}
+
+impl Flock {
+    /// Makes the first handle to a nest. The nest runs until this handle and its clones are
+    /// dropped.
+    pub(crate) fn new(parts: NestParts) -> Self {
+        let parts = Arc::new(parts);
+        let _ = NestServices::of(&parts.plane).parts.set(Arc::downgrade(&parts));
+        Self { shutdown_guard: Some(Arc::new(ShutdownGuard(parts.clone()))), parts }
+    }
+
+    /// Makes a handle that doesn't keep the nest running.
+    pub(crate) fn without_shutdown_guard(&self) -> Self {
+        Self { parts: self.parts.clone(), shutdown_guard: None }
+    }
+
+    /// Makes such a handle to the nest of a data plane. `None` if that nest is gone.
+    #[cfg(feature = "ws")]
+    pub(crate) fn of(plane: &DataPlane) -> Option<Self> {
+        let parts = NestServices::of(plane).parts.get()?.upgrade()?;
+        Some(Self { parts, shutdown_guard: None })
+    }
+
+    pub(crate) const fn parts(&self) -> &Arc<NestParts> {
+        &self.parts
+    }
+
+    pub(crate) fn plane(&self) -> &Arc<DataPlane> {
+        &self.parts.plane
+    }
+
+    /// `None` if the nest has no store.
+    pub(crate) fn storage(&self) -> Option<&Arc<Storage>> {
+        self.parts.storage.as_ref()
+    }
+
+    /// Returns the nest's core (its state machine).
+    pub(crate) fn core(&self) -> &Core {
+        &self.parts.core
+    }
+
+    /// Returns the nest's links. `None` once the nest is shut down.
+    pub(crate) fn links(&self) -> Option<Arc<Links>> {
+        self.parts.links.upgrade()
+    }
+
+    /// Shuts this nest down immediately, without handing its birds over.
+    pub(crate) async fn shut_down(&self) {
+        self.parts.shut_down();
+        self.ended().await;
+    }
+
+    /// Waits for the nest's threads to end. Returns at once if the caller is a bird, or runs on one
+    /// of these threads, because it would be waiting for itself.
+    pub(crate) async fn ended(&self) {
+        if self.shutdown_guard.is_some() && !self.parts.threads.are_here() {
+            self.parts.ended().await;
+        }
+    }
+}
+
+impl fmt::Debug for Flock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Flock").field("name", &self.plane().name.as_str()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,211 @@
+//! How a nest leaves its flock.
+//!
+//! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
+//! running even if that caller stops waiting, and all callers get the same outcome.
+//!
+//! Birds that are unused, and awake only because of `stay_awake`, go to sleep first. Then:
+//!
+//! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
+//! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
+//!    remaining birds then get up to a second to end.
+//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can still forward the
+//!    calls that reach it late, and the remaining messages of mailboxes that `set_mailbox_capacity` has enlarged.
+//! 4. It stops its threads once all peers have closed their connections, or after a second.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use flock_proto::{Answer, BirdName, Input};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::base::error::RequestError;
+use crate::cluster::memory::NOT_WORTH_A_MOVE;
+use crate::engine::durable::jobs::leave::CutOffAttempt;
+use crate::engine::durable::jobs::limits::recorder;
+use crate::engine::durable::transactions::orphans;
+use crate::engine::flock::parts::NestParts;
+
+/// The deadline for the request that tells the core to leave the flock. It is effectively infinite,
+/// because `Builder::leave_timeout` expires much earlier.
+const ANSWER_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The timeout for each of the two shutdown steps after a nest has left:
+///
+/// 1. Flush the last frames, and wait for incoming calls that are still in flight.
+/// 2. Wait until all callers of `leave` have received the outcome.
+const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The outcome of [`Flock::leave`](crate::Flock::leave).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Departure {
+    /// Birds that couldn't be handed over, because the deadline passed or no other nest could take
+    /// them. If the flock has other nests, these birds hatch there, as if this nest had died.
+    pub left_behind: Vec<BirdName>,
+    /// The attempts at jobs that the leave has ended before they had a result. Attempts get two thirds of
+    /// [`leave_timeout`](crate::Builder::leave_timeout).
+    pub cut_off: Vec<CutOffAttempt>,
+}
+
+/// The outcome of leaving the flock. The cell is empty until the nest begins to leave.
+#[derive(Debug, Default)]
+pub(crate) struct Leave(OnceLock<watch::Receiver<Option<Result<Departure, RequestError>>>>);
+
+impl Leave {
+    pub(crate) fn has_begun(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Waits until the nest has finished leaving, and returns whether it succeeded. Returns false
+    /// at once if the nest hasn't begun to leave.
+    async fn succeeds(&self) -> bool {
+        let Some(mut outcome) = self.0.get().cloned() else { return false };
+        let left = outcome.wait_for(Option::is_some).await;
+        left.is_ok_and(|left| matches!(&*left, Some(Ok(_))))
+    }
+
+    /// Returns a receiver for the outcome. The first call makes the nest begin to leave.
+    ///
+    /// Drop the receiver right after reading the outcome. The nest delays stopping its threads
+    /// until all callers have dropped their receivers.
+    pub(crate) fn outcome(
+        &self,
+        parts: &Arc<NestParts>,
+    ) -> watch::Receiver<Option<Result<Departure, RequestError>>> {
+        let begin = || {
+            let (sender, outcome) = watch::channel(None);
+            let nest = parts.clone();
+            parts.threads.executors.control.spawn(async move {
+                let left = nest.hand_over().await;
+                sender.send_replace(Some(left));
+                // Wait until all callers have read the outcome, because a caller may run on one of
+                // the threads that are about to stop. Callers drop their receivers after reading,
+                // so only the receiver stored in `Leave` remains. The timeout covers a caller whose
+                // thread is blocked.
+                let received = async {
+                    while sender.receiver_count() > 1 {
+                        tokio::time::sleep(Duration::from_millis(1)).await;
+                    }
+                };
+                let _ = tokio::time::timeout(CLOSING_TIMEOUT, received).await;
+                nest.shut_down();
+            });
+            outcome
+        };
+        self.0.get_or_init(begin).clone()
+    }
+}
+
+impl NestParts {
+    /// Hands the birds over, announces the departure to the other nests, and closes all sockets.
+    /// The threads keep running.
+    async fn hand_over(&self) -> Result<Departure, RequestError> {
+        tracing::info!("this nest is leaving the flock");
+        let began = Instant::now();
+        let lost_before = self.plane.losses.lost_casts();
+        let backlogs_before = self.plane.backlogs.finished();
+        self.put_unused_birds_to_sleep().await;
+        if let Some(storage) = &self.storage {
+            // The rest of the time is for the birds' calls, their last commits and their moves.
+            storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
+        }
+        self.store_job_rates().await;
+        self.plane.recipients.member_calls.drain(&self.plane).await;
+        self.plane.recipients.peers.flush(&self.plane).await;
+        let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
+        let Answer::Left { left_behind } = answer else { return Err(RequestError::Leaving) };
+        self.plane.shutdown.note_left();
+        // An attempt may have been on the way to its thread when the leave began.
+        self.store_job_rates().await;
+        if let Some(storage) = self.storage.clone().filter(|_| left_behind.is_empty()) {
+            // Not on the control thread, because a store may be a user's code.
+            let _ = self.threads.executors.at(None).spawn(orphans::note_clean_leave(storage)).await;
+        }
+        let rest = self.plane.settings.leave_timeout.saturating_sub(began.elapsed());
+        let sent = self.hand_over_backlogs(backlogs_before);
+        if tokio::time::timeout(rest.max(CLOSING_TIMEOUT), sent).await != Ok(true) {
+            tracing::warn!("the messages in a raised mailbox may not all have followed their bird");
+        }
+        if let Some(links) = self.links.upgrade() {
+            let plane = self.plane.clone();
+            links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
+        }
+        self.close();
+        self.withdraw().await;
+        let lost = self.plane.losses.lost_casts() - lost_before;
+        if lost > 0 {
+            tracing::warn!("at least {lost} casts were dropped while this nest left");
+        }
+        let cut_off =
+            self.storage.as_ref().map(|storage| storage.jobs.leave.cut_off()).unwrap_or_default();
+        tracing::info!(
+            left_behind = left_behind.len(),
+            cut_off = cut_off.len(),
+            "this nest has left the flock (left_behind counts the birds that no nest took over, and \
+             cut_off the unfinished attempts at jobs)"
+        );
+        Ok(Departure { left_behind, cut_off })
+    }
+
+    /// Waits until the peers have read the messages that this leave has forwarded from enlarged mailboxes, and
+    /// returns whether they have. That can take seconds, and closing a link discards what its buffers hold.
+    async fn hand_over_backlogs(&self, finished_before: usize) -> bool {
+        let plane = &self.plane;
+        let Some(links) = self.links.upgrade() else { return true };
+        let has_any = || !plane.backlogs.is_empty() || plane.backlogs.finished() > finished_before;
+        while plane.side.is_busy() && !has_any() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        if !has_any() {
+            return true;
+        }
+        links.keep_only_data_links();
+        while plane.side.is_busy() || !plane.backlogs.is_empty() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        let mut is_confirmed = true;
+        for link in links.uncut_data_links() {
+            is_confirmed &= plane.confirm(link).await;
+        }
+        is_confirmed
+    }
+
+    /// Puts the unused birds to sleep before the others move. Otherwise calls to the busy birds would wait until the
+    /// nests have exchanged the records of all the unused ones.
+    async fn put_unused_birds_to_sleep(&self) {
+        let plane = &self.plane;
+        if plane.settings.stays_awake {
+            let dismissed = async {
+                plane.memory.evict_unused(NOT_WORTH_A_MOVE, 0, plane.wall).await;
+                // The core removes an idle bird's record only while this nest owns the name. The next owner
+                // would take the bird for a lost one.
+                plane.memory.idle_ends.reported().await;
+            };
+            // The rest sleep when they are told to move.
+            let _ = tokio::time::timeout(plane.settings.time_to_evict(), dismissed).await;
+        }
+    }
+
+    /// Stores when this nest has begun its attempts at jobs, so that rate limits still count them after it has left.
+    /// A store that fails doesn't delay the leave.
+    async fn store_job_rates(&self) {
+        let Some(storage) = &self.storage else { return };
+        for slots in storage.jobs.types() {
+            if let Some(journal) = &slots.journal
+                && storage.client.problem().is_none()
+            {
+                recorder::hand_over(journal, &self.plane, storage).await;
+            }
+        }
+    }
+
+    /// Resolves if the nest shuts down without leaving the flock first. Never resolves if the nest
+    /// leaves successfully.
+    pub(crate) async fn failed(&self) {
+        self.core.closed().await;
+        if self.leave.succeeds().await {
+            std::future::pending::<()>().await;
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Hides an actor's type behind [`ActorContext`] and [`AnyActor`].
+//!
+//! A context is terminated before it is dropped. Otherwise actix would run `stopping()` and `stopped()` on
+//! an actor that has panicked, and a second panic there would abort the process.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context as TaskContext, Poll};
+
+use actix::dev::{AsyncContextParts, ContextFut};
+use actix::{ActorContext as _, ActorFuture, ActorState, AsyncContext, Context, ResponseFuture};
+use bytes::Bytes;
+use flock_proto::MessageId;
+
+use crate::base::codec::StorableValue;
+use crate::base::error::CallError;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::ending::Ending;
+use crate::cluster::delivery::envelope::Envelope;
+use crate::engine::bird::any_actor::{AnyActor, Fired, Merged, Script};
+use crate::engine::bird::shared::Shared;
+use crate::engine::bird::{Bird, message_handler};
+use crate::engine::supervision::own_messages::{self, Progress};
+use crate::engine::supervision::pump::Pump;
+use crate::engine::supervision::supervised::Supervised;
+
+/// An actor in its actix context.
+pub(super) trait ActorContext {
+    fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()>;
+    fn has_stopped(&mut self) -> bool;
+    fn stop(&mut self);
+    fn spawn(&mut self, pump: Pump, shared: Rc<Shared>);
+    /// Makes the actor run this script and nothing else, as soon as no `AtomicResponse` is pending.
+    fn run_alone(&mut self, script: Script, shared: Rc<Shared>);
+    /// Whether a supervised actor has stopped itself, and waits for its restart.
+    fn is_paused(&self) -> bool {
+        false
+    }
+    /// The capacity of actix's mailbox.
+    fn capacity(&mut self) -> usize;
+    fn progress(&mut self) -> Progress;
+    /// See [`own_messages::count`].
+    fn count_own_messages(&mut self) -> usize;
+}
+
+pub(super) fn new<B: Bird>(bird: B) -> Box<dyn ActorContext> {
+    let actor = Typed(Context::new().into_future(bird));
+    if const { B::RESTART.is_some() } { Box::new(Supervised::new(actor)) } else { Box::new(actor) }
+}
+
+pub(super) struct Typed<B: Bird>(pub(super) ContextFut<B, Context<B>>);
+
+impl<B: Bird> ActorContext for Typed<B> {
+    fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
+        Pin::new(&mut self.0).poll(task)
+    }
+
+    fn has_stopped(&mut self) -> bool {
+        self.0.ctx().state() == ActorState::Stopped
+    }
+
+    fn stop(&mut self) {
+        self.0.ctx().stop();
+    }
+
+    fn spawn(&mut self, pump: Pump, shared: Rc<Shared>) {
+        self.0.ctx().spawn(Pumping { pump, shared });
+    }
+
+    fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
+        self.0.ctx().wait(Scripted { script, shared });
+    }
+
+    fn capacity(&mut self) -> usize {
+        self.0.ctx().parts().capacity()
+    }
+
+    fn progress(&mut self) -> Progress {
+        own_messages::progress(self.0.ctx())
+    }
+
+    fn count_own_messages(&mut self) -> usize {
+        own_messages::count(self.0.ctx())
+    }
+}
+
+impl<B: Bird> Drop for Typed<B> {
+    fn drop(&mut self) {
+        self.0.ctx().terminate();
+    }
+}
+
+pub(super) struct Pumping {
+    pub(super) pump: Pump,
+    pub(super) shared: Rc<Shared>,
+}
+
+impl<B: Bird> ActorFuture<B> for Pumping {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) -> Poll<()> {
+        let Self { pump, shared } = self.get_mut();
+        pump.poll(&mut Actor { bird, ctx, shared }, shared, task);
+        Poll::Pending
+    }
+}
+
+pub(super) struct Scripted {
+    pub(super) script: Script,
+    pub(super) shared: Rc<Shared>,
+}
+
+impl<B: Bird> ActorFuture<B> for Scripted {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) -> Poll<()> {
+        let Self { script, shared } = self.get_mut();
+        script.poll(&mut Actor { bird, ctx, shared }, task)
+    }
+}
+
+/// An actor while one of its futures is polled. Only then does actix give access to it.
+struct Actor<'a, B: Bird> {
+    bird: &'a mut B,
+    ctx: &'a mut Context<B>,
+    shared: &'a Rc<Shared>,
+}
+
+impl<B: Bird> AnyActor for Actor<'_, B> {
+    fn is_waiting(&self) -> bool {
+        self.ctx.waiting()
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.ctx.state().stopping()
+    }
+
+    fn handle(&mut self, envelope: Envelope) {
+        message_handler::run(envelope, self.bird, self.ctx, self.shared);
+    }
+
+    fn fire(
+        &mut self,
+        message: MessageId,
+        plane: &Arc<DataPlane>,
+        body: &[u8],
+    ) -> Result<Fired, CallError> {
+        let fire = message_handler::find::<B>(message).and_then(|handler| handler.fire);
+        fire.ok_or(CallError::NotHeard)?(self.bird, self.ctx, plane, body)
+    }
+
+    fn will_end(&mut self, why: Ending) {
+        self.bird.will_end(why, self.ctx);
+    }
+
+    fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+        self.bird.before_idle_end()
+    }
+
+    fn before_end(&mut self, why: Ending) -> ResponseFuture<anyhow::Result<()>> {
+        self.bird.before_end(why)
+    }
+
+    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<StorableValue, String>> {
+        Some((B::MIGRATION?.take)(plane, self.bird))
+    }
+
+    fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String> {
+        let Some(migration) = B::MIGRATION else { return Ok(Merged::No) };
+        (migration.merge)(plane, self.bird, snapshot)
+    }
+
+    fn run_alone(&mut self, script: Script) {
+        self.ctx.wait(Scripted { script, shared: self.shared.clone() });
+    }
+}

@@ -1,0 +1,198 @@
+//! Notices that an instance has had no messages and no work for a while, and queues it for a permit to save. The bird
+//! goes on running in that queue, and leaves it when it has something to do.
+//!
+//! A durable bird also joins the queue before its idle time has passed if the nest's budget of memory asks it to. One
+//! that stays awake joins it only then, and has no timer.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context as TaskContext, Poll, Waker};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::{Sleep, sleep};
+
+use crate::base::older;
+use crate::cluster::delivery::bird_entry::BirdEntry;
+use crate::cluster::delivery::ending::Ending;
+use crate::cluster::delivery::save_limit::SavePermit;
+use crate::cluster::memory::{Budget, EvictionHandle, UseHistory};
+use crate::engine::bird::any_actor::AnyActor;
+use crate::engine::bird::shared::Shared;
+use crate::engine::supervision::idle_save::IdleSave;
+
+/// The idle timeout is divided into this many timer ticks. Counting ticks avoids reading the clock
+/// for each message. In return, an idle bird may be stopped up to one tick late.
+const TICKS: u32 = 4;
+
+const COARSEST_GRID: Duration = Duration::from_millis(50);
+
+pub(super) struct IdleTimer {
+    tick: Duration,
+    pub(super) stays_awake: bool,
+    /// `None` until the first poll.
+    sleep: Option<Pin<Box<Sleep>>>,
+    /// The ticks since the bird was last busy.
+    quiet_ticks: u32,
+    /// Lets the budget of memory put the bird to sleep early. Set only if the bird is durable, because any other bird
+    /// may rely on its idle time to keep its state.
+    early: Option<EvictionHandle>,
+    /// Set while the bird waits for a permit to save.
+    save_permit: Option<Pin<Box<dyn Future<Output = SavePermit>>>>,
+    /// Dropping this cancels the last save, which must not outlive the instance.
+    _save: Option<oneshot::Sender<()>>,
+}
+
+impl IdleTimer {
+    pub(super) fn new(idle_after: Duration) -> Box<Self> {
+        let tick = (idle_after / TICKS).max(Duration::from_millis(1));
+        Box::new(Self {
+            tick,
+            stays_awake: false,
+            sleep: None,
+            quiet_ticks: 0,
+            early: None,
+            save_permit: None,
+            _save: None,
+        })
+    }
+
+    /// Notes that the bird is in use.
+    #[inline]
+    pub(super) fn touch(&mut self) {
+        self.quiet_ticks = 0;
+        self.early.iter().for_each(EvictionHandle::touch);
+    }
+
+    /// Lets the budget ask this bird to sleep, which would free these bytes.
+    pub(super) fn may_sleep_early(
+        &mut self,
+        budget: &Budget,
+        bytes: usize,
+        uses: Option<&Arc<UseHistory>>,
+        task: &Waker,
+    ) {
+        self.early.get_or_insert_with(|| budget.register(task, uses.cloned())).set_bytes(bytes);
+    }
+
+    /// Returns true if the bird has begun to save. Must always be called from the same task.
+    #[inline]
+    pub(super) fn poll(
+        &mut self,
+        actor: &mut dyn AnyActor,
+        entry: &Arc<BirdEntry>,
+        shared: &Shared,
+        task: &mut TaskContext<'_>,
+    ) -> bool {
+        let is_tick =
+            !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
+        if (!is_tick && !self.is_asked() && self.save_permit.is_none()) || actor.is_waiting() {
+            return false;
+        }
+        if is_tick {
+            self.tick(entry, task);
+            self.queue_if_idle(entry, shared);
+        } else if self.is_asked() && self.save_permit.is_none() {
+            self.queue_if_idle(entry, shared);
+        }
+        self.save_permit.is_some() && self.poll_save_permit(actor, entry, shared, task)
+    }
+
+    /// Ends a supervised bird that is idle. An actor that stops itself after each start, as when its connection
+    /// fails, never gets to [`Self::poll`]. So it saves while its instance ends instead.
+    pub(super) fn on_pause(
+        &mut self,
+        entry: &BirdEntry,
+        shared: &Shared,
+        task: &mut TaskContext<'_>,
+    ) {
+        // A paused actor can't save, and other birds would wait for its permit.
+        self.save_permit = None;
+        if !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
+            self.tick(entry, task);
+        }
+        if self.is_idle(entry, shared) {
+            entry.end_idle();
+        }
+    }
+
+    fn tick(&mut self, entry: &BirdEntry, task: &mut TaskContext<'_>) {
+        if entry.take_touch() {
+            self.touch();
+        }
+        self.quiet_ticks = self.quiet_ticks.saturating_add(self.sleep.is_some().into());
+        let pause = self.until_next_tick(entry);
+        // `unconstrained` makes the poll register the timer even if the task has used up its tokio
+        // coop budget.
+        let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(pause))));
+        if Pin::new(&mut next).poll(task).is_ready() {
+            task.waker().wake_by_ref();
+        }
+    }
+
+    /// The ticks of many birds fall on the same times, so that their thread wakes less often.
+    fn until_next_tick(&self, entry: &BirdEntry) -> Duration {
+        let grid = (self.tick / 8).min(COARSEST_GRID).as_micros() as u64;
+        let due = (entry.home.now() + self.tick).as_micros();
+        // Only the first tick may be short, because the bird was in use at its beginning.
+        match self.sleep {
+            None => self.tick - Duration::from_micros(due % grid),
+            Some(_) => self.tick,
+        }
+    }
+
+    fn queue_if_idle(&mut self, entry: &BirdEntry, shared: &Shared) {
+        if self.is_asked() && entry.take_touch() {
+            self.touch();
+        }
+        if self.is_idle(entry, shared)
+            && self.save_permit.is_none()
+            && let Some(species) = entry.species()
+        {
+            self.save_permit = Some(Box::pin(species.save_limit.permit(Ending::Idle)));
+        }
+    }
+
+    #[cold]
+    fn poll_save_permit(
+        &mut self,
+        actor: &mut dyn AnyActor,
+        entry: &Arc<BirdEntry>,
+        shared: &Shared,
+        task: &mut TaskContext<'_>,
+    ) -> bool {
+        let Some(mut queued) = self.save_permit.take().filter(|_| self.is_idle(entry, shared))
+        else {
+            return false;
+        };
+        let Poll::Ready(save_permit) = queued.as_mut().poll(task) else {
+            self.save_permit = Some(queued);
+            return false;
+        };
+        self.quiet_ticks = 0;
+        if self.early.as_ref().is_some_and(EvictionHandle::begin_to_save) {
+            entry.home.memory.early_sleeps.fetch_add(1, Ordering::Relaxed);
+        }
+        let in_flight = shared.in_flight().clone();
+        self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, save_permit));
+        true
+    }
+
+    /// Whether the idle time has passed, or the budget cuts it short. It begins anew if the bird is busy
+    /// now.
+    fn is_idle(&mut self, entry: &BirdEntry, shared: &Shared) -> bool {
+        // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep
+        // running.
+        if !entry.may_sleep() || shared.has_work() || older::may_include_0_1_0(&entry.home.view()) {
+            self.touch();
+        }
+        let awaits_slot = || shared.engine.as_ref().is_some_and(|engine| engine.awaits_slot());
+        (self.quiet_ticks > TICKS && !awaits_slot()) || self.is_asked()
+    }
+
+    #[inline]
+    fn is_asked(&self) -> bool {
+        self.early.as_ref().is_some_and(EvictionHandle::is_asked)
+    }
+}

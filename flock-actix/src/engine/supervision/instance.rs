@@ -1,0 +1,218 @@
+//! One instance of a bird: runs its actor, catches its panics, and ends it.
+
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use crate::base::runtime::activity::{self, RunningBird};
+use crate::base::runtime::panics::{caught, explained};
+use crate::cluster::delivery::bird_entry::BirdEntry;
+use crate::cluster::delivery::orders::InstanceEnd;
+use crate::engine::bird::any_actor::{Polled, Script};
+use crate::engine::bird::handlers::Handlers;
+use crate::engine::bird::shared::Shared;
+use crate::engine::durable::engine::{Engine, Halted};
+use crate::engine::supervision::blueprint::NewActor;
+use crate::engine::supervision::context::ActorContext;
+use crate::engine::supervision::history::Source;
+use crate::engine::supervision::own_messages::Progress;
+use crate::engine::supervision::pump::Pump;
+
+/// How an instance ended: `Ok` if the actor stopped itself.
+pub(super) type Ended = Result<(), Fault>;
+
+/// Why an instance ended although its actor didn't stop.
+pub(super) enum Fault {
+    Panic(String),
+    /// The instance of a durable bird no longer matches its row.
+    Outdated,
+}
+
+impl From<Fault> for InstanceEnd {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Panic(message) => Self::Crashed(message),
+            Fault::Outdated => Self::Outdated,
+        }
+    }
+}
+
+/// An actor that hasn't started.
+pub(super) struct Hatched {
+    pub(super) actor: NewActor,
+    pub(super) source: Source,
+    pub(super) engine: Option<Box<Engine>>,
+}
+
+pub(super) struct Instance {
+    actor: Actor,
+    pub(super) shared: Rc<Shared>,
+}
+
+struct Actor {
+    /// `None` once the instance has ended.
+    context: Option<Box<dyn ActorContext>>,
+    handlers: &'static Handlers,
+    /// The hash of the bird's name.
+    hash: u64,
+}
+
+impl Instance {
+    pub(super) fn new(mut actor: NewActor, engine: Option<Box<Engine>>, pump: Pump) -> Self {
+        let handlers = pump.handlers;
+        let hash = pump.entry.hash;
+        let shared = Shared::new(engine);
+        actor.spawn(pump, shared.clone());
+        Self { actor: Actor { context: Some(actor), handlers, hash }, shared }
+    }
+
+    pub(super) fn engine(&self) -> Option<&Engine> {
+        self.shared.engine.as_deref()
+    }
+
+    /// Whether the end of this instance has interrupted a message that Flock itself repeats.
+    pub(super) fn is_crash_exempt(&self) -> bool {
+        self.shared.lazy.get().is_some_and(|in_flight| in_flight.crash_exemptions.any())
+            || self.engine().is_some_and(Engine::was_reminded)
+    }
+
+    /// Whether a turn has left a state that can't be stored.
+    pub(super) fn has_unstorable_state(&self) -> bool {
+        self.engine().is_some_and(Engine::has_unstorable_state)
+    }
+
+    /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
+    #[inline]
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+        let Self { actor, shared } = self;
+        actor.running().run(|| {
+            let polled = match &shared.engine {
+                None => actor.poll(shared, cx),
+                Some(engine) => match engine.poll(|| actor.poll(shared, cx)) {
+                    Ok(polled) => polled,
+                    Err(why) => return Poll::Ready(actor.halt(why, shared, cx)),
+                },
+            };
+            match polled {
+                Polled::Runs => Poll::Pending,
+                Polled::Stopped { .. } => Poll::Ready(Ok(())),
+                Polled::Crashed(panic) => Poll::Ready(Err(Fault::Panic(panic))),
+            }
+        })
+    }
+
+    /// Polls the instance until it ends.
+    pub(super) async fn run(&mut self) -> Ended {
+        poll_fn(|cx| self.poll(cx)).await
+    }
+
+    /// Makes the actor run this script and nothing else, as soon as no `AtomicResponse` is pending. The
+    /// caller must poll the instance afterwards.
+    pub(super) fn run_alone(&mut self, script: Script) {
+        if let Some(context) = &mut self.actor.context {
+            context.run_alone(script, self.shared.clone());
+        }
+    }
+
+    /// Passes on what the actor has set with `set_mailbox_capacity`.
+    #[inline]
+    pub(super) fn raise_mailbox(&mut self, entry: &BirdEntry) {
+        if let Some(context) = &mut self.actor.context {
+            entry.raise_mailbox(context.capacity());
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.actor.context.as_ref().is_some_and(|context| context.is_paused())
+    }
+
+    pub(super) fn progress(&mut self) -> Progress {
+        self.actor.context.as_mut().map_or(Progress::Stopped, |context| context.progress())
+    }
+
+    /// Counts the messages that wait at the actor's `Addr`. Counting adds messages to that mailbox, so the caller
+    /// must [`stop`](Self::stop) the actor next.
+    pub(super) fn count_own_messages(&mut self) -> usize {
+        self.actor.context.as_mut().map_or(0, |context| context.count_own_messages())
+    }
+
+    /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.
+    pub(super) async fn stop(&mut self) -> Option<Fault> {
+        self.engine().into_iter().for_each(Engine::end_only_the_instance);
+        self.actor.context.iter_mut().for_each(|context| context.stop());
+        let polled = poll_fn(|cx| Poll::Ready(self.poll(cx))).await;
+        self.actor.running().run(|| self.actor.drop_context());
+        if let Poll::Ready(ended) = polled { ended.err() } else { None }
+    }
+}
+
+impl Actor {
+    #[inline]
+    const fn running(&self) -> RunningBird {
+        RunningBird::new(self.hash, self.handlers.id)
+    }
+
+    #[inline]
+    fn poll(&mut self, shared: &Shared, cx: &mut Context<'_>) -> Polled {
+        let Some(context) = &mut self.context else {
+            return Polled::Stopped { has_panicked: false };
+        };
+        match caught(|| context.poll(cx)) {
+            Ok(Poll::Pending) => Polled::Runs,
+            ended => self.end(ended.err(), shared),
+        }
+    }
+
+    #[cold]
+    fn end(&mut self, panic: Option<String>, shared: &Shared) -> Polled {
+        let has_stopped = self.context.as_mut().is_some_and(|context| context.has_stopped());
+        let polled = match panic {
+            Some(panic) if !has_stopped => {
+                let handler = activity::message().and_then(|id| self.handlers.with_id(id));
+                Polled::Crashed(explained(panic, handler.map(|handler| handler.name)))
+            }
+            panic => {
+                shared.lazy.get().inspect(|in_flight| in_flight.ended());
+                Polled::Stopped { has_panicked: panic.is_some() }
+            }
+        };
+        self.drop_context();
+        polled
+    }
+
+    /// Ends the actor of a durable bird that can't go on.
+    #[cold]
+    fn halt(&mut self, why: Halted, shared: &Rc<Shared>, cx: &mut Context<'_>) -> Ended {
+        if let (Halted::Deleted, Some(context)) = (&why, &mut self.context)
+            && let Some(script) =
+                shared.engine.as_ref().and_then(|engine| engine.last_run_for_waiters())
+        {
+            context.run_alone(script, shared.clone());
+            self.poll(shared, cx);
+        }
+        shared.in_flight().ended();
+        if let (Halted::Deleted, Some(context)) = (&why, &mut self.context) {
+            // Runs the actor's hooks. It ends even if they refuse or panic.
+            context.stop();
+            self.poll(shared, cx);
+        }
+        self.drop_context();
+        shared.engine.iter().for_each(|engine| engine.end());
+        match why {
+            Halted::Deleted => Ok(()),
+            Halted::Crashed(why) => Err(Fault::Panic(why)),
+            Halted::Outdated => Err(Fault::Outdated),
+        }
+    }
+
+    fn drop_context(&mut self) {
+        let context = self.context.take();
+        let _ = caught(|| drop(context));
+    }
+}
+
+impl Drop for Actor {
+    fn drop(&mut self) {
+        self.drop_context();
+    }
+}

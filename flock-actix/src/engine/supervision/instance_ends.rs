@@ -1,0 +1,340 @@
+//! What a bird's task does when an instance ends: it winds the instance down, and decides whether
+//! the bird hatches again on this nest.
+//!
+//! After a panic, the calls in progress fail with `Crashed`, and queued messages stay in the
+//! mailbox. The bird hatches again on this nest, and keeps its fencing token. The core isn't
+//! involved unless the bird is grounded.
+//!
+//! An orderly end has these steps:
+//!
+//! 1. `will_end` runs (`last_turn`).
+//! 2. The calls in progress finish, and then the actor's own messages (`drain`).
+//! 3. `before_end` runs, and the snapshot is taken (`last_turn`).
+//! 4. The actor's `stopping` and `stopped` run.
+//! 5. A durable bird waits for its last commit.
+//! 6. The core learns of the end. Only now may another instance hatch.
+//!
+//! An idle bird saves while it still runs, because it may stay awake. It then takes steps 4 to 6.
+//!
+//! A bird that is unused, and awake only because of `stay_awake`, goes to sleep when it is told to move. It takes
+//! steps 2 to 6.
+
+use std::future::{pending, poll_fn};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{EndWhy, Event, Profile};
+use tokio::time::sleep;
+
+use crate::base::error::amounts::check_size;
+use crate::base::older;
+use crate::cluster::delivery::bird_entry::BirdPhase;
+use crate::cluster::delivery::ending::Ending;
+use crate::cluster::delivery::epoch::Loss;
+use crate::cluster::delivery::orders::InstanceEnd;
+use crate::cluster::delivery::species::Restart;
+use crate::cluster::memory::NOT_WORTH_A_MOVE;
+use crate::engine::durable::engine::Engine;
+use crate::engine::durable::life::stored_bird::StoredBird;
+use crate::engine::feeds::Feeds;
+use crate::engine::supervision::bird_task::Restarter;
+use crate::engine::supervision::drain::Drain;
+use crate::engine::supervision::failures::Failures;
+use crate::engine::supervision::hatch_reports;
+use crate::engine::supervision::instance::{Ended, Fault, Instance};
+use crate::engine::supervision::last_turn::LastTurn;
+use crate::engine::supervision::own_messages;
+use crate::engine::supervision::rivals::last_state;
+
+/// The error message of a failed hatch is truncated to this many bytes.
+const MAX_REASON: usize = 1000;
+
+impl Restarter {
+    /// Handles the end of an instance, or a failed hatch. If the bird won't hatch again on this
+    /// nest, reports that to the nest's core and returns `true`.
+    pub(super) async fn has_ended(&mut self, end: InstanceEnd) -> bool {
+        let end = self.finish_commits(end).await;
+        let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
+        Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
+        let retried = match end {
+            InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
+                if self.is_first_hatch() =>
+            {
+                self.after_failed_first_hatch(reason).await
+            }
+            InstanceEnd::Crashed(reason) => self.after_crash(reason).await,
+            InstanceEnd::NotHatched(reason) => self.after_failed_hatch(reason).await,
+            end => Err(end),
+        };
+        let end = match retried {
+            Ok(()) | Err(InstanceEnd::Outdated) => {
+                if self.blueprint.rehatches && retried.is_err() {
+                    self.note_superseded();
+                }
+                if retried.is_err() {
+                    self.rare().restarts_for.get_or_insert(Loss::Superseded);
+                }
+                self.attempt += 1;
+                self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
+                return false;
+            }
+            // If the nest's core has queued an `End` command, end the bird even if it was about to
+            // move to another nest.
+            Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(_, state))
+                if let Some(why) = self.commands.pending_end() =>
+            {
+                InstanceEnd::Stopped(why, state)
+            }
+            Err(end) => end,
+        };
+        if let Some(stored) = self.stored() {
+            stored.stop_if_ended(&end).await;
+        }
+        if let Some(checkpoints) = &self.checkpoints {
+            checkpoints.close();
+        }
+        // The nest's core must learn that the bird hatched before it learns of the bird's end.
+        hatch_reports::flush();
+        if matches!(end, InstanceEnd::Departed(_, None)) && self.skips_move() {
+            let instances = self.plane().instances();
+            if instances.release_name(
+                self.entry(),
+                self.commands.fence(),
+                self.blueprint.handlers.id,
+            ) {
+                return true;
+            }
+        }
+        let now = self.plane().now();
+        let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_deref());
+        let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
+        self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
+        true
+    }
+
+    /// Warns if the actor that has stopped itself expects a `Supervisor`.
+    #[cold]
+    pub(super) fn on_own_end(&self, instance: &Instance) -> InstanceEnd {
+        if self.blueprint.lacks_supervisor && !instance.engine().is_some_and(Engine::is_deleted) {
+            tracing::warn!(
+                "{} stopped itself and is gone, although it implements `Supervised`; to restart it, add \
+                 `supervised` to `#[species]`, or declare it with `bird!(… as \"{}\", supervised {{ … }})`",
+                self.name(),
+                self.blueprint.handlers.shown_as
+            );
+        }
+        InstanceEnd::Itself
+    }
+
+    /// Whether this instance runs only because its nest keeps birds awake, and its name may leave the registry.
+    pub(super) fn is_unused(&self, instance: &Instance) -> bool {
+        let Some(engine) = instance.engine() else { return false };
+        let view = self.plane().view();
+        let species = self.blueprint.handlers.id;
+        // A nest that runs this species without a store would start the bird anew, without its state. Only the bird's
+        // record in the registry prevents that.
+        let lacks_store =
+            |nest: &Profile| nest.species.contains(&species) && !nest.is_durable(species);
+        engine
+            .uses()
+            .is_some_and(|uses| uses.stays_awake_unused_for(NOT_WORTH_A_MOVE, self.plane().now()))
+            && self.entry().may_sleep()
+            && !instance.shared.has_work()
+            && !engine.awaits_slot()
+            && !older::may_include_0_1_0(&view)
+            && !view
+                .members()
+                .iter()
+                .filter_map(|member| member.profile.as_deref())
+                .any(lacks_store)
+    }
+
+    fn skips_move(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.skips_move)
+    }
+
+    /// Prepares the next hatch of a bird whose species rehatches.
+    fn note_superseded(&mut self) {
+        self.entry().with(|state| state.enter(BirdPhase::Hatching));
+        if !std::mem::replace(&mut self.rare().is_superseded, true) {
+            self.plane().nest.event(Event::Superseded(self.name().clone()));
+        }
+    }
+
+    /// Waits for the last commit of a durable bird's instance, so that the next instance finds it.
+    /// Returns how the instance ended, which the nest's core may change meanwhile.
+    async fn finish_commits(&mut self, mut end: InstanceEnd) -> InstanceEnd {
+        let Some(last_commit) = self.stored().map(StoredBird::last_commit) else { return end };
+        if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated | InstanceEnd::Itself) {
+            self.entry().with(|state| state.enter(BirdPhase::Hatching));
+            end = self.unless_ended(last_commit).await.err().unwrap_or(end);
+        }
+        let Some(stored) = self.stored_mut() else { return end };
+        stored.finish(end).await
+    }
+
+    /// Fails the bird's start, unless this nest is leaving. A leaving nest refuses requests, such as
+    /// a start that `hatch` makes, so the bird waits for its move and its next nest decides.
+    async fn after_failed_first_hatch(&mut self, reason: String) -> Result<(), InstanceEnd> {
+        if !self.flock.parts().leave.has_begun() {
+            return Err(InstanceEnd::NotHatched(reason));
+        }
+        tracing::debug!(bird = %self.name(), reason, "a first hatch has failed on a leaving nest");
+        self.unless_ended(pending()).await
+    }
+
+    /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
+    /// it has exceeded its restart limit, or the nest's core ended it during the wait.
+    async fn after_crash(&mut self, reason: String) -> Result<(), InstanceEnd> {
+        self.entry().with(|state| state.enter(BirdPhase::Hatching));
+        match self.record_crash(reason.clone()) {
+            Some(backoff) => {
+                self.entry().count_restart(Restart::Panic, &reason);
+                self.unless_ended(sleep(backoff)).await
+            }
+            None => Err(InstanceEnd::Crashed(reason)),
+        }
+    }
+
+    /// Returns how long to wait until the next hatch, or `None` if the bird has exceeded its restart
+    /// limit.
+    fn record_crash(&mut self, reason: String) -> Option<Duration> {
+        let now = self.plane().now();
+        let first = self.plane().settings.backoff;
+        self.plane().nest.event(Event::Crashed { bird: self.name().clone(), reason });
+        self.crashes().record(now, first)
+    }
+
+    /// Waits for the next attempt after a failed hatch. If the nest's core ends the bird during
+    /// this time, returns how it ended.
+    ///
+    /// A failed hatch doesn't count as a crash, so that a temporary database outage can't exhaust
+    /// the restart limit. The hatch is retried for as long as the core wants the bird here.
+    async fn after_failed_hatch(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
+        reason.truncate(reason.floor_char_boundary(MAX_REASON));
+        let plane = self.plane().clone();
+        let bird = self.name().clone();
+        let species = self.blueprint.handlers.species;
+        let failures = self
+            .rare()
+            .failures
+            .get_or_insert_with(|| Failures::new(plane.clone(), species, bird, reason.clone()));
+        failures.count = failures.count.saturating_add(1);
+        let count = failures.count;
+        self.entry().count_restart(Restart::HatchFailed, &reason);
+        plane.cannot_hatch(self.entry(), Arc::new(reason));
+        let backoff = self.crashes().backoff(count, plane.settings.backoff);
+        self.unless_ended(sleep(backoff)).await
+    }
+
+    /// Ends an instance in order, unlike a crash. Returns how it ended, including a snapshot of the
+    /// bird's state if one was taken.
+    pub(super) async fn wind_down(
+        &mut self,
+        mut instance: Instance,
+        end: InstanceEnd,
+    ) -> InstanceEnd {
+        self.entry().with(|state| state.enter(BirdPhase::Ending));
+        // Calls in progress may be waiting for a commit, too.
+        self.stored().into_iter().for_each(StoredBird::give_up_if_store_is_lost);
+        let (ended, state) = self.finish(&mut instance, &end).await;
+        let is_stored = self.stored().is_some_and(StoredBird::may_have_row);
+        let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);
+        let fault = match ended {
+            // The bird was about to move, but stopped itself first. So there is nothing left to
+            // move.
+            // The stop of a stored bird counts only once it is committed, so its next nest decides.
+            Some(Ok(())) if would_go_on && !is_stored && !self.blueprint.is_supervised => {
+                return self.on_own_end(&instance);
+            }
+            Some(ended) => ended.err(),
+            None => {
+                own_messages::report_rest(&mut instance, self.entry());
+                instance.stop().await
+            }
+        };
+        if let Some(Fault::Panic(reason)) = fault {
+            self.record_crash(reason);
+        }
+        if matches!(end, InstanceEnd::Departed(..)) {
+            self.plane().recipients.peers.flush(self.plane()).await;
+        }
+        let state = state.and_then(|state| self.usable_snapshot(state, &end));
+        let state = last_state(self.entry(), instance.shared.in_flight(), state);
+        match end {
+            InstanceEnd::Outdated => {
+                self.rare().snapshot = state;
+                end
+            }
+            InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
+            InstanceEnd::Departed(why, _) => InstanceEnd::Departed(why, state),
+            end => end,
+        }
+    }
+
+    /// Lets the instance finish its calls and run its hooks. Returns how it has ended meanwhile, if it
+    /// has, and its snapshot if another instance needs one.
+    async fn finish(
+        &self,
+        instance: &mut Instance,
+        end: &InstanceEnd,
+    ) -> (Option<Ended>, Option<Result<Bytes, String>>) {
+        let (why, suspension) = match *end {
+            InstanceEnd::Stopped(why, _) => (Ending::of_end(why), None),
+            InstanceEnd::Departed(why, _) => (Ending::of_suspension(why), Some(why)),
+            InstanceEnd::Idle => (Ending::Idle, None),
+            _ => (Ending::Superseded, None),
+        };
+        // An idle bird has saved already, unless it waits for its restart. A nest that is dropped ends its
+        // birds as a kill would.
+        if (why == Ending::Idle && !instance.is_paused()) || self.plane().is_closed() {
+            return (Drain::new(instance, &self.commands, None).run(why).await.err(), None);
+        }
+        let continues = !matches!(
+            end,
+            InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
+        );
+        let why = if self.skips_move() { Ending::Idle } else { why };
+        let why = self.latest_ending(instance, why).await;
+        let turn = LastTurn::announce(instance, self.entry().clone(), why);
+        let ended = match Drain::new(instance, &self.commands, suspension).run(why).await {
+            Ok(_) if self.plane().is_closed() => return (None, None),
+            Ok(deadline) => {
+                let why = self.latest_ending(instance, why).await;
+                turn.run(instance, why, continues, deadline).await
+            }
+            Err(ended) => Some(ended),
+        };
+        let time_limit = self.plane().settings.drain_timeout;
+        let late = || Err(format!("its snapshot could not be taken within {time_limit:?}"));
+        (
+            ended,
+            (continues && self.blueprint.standby.is_some())
+                .then(|| turn.snapshot().unwrap_or_else(late)),
+        )
+    }
+
+    /// The reason to end, which may have changed since it was `why`.
+    async fn latest_ending(&self, instance: &Instance, why: Ending) -> Ending {
+        let was_frozen =
+            self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry());
+        match poll_fn(|cx| Poll::Ready(self.commands.poll_next_ending(cx))).await {
+            _ if why == Ending::Superseded || was_frozen => Ending::Superseded,
+            Poll::Ready(next) => next,
+            Poll::Pending => why,
+        }
+    }
+
+    /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
+    /// that the bird's state is lost.
+    fn usable_snapshot(&self, state: Result<Bytes, String>, end: &InstanceEnd) -> Option<Bytes> {
+        let stays_here = matches!(end, InstanceEnd::Outdated);
+        let limit = if stays_here { usize::MAX } else { self.plane().settings.snapshot_bytes };
+        let checked =
+            state.and_then(|bytes| check_size("its snapshot", bytes.len(), limit).map(|()| bytes));
+        let lost = |why| Event::StateLost { bird: self.name().clone(), why };
+        checked.map_err(|why| self.plane().nest.event(lost(why))).ok()
+    }
+}

@@ -1,0 +1,102 @@
+//! The messages that bypass a bird's mailbox: those to its `Addr`, and those of `ctx.notify`. They can't
+//! follow the bird, so an ending instance handles them first.
+//!
+//! actix shows neither queue, so this module infers what they hold. `tests/own_messages.rs` fails if actix
+//! changes what that relies on.
+
+use std::task::{Context as TaskContext, Poll};
+
+use actix::{AsyncContext, Context, SpawnHandle, fut};
+use flock_proto::Event;
+
+use crate::cluster::delivery::bird_entry::BirdEntry;
+use crate::engine::bird::Bird;
+use crate::engine::supervision::instance::{Ended, Instance};
+
+/// Where the last poll has left an actor that was told of its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// It still waits for the same `AtomicResponse` or `ctx.wait` as when it was told.
+    Stuck,
+    /// It waits for a later one.
+    Busy,
+    /// It has read its whole mailbox, and polled all its futures. The handle counts its spawns.
+    Free(SpawnHandle),
+    /// It will handle nothing more.
+    Stopped,
+}
+
+pub(super) fn progress<B: Bird>(ctx: &mut Context<B>) -> Progress {
+    if ctx.waiting() {
+        // Between polls, `waiting` is true only for a wait that is queued and hasn't begun. That is the one for
+        // `will_end`.
+        Progress::Stuck
+    } else if ctx.handle() == SpawnHandle::default() {
+        // actix resets that handle only after a pass over all futures.
+        Progress::Free(ctx.spawn(fut::ready(())))
+    } else {
+        Progress::Busy
+    }
+}
+
+/// Runs the instance until it has no message of its own left. The error says how it has ended meanwhile.
+pub(super) fn poll_handled(
+    instance: &mut Instance,
+    task: &mut TaskContext<'_>,
+) -> Poll<Result<(), Ended>> {
+    let before = instance.progress();
+    if let Poll::Ready(ended) = instance.poll(task) {
+        return Poll::Ready(Err(ended));
+    }
+    match (before, instance.progress()) {
+        (_, Progress::Stopped) => Poll::Ready(Ok(())),
+        (Progress::Free(before), Progress::Free(now)) if now == before.next() => {
+            Poll::Ready(Ok(()))
+        }
+        (_, Progress::Free(_)) => {
+            // A future may have sent to the `Addr` after the mailbox was read.
+            task.waker().wake_by_ref();
+            Poll::Pending
+        }
+        (_, Progress::Stuck | Progress::Busy) => Poll::Pending,
+    }
+}
+
+/// Reports an actor that is still busy when its time is up. Nothing can count what it has left of `ctx.notify`.
+pub(super) fn report_busy(entry: &BirdEntry) {
+    report(entry, "any messages of `ctx.notify` that are left".into());
+}
+
+/// Reports the messages at the `Addr` of an instance that is about to stop.
+pub(super) fn report_rest(instance: &mut Instance, entry: &BirdEntry) {
+    let count = if entry.home.is_closed() { 0 } else { instance.count_own_messages() };
+    if count > 0 {
+        entry.home.losses.count_lost_casts(count);
+        report(entry, format!("{count} × a message to its `Addr`"));
+    }
+}
+
+fn report(entry: &BirdEntry, calls: String) {
+    entry.home.nest.event(Event::CallsInterrupted { bird: entry.name.clone(), calls });
+}
+
+/// Counts the messages in actix's mailbox. This adds `Chirp` messages to it and changes its capacity, so the actor
+/// must be about to stop.
+pub(super) fn count<B: Bird>(ctx: &mut Context<B>) -> usize {
+    let mut chirps = 0;
+    // A new `Addr` always takes one message. It refuses the next if the first has filled the mailbox.
+    let mut holds = |count: usize| {
+        ctx.set_mailbox_capacity(count + chirps + 1);
+        let address = ctx.address();
+        let taken = (0..2).filter(|_| (B::TRY_CHIRP)(&address)).count();
+        chirps += taken;
+        taken == 1
+    };
+    if !holds(1) {
+        return 0;
+    }
+    (0..30).rev().fold(0, |count, bit| {
+        let more = count | (1 << bit);
+        if holds(more) { more } else { count }
+    })
+}

@@ -1,0 +1,184 @@
+//! The context of a `supervised` actor, which starts again when it has stopped itself.
+//!
+//! As under actix's `Supervisor`, the actor keeps its value, its `Addr` and both mailboxes, and loses its
+//! futures and streams. So the instance goes on, and the other files see only an actor that pauses.
+
+use std::cell::RefCell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context as TaskContext, Poll, ready};
+
+use actix::{ActorFuture, Addr, AsyncContext, Context};
+use flock_proto::Event;
+
+use crate::engine::bird::Bird;
+use crate::engine::bird::any_actor::Script;
+use crate::engine::bird::shared::Shared;
+use crate::engine::supervision::context::{ActorContext, Pumping, Scripted, Typed};
+use crate::engine::supervision::own_messages::Progress;
+use crate::engine::supervision::pauses::Pauses;
+use crate::engine::supervision::pump::Pump;
+
+/// How often an ending actor is started again for its last turn. A message to its `Addr` may stop it first.
+const LAST_STARTS: u8 = 8;
+
+pub(super) struct Supervised<B: Bird> {
+    actor: Typed<B>,
+    /// actix restarts only an actor that has an address.
+    _address: Addr<B>,
+    /// `None` until the instance is made.
+    pump: Option<SharedFuture<Pumping>>,
+    /// Empty until Flock begins to end the instance.
+    scripts: Vec<SharedFuture<Scripted>>,
+    pauses: Pauses,
+    last_starts: u8,
+    /// Whether the next stop ends the instance.
+    is_final: bool,
+}
+
+impl<B: Bird> Supervised<B> {
+    pub(super) fn new(actor: Typed<B>) -> Self {
+        Self {
+            _address: actor.0.address(),
+            actor,
+            pump: None,
+            scripts: Vec::new(),
+            pauses: Pauses::default(),
+            last_starts: 0,
+            is_final: false,
+        }
+    }
+
+    /// Drops the actor's futures, and calls its `restarting`. The next poll calls `started`.
+    fn reset(&mut self) {
+        if let Some(restart) = B::RESTART {
+            restart(&mut self.actor.0);
+        }
+    }
+
+    /// Makes a stopped actor run the scripts of its end. Returns `false` if it can't.
+    ///
+    /// actix gives access to an actor only after its `started` has run. But `started` may begin work that stops the
+    /// actor again before the scripts run, such as a connection to a peer that is down. So `started` runs, and a
+    /// reset then drops that work. During the reset, a blank context stands in for the actor's own, which thus
+    /// remains started.
+    fn start_for_last_turn(&mut self, task: &mut TaskContext<'_>) -> bool {
+        self.last_starts += 1;
+        if self.last_starts > LAST_STARTS || self.actor.poll(task).is_ready() {
+            return false;
+        }
+        let started = std::mem::take(self.actor.0.ctx());
+        self.reset();
+        *self.actor.0.ctx() = started;
+        self.scripts.iter().rev().for_each(|script| self.actor.0.ctx().wait(script.share()));
+        true
+    }
+}
+
+impl<B: Bird> ActorContext for Supervised<B> {
+    fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
+        loop {
+            if self.is_final {
+                return if self.is_paused() { Poll::Ready(()) } else { self.actor.poll(task) };
+            }
+            if self.is_paused() && !self.scripts.is_empty() {
+                if !self.start_for_last_turn(task) {
+                    self.is_final = true;
+                    self.pump.iter().for_each(|pump| end_unsaved(&pump.0.borrow()));
+                    continue;
+                }
+                self.pauses.cancel();
+            }
+            let Some(pump) = &self.pump else { return self.actor.poll(task) };
+            if self.is_paused() {
+                ready!(self.pauses.poll(task));
+                pump.0.borrow().shared.in_flight().resumed();
+            }
+            if !pump.is_spawned() {
+                self.actor.0.ctx().spawn(pump.share());
+            }
+            if self.actor.poll(task).is_ready() {
+                self.pauses.begin(&mut pump.0.borrow_mut(), task);
+                self.reset();
+            } else if pump.is_spawned() {
+                // Otherwise the actor has cancelled a handle from before its restart, which actix has reused.
+                return Poll::Pending;
+            }
+        }
+    }
+
+    fn has_stopped(&mut self) -> bool {
+        self.is_final && self.actor.has_stopped()
+    }
+
+    fn stop(&mut self) {
+        self.is_final = true;
+        self.actor.stop();
+    }
+
+    fn spawn(&mut self, pump: Pump, shared: Rc<Shared>) {
+        // Casts must not expire, because a pause may be longer than their deadline.
+        pump.entry.keep_casts();
+        self.pump = Some(SharedFuture::new(Pumping { pump, shared }));
+    }
+
+    fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
+        let script = SharedFuture::new(Scripted { script, shared });
+        if !self.is_paused() {
+            self.actor.0.ctx().wait(script.share());
+        }
+        self.scripts.push(script);
+    }
+
+    fn is_paused(&self) -> bool {
+        self.pauses.is_on()
+    }
+
+    fn capacity(&mut self) -> usize {
+        self.actor.capacity()
+    }
+
+    fn progress(&mut self) -> Progress {
+        if self.is_paused() { Progress::Stopped } else { self.actor.progress() }
+    }
+
+    fn count_own_messages(&mut self) -> usize {
+        self.actor.count_own_messages()
+    }
+}
+
+fn end_unsaved(Pumping { pump, shared }: &Pumping) {
+    shared.engine.iter().for_each(|engine| engine.end_only_the_instance());
+    let why = "it stopped itself again as soon as it was restarted".into();
+    pump.entry.home.nest.event(Event::EndedUnsaved { bird: pump.entry.name.clone(), why });
+}
+
+/// One of Flock's actor futures, which must survive a restart.
+struct SharedFuture<F>(Rc<RefCell<F>>);
+
+impl<F> SharedFuture<F> {
+    fn new(future: F) -> Self {
+        Self(Rc::new(RefCell::new(future)))
+    }
+
+    fn share(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    fn is_spawned(&self) -> bool {
+        Rc::strong_count(&self.0) > 1
+    }
+}
+
+impl<B: Bird, F: ActorFuture<B> + Unpin> ActorFuture<B> for SharedFuture<F> {
+    type Output = F::Output;
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) -> Poll<F::Output> {
+        Pin::new(&mut *self.0.borrow_mut()).poll(bird, ctx, task)
+    }
+}

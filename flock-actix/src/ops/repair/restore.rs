@@ -1,0 +1,255 @@
+//! Puts a bird's state and maps back, from a kept copy or from an export, while the flock runs.
+//!
+//! A restore is a new commit. It rewinds neither outbox, jobs nor reminders, and keeps a copy of what
+//! it overwrites. If the bird loses changes, it is flagged.
+//!
+//! - `request`: what the API takes and answers.
+//! - `target`: the bird as it is, and as the restore would leave it. `differences`: lists how these differ.
+//! - `undo`: undoes the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
+//! - `old_build`: finds the birds that the old build couldn't hatch even then.
+
+mod differences;
+mod old_build;
+mod old_entries;
+pub(crate) mod request;
+mod target;
+pub(crate) mod undo;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, Time};
+
+use crate::base::documents::refusal::Refusal;
+use crate::base::documents::repairs::{Differences, Report, Since};
+use crate::base::error::RequestError;
+use crate::base::runtime::tasks::{self, BoxFuture};
+use crate::cluster::delivery::DataPlane;
+use crate::engine::durable::calls::operators as calls;
+use crate::engine::durable::flags::operators as flags;
+use crate::engine::durable::format::copies::{CopyId, Head, Reason};
+use crate::engine::durable::logs::operators as logs;
+use crate::engine::durable::signals::rewrite::Rewrite;
+use crate::engine::durable::signals::wake;
+use crate::engine::durable::storage::Storage;
+use crate::engine::durable::storage::client::RETRY_WINDOW;
+use crate::engine::durable::storage::gate::{BaseRow, Gate};
+use crate::engine::durable::storage::version::Version;
+use crate::ops::inspector::{Inspector, stored};
+use crate::ops::repair::restore::old_build::OldBuild;
+use crate::ops::repair::restore::request::Request;
+use crate::ops::repair::restore::target::{BirdInStore, Source, Target};
+use crate::store::{Capabilities, Changes, StoreError};
+
+/// A restore begins no further write after this time.
+const WITHIN: Duration = Duration::from_secs(15);
+
+const KEYS_STAY: &str =
+    "This store can't list keys, so the repeat of a discarded call still gets its answer.";
+
+struct Restore {
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    name: BirdName,
+    source: Source,
+    /// The digest that the bird must still have.
+    expects: Option<u64>,
+    /// Whether to go on although effects may repeat, or although the restore can't be undone.
+    is_forced: bool,
+    /// The build that must be able to hatch the bird afterwards.
+    old_build: Option<OldBuild>,
+}
+
+/// What a restore would do to the bird as it was read.
+struct Plan {
+    now: BirdInStore,
+    target: Target,
+}
+
+impl Inspector {
+    /// Shows what a restore changes, and makes it if the request says so.
+    pub(crate) async fn restore(&self, request: Request) -> Result<Report, Refusal> {
+        self.spawn_on_store(|plane, storage| async move {
+            let Request { name, copy, export, apply, force, expect } = request;
+            let source = Source::new(&storage, &name, copy, export).await?;
+            let expects = expect.map(|digest| u64::from_str_radix(&digest, 16)).transpose();
+            let expects =
+                expects.map_err(|_| Refusal::Invalid("`expect` isn't a digest".into()))?;
+            let restore = Restore {
+                plane,
+                storage,
+                name,
+                source,
+                expects,
+                is_forced: force,
+                old_build: None,
+            };
+            if apply {
+                restore.apply().await.map(|(plan, undo)| restore.report(&plan, true, undo))
+            } else {
+                restore.plan().await.map(|plan| restore.report(&plan, false, None))
+            }
+        })
+        .await
+    }
+}
+
+impl Restore {
+    async fn plan(&self) -> Result<Plan, Refusal> {
+        self.plan_by(&mut Rewrite::new(&self.plane, &self.name, self.plane.now() + WITHIN)).await
+    }
+
+    fn plan_by<'a>(&'a self, rewrite: &'a mut Rewrite<'_>) -> BoxFuture<'a, Result<Plan, Refusal>> {
+        tasks::erased(async move {
+            let now = BirdInStore::read(&self.storage, &self.name, rewrite).await?;
+            if let Some(old_build) = &self.old_build {
+                old_build.check(&self.name, &now)?;
+            }
+            if self.expects.is_some_and(|digest| digest != now.content.digest()) {
+                return Err(Refusal::Changed);
+            }
+            let target = self.source.target(&self.storage, &self.name, &now).await?;
+            Ok(Plan { now, target })
+        })
+    }
+
+    /// Returns what it has done, and the copy that undoes it.
+    async fn apply(&self) -> Result<(Plan, Option<CopyId>), Refusal> {
+        let deadline = self.plane.now() + WITHIN;
+        let mut rewrite = Rewrite::new(&self.plane, &self.name, deadline);
+        loop {
+            let plan = self.plan_by(&mut rewrite).await?;
+            if plan.changes_nothing() {
+                return Ok((plan, None));
+            }
+            self.check(&plan)?;
+            // Before the commit, so that no crash leaves a loss without its flag.
+            self.flag_loss(&plan).await?;
+            let mut changes = self.discarded_keys(&plan).await?;
+            let Plan { now, target } = &plan;
+            let id = SpeciesId::of(&target.species);
+            let base = BaseRow::of(now.row.as_ref());
+            let gate =
+                Gate::new(self.storage.clone(), self.name.clone(), target.species.clone(), base);
+            if changes.receipts.len() >= calls::AT_ONCE {
+                rewrite
+                    .commit(gate, id, Version::unchanged(now.row.as_ref()).after(changes))
+                    .await?;
+                continue;
+            }
+            let (undo, copy) = self.copy_of(&plan).unzip();
+            changes.absorb(copy.unwrap_or_default());
+            match rewrite.commit(gate, id, target.version(now, changes)).await {
+                Ok(false) => {}
+                committed => {
+                    self.lower_stranded(now);
+                    let rehatched = self.end_old_instance(id, deadline).await;
+                    committed.and(rehatched)?;
+                    if !now.exists() {
+                        // A flag on a name without a bird is removed, so it is raised again now that the bird exists.
+                        self.flag_loss(&plan).await?;
+                    }
+                    return Ok((plan, undo));
+                }
+            }
+        }
+    }
+
+    /// Clears the flags for stranded values, which the restore may have replaced. The bird's next instance raises them
+    /// again if they still apply. Flags for the items of its logs stay, because a restore doesn't change logs.
+    fn lower_stranded(&self, bird: &BirdInStore) {
+        flags::unstrand(&self.storage, &self.name, |version| {
+            logs::may_have_version(bird.record.as_ref(), &bird.items, version)
+        });
+    }
+
+    async fn flag_loss(&self, Plan { target, .. }: &Plan) -> Result<(), StoreError> {
+        if !target.loses_changes {
+            return Ok(());
+        }
+        flags::raise_loss(&self.storage, &self.name, &target.species).await
+    }
+
+    async fn discarded_keys(&self, plan: &Plan) -> Result<Changes, StoreError> {
+        if !plan.target.loses_changes || self.keeps_copies().is_err() {
+            return Ok(Changes::default());
+        }
+        let life = self.plane.settings.keep_keys_for;
+        calls::discard(&self.storage, &self.name, &self.source.calls_to_keep(), life).await
+    }
+
+    fn keeps_copies(&self) -> Result<(), String> {
+        self.storage.store.capabilities().require(Capabilities::COPIES)
+    }
+
+    fn check(&self, Plan { now, target }: &Plan) -> Result<(), Refusal> {
+        target.check_format(&self.storage, now)?;
+        match (target.effects, self.keeps_copies()) {
+            _ if self.is_forced => Ok(()),
+            (Since::None, kept) => kept.map_err(Refusal::NoUndo),
+            (since, _) => Err(Refusal::Effects(since)),
+        }
+    }
+
+    /// A copy of all that the plan overwrites. A bird that didn't exist needs none.
+    fn copy_of(&self, Plan { now, target }: &Plan) -> Option<(CopyId, Changes)> {
+        self.keeps_copies().ok().filter(|()| now.exists())?;
+        let id = CopyId::new(&self.storage);
+        let life = self.storage.keep_copies_for;
+        let made_at = self.storage.clocks.system_time();
+        let mut changes = Changes::default();
+        let head = Head { made_at, reason: Reason::Restore, effects: now.effects(), patch: None };
+        id.write_head(&head, life, &mut changes);
+        let parts = now.content.parts_unlike(&target.content).into_iter().chain(now.damage());
+        parts.for_each(|part| id.write_part(part, life, &mut changes));
+        Some((id, changes))
+    }
+
+    /// Makes a running bird hatch from the new row, which also gives its followers a new snapshot.
+    async fn end_old_instance(
+        &self,
+        species: SpeciesId,
+        deadline: Time,
+    ) -> Result<(), RequestError> {
+        while !wake::check_row(&self.plane, &self.name, species, RETRY_WINDOW).await {
+            if self.plane.now() >= deadline {
+                return Err(RequestError::TimedOut);
+            }
+            self.plane.side.pause(RETRY_WINDOW / 20).await;
+        }
+        Ok(())
+    }
+
+    fn report(&self, plan: &Plan, done: bool, undo: Option<CopyId>) -> Report {
+        let Plan { now, target } = plan;
+        let withheld = stored::why_withheld(&self.plane, &target.species, true);
+        Report {
+            done,
+            changes: !plan.changes_nothing(),
+            loses_changes: Some(plan.loses_changes()),
+            differences: Differences::between(&now.content, &target.content, withheld),
+            notes: target
+                .notes
+                .iter()
+                .copied()
+                .chain(self.keeps_copies().err().map(|_| KEYS_STAY))
+                .map(String::from)
+                .collect(),
+            effects: target.effects,
+            digest: format!("{:x}", now.content.digest()),
+            undo: undo.map(|copy| copy.to_string()),
+        }
+    }
+}
+
+impl Plan {
+    fn loses_changes(&self) -> bool {
+        self.target.loses_changes && !self.changes_nothing()
+    }
+
+    fn changes_nothing(&self) -> bool {
+        self.now.record.is_some()
+            && self.target.record.is_ok()
+            && self.now.content == self.target.content
+    }
+}
