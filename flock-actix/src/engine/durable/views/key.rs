@@ -60,8 +60,8 @@ macro_rules! keys {
     ($($(#[$when:meta])* $type:ty = $name:literal: $column:ident, |$value:ident| $key:expr, $cell:expr;)*) => {$(
         $(#[$when])*
         #[diagnostic::do_not_recommend]
-        impl $crate::durable::views::key::ViewKey for $type {
-            const SHAPE: u64 = $crate::durable::views::key::shape($name, &[]);
+        impl $crate::engine::durable::views::key::ViewKey for $type {
+            const SHAPE: u64 = $crate::engine::durable::views::key::shape($name, &[]);
             const COLUMN: $crate::store::views::ColumnType = $crate::store::views::ColumnType::$column;
 
             fn write_key(&self, bytes: &mut Vec<u8>) {
@@ -69,8 +69,8 @@ macro_rules! keys {
                 $key.write_key(bytes);
             }
 
-            fn cell(&self) -> $crate::durable::views::cell::Cell<'_> {
-                use $crate::durable::views::cell::Cell;
+            fn cell(&self) -> $crate::engine::durable::views::cell::Cell<'_> {
+                use $crate::engine::durable::views::cell::Cell;
                 let $value = self;
                 $cell
             }
