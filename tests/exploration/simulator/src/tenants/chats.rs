@@ -99,7 +99,7 @@ impl Chat {
             .any(|job| job.name == *name && job.is_running && job.attempts == *attempt)
             && !self.state.read().cancelled.contains(name);
         let last = self.last.insert(name.clone(), (*attempt, *value));
-        let is_next = if is_first {
+        let is_next = if *is_first {
             value.is_multiple_of(CHECKPOINT_EVERY)
         } else {
             last.is_some_and(|(its, token)| its == *attempt && token + 1 == *value)
