@@ -4,6 +4,8 @@ mod builds;
 mod dependencies;
 mod docs;
 mod features;
+mod imports;
+mod layers;
 mod layout;
 mod reserved_names;
 mod samples;
