@@ -1,10 +1,7 @@
 # Runs the steps of `run` and `long`, and reports their times. A step is a function. Bash ignores `set -e` inside of it,
 # so a step with several commands must return when one fails.
 
-# A clean checkout builds everything once, so incremental caches would only take several GB of disk. Later runs must
-# choose the same, or cargo would build all crates of the workspace again.
 target=${CARGO_TARGET_DIR:-$PWD/target}
-compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=0
 
 reports=$(mktemp -d)
 touch "$reports/times"
