@@ -27,7 +27,7 @@ impl Rules {
                 rules.allow = quoted(list);
             }
             let exception =
-                line.strip_prefix("{ allow = [").and_then(|it| it.split_once("], crate = "));
+                line.strip_prefix("{ allow = [").and_then(|rest| rest.split_once("], crate = "));
             if let Some((list, of)) = exception {
                 let of: BTreeSet<String> = quoted(of);
                 rules.exceptions.extend(of.into_iter().map(|of| (of, quoted(list))));
@@ -51,8 +51,9 @@ impl Rules {
             return (!private).then(|| format!("{name} names no licence"));
         };
         let more = self.exceptions.get(name);
-        let allowed =
-            |one: &str| self.allow.contains(one) || more.is_some_and(|it| it.contains(one));
+        let allowed = |one: &str| {
+            self.allow.contains(one) || more.is_some_and(|licences| licences.contains(one))
+        };
         (!grants(licence, &allowed)).then(|| format!("{name} is licensed as {licence}"))
     }
 }

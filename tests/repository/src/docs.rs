@@ -92,7 +92,9 @@ fn every_link_leads_to_a_file_and_a_heading() {
             };
             let is_there = match anchor {
                 "" => file.exists(),
-                anchor => fs::read_to_string(&file).is_ok_and(|it| anchors(&it).contains(anchor)),
+                anchor => {
+                    fs::read_to_string(&file).is_ok_and(|text| anchors(&text).contains(anchor))
+                }
             };
             if !is_there {
                 dead.push(format!("{}: {target}", page.display()));
@@ -136,7 +138,7 @@ fn every_guarantee_names_a_test_that_runs() {
                 .unwrap_or_else(|| panic!("there is no test {name}"));
             let attributes = before.rsplit("\n\n").next().unwrap_or_default();
             assert!(
-                ["test]", "::test(", "on!("].iter().any(|it| attributes.contains(it)),
+                ["test]", "::test(", "on!("].iter().any(|marker| attributes.contains(marker)),
                 "{name} isn't a test"
             );
             is_in_each_run |= !attributes.contains("#[ignore = \"long:");
@@ -160,10 +162,10 @@ fn every_file_of_tests_belongs_to_a_test_program() {
         listed += &fs::read_to_string(root().join(folder).join("isolated.rs")).unwrap_or_default();
         for file in files_below(vec![root().join(folder)], ".rs") {
             let name = file.file_stem().unwrap_or_default().to_string_lossy();
-            if name != "main" && file.parent().is_some_and(|it| it.ends_with(folder)) {
+            if name != "main" && file.parent().is_some_and(|parent| parent.ends_with(folder)) {
                 let ways = [format!("mod {name};"), format!("[[test]]\nname = \"{name}\"")];
                 assert!(
-                    ways.iter().any(|it| listed.contains(it)),
+                    ways.iter().any(|way| listed.contains(way)),
                     "add {name} to {folder}/main.rs"
                 );
             }
@@ -182,8 +184,9 @@ pub(crate) fn sources() -> String {
 fn every_page_is_in_the_books_table_of_contents() {
     let docs = root().join("docs");
     let listed: BTreeSet<_> =
-        links(&read("docs/SUMMARY.md")).iter().map(|(_, it)| docs.join(it)).collect();
-    let pages = files_below(vec![docs], ".md").into_iter().filter(|it| !it.ends_with("SUMMARY.md"));
+        links(&read("docs/SUMMARY.md")).iter().map(|(_, target)| docs.join(target)).collect();
+    let pages =
+        files_below(vec![docs], ".md").into_iter().filter(|page| !page.ends_with("SUMMARY.md"));
     assert_eq!(listed, pages.collect(), "in SUMMARY.md (left), in docs (right)");
 }
 

@@ -9,12 +9,12 @@ fn feature<'a>(lines: &[&'a str]) -> Option<&'a str> {
     lines
         .iter()
         .rev()
-        .find_map(|it| it.trim().strip_prefix("#[cfg(feature = \"")?.strip_suffix("\")]"))
+        .find_map(|line| line.trim().strip_prefix("#[cfg(feature = \"")?.strip_suffix("\")]"))
 }
 
 /// The attributes and comments directly above line `n`.
 fn above<'a, 'b>(lines: &'b [&'a str], n: usize) -> &'b [&'a str] {
-    let is_prefix = |line: &&&str| ["//", "#["].iter().any(|it| line.trim().starts_with(it));
+    let is_prefix = |line: &&&str| ["//", "#["].iter().any(|start| line.trim().starts_with(start));
     &lines[n - lines[..n].iter().rev().take_while(is_prefix).count()..n]
 }
 
@@ -27,7 +27,7 @@ fn inherited<T>(file: &Path, read: fn(&[&str]) -> Option<T>) -> Option<T> {
     let parent = if is_top { folder.join("lib.rs") } else { folder.with_extension("rs") };
     let text = fs::read_to_string(&parent).ok()?;
     let lines: Vec<_> = text.lines().collect();
-    let n = lines.iter().position(|it| it.ends_with(&format!("mod {name};")))?;
+    let n = lines.iter().position(|line| line.ends_with(&format!("mod {name};")))?;
     read(above(&lines, n)).or_else(|| if is_top { None } else { inherited(&parent, read) })
 }
 
@@ -43,21 +43,21 @@ fn is_hidden(file: &Path) -> bool {
 /// Whether the first paragraph of these doc comments names the feature.
 fn names(docs: &[&str], feature: &str) -> bool {
     let texts =
-        docs.iter().filter_map(|it| it.trim().strip_prefix("///").or(it.strip_prefix("//!")));
-    let first: String = texts.take_while(|it| !it.is_empty()).collect();
+        docs.iter().filter_map(|line| line.trim().strip_prefix("///").or(line.strip_prefix("//!")));
+    let first: String = texts.take_while(|text| !text.is_empty()).collect();
     first
         .split_once("Needs the feature")
-        .is_some_and(|(_, it)| it.contains(&format!("`{feature}`")))
+        .is_some_and(|(_, rest)| rest.contains(&format!("`{feature}`")))
 }
 
 #[test]
 fn the_documentation_of_each_item_behind_a_feature_names_it() {
     let source = root().join("flock-actix/src");
     let lib = fs::read_to_string(source.join("lib.rs")).expect("the crate's root");
-    let at_root = |name: &str| lib.split(|c: char| !c.is_alphanumeric()).any(|it| it == name);
+    let at_root = |name: &str| lib.split(|c: char| !c.is_alphanumeric()).any(|word| word == name);
     let (mut checked, mut silent) = (0, Vec::new());
     let files = files_below(vec![source], ".rs");
-    for file in files.into_iter().filter(|it| !is_hidden(it)) {
+    for file in files.into_iter().filter(|file| !is_hidden(file)) {
         let text = fs::read_to_string(&file).expect("a source file");
         let (lines, of_file): (Vec<_>, _) = (text.lines().collect(), feature_of_file(&file));
         // The methods of a type that needs a feature needn't repeat that.
@@ -69,7 +69,7 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
             let prefix = above(&lines, n);
             let words: Vec<_> = line.trim().split([' ', '(', '<', ';']).collect();
             let (needs, module) = match words[..] {
-                _ if prefix.iter().any(|it| it.contains("doc(hidden)")) => continue,
+                _ if prefix.iter().any(|line| line.contains("doc(hidden)")) => continue,
                 ["pub", "fn" | "async", ..] => {
                     (feature(prefix).or(of_file.as_deref().filter(|_| is_always_there)), None)
                 }
@@ -91,7 +91,7 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
             let Some(needs) = needs else { continue };
             // Users get `ws` by way of their server's feature.
             let needs = if needs == "ws" { "axum-ws" } else { needs };
-            let inner: Option<Vec<_>> = module.as_deref().map(|it| it.lines().collect());
+            let inner: Option<Vec<_>> = module.as_deref().map(|text| text.lines().collect());
             checked += 1;
             if !names(inner.as_deref().unwrap_or(prefix), needs) {
                 silent.push(format!("{}:{}: Needs the feature `{needs}`.", file.display(), n + 1));

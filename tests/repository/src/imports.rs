@@ -112,8 +112,10 @@ impl Crate {
 
     /// The folder that a module belongs to. A module with submodules has a folder of its own.
     pub(crate) fn folder<'a>(&self, module: &'a [String]) -> &'a [String] {
-        let is_folder =
-            self.modules.keys().any(|it| it.len() > module.len() && it.starts_with(module));
+        let is_folder = self
+            .modules
+            .keys()
+            .any(|other| other.len() > module.len() && other.starts_with(module));
         if is_folder { module } else { module.split_last().map_or(module, |(_, parent)| parent) }
     }
 }
@@ -125,7 +127,7 @@ pub(crate) fn reached(
     let (mut open, mut reached) = (vec![from], BTreeSet::new());
     while let Some(node) = open.pop() {
         open.extend(
-            edges.get(node).into_iter().flatten().filter(|it| reached.insert((*it).clone())),
+            edges.get(node).into_iter().flatten().filter(|next| reached.insert((*next).clone())),
         );
     }
     reached

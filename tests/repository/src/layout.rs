@@ -70,7 +70,7 @@ fn a_component_of_the_core_imports_only_those_below_it_in_the_drawing() {
     let mut checked = 0;
     for side in [&about_nests[..], &about_birds] {
         for module in files.modules.keys() {
-            let Some(at) = side.iter().position(|it| component(module).as_deref() == Some(it))
+            let Some(at) = side.iter().position(|name| component(module).as_deref() == Some(name))
             else {
                 continue;
             };
@@ -111,7 +111,10 @@ fn the_files_of_nest_and_birds_call_each_other_one_way() {
             ((*module).clone(), callees.map(|(other, _)| (*other).clone()).collect())
         });
         let edges: BTreeMap<Module, BTreeSet<Module>> = edges.collect();
-        assert!(edges.values().filter(|it| !it.is_empty()).count() > 8, "few calls were found");
+        assert!(
+            edges.values().filter(|callees| !callees.is_empty()).count() > 8,
+            "few calls were found"
+        );
         assert_eq!(on_circles(&edges), [""; 0], "files of {owner}");
     }
 }

@@ -50,7 +50,7 @@ fn each_sample_is_a_doctest_or_an_excerpt_from_a_program() {
     for Sample { page, line_above, fence, code } in samples() {
         if fence.contains("ignore") {
             let source =
-                line_above.strip_prefix("<!-- from ").and_then(|it| it.strip_suffix(" -->"));
+                line_above.strip_prefix("<!-- from ").and_then(|rest| rest.strip_suffix(" -->"));
             let source =
                 source.unwrap_or_else(|| panic!("{page} has code that isn't compiled:\n{code}"));
             assert!(source.ends_with(".rs"), "{page}: {source} isn't a source file");
@@ -72,7 +72,8 @@ fn each_sample_is_a_doctest_or_an_excerpt_from_a_program() {
 #[test]
 fn no_sample_has_lines_that_only_rustdoc_would_hide() {
     for Sample { page, code, .. } in samples() {
-        let hidden = code.lines().map(str::trim).find(|it| *it == "#" || it.starts_with("# "));
+        let hidden =
+            code.lines().map(str::trim).find(|line| *line == "#" || line.starts_with("# "));
         assert_eq!(hidden, None, "{page} would show this as plain Markdown");
     }
 }
