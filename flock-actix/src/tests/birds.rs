@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 
 use crate::base::runtime::lock;
+use crate::bird;
 use crate::cluster::delivery::species::SpeciesTable;
-use crate::engine::bird;
 use crate::engine::bird::{Bird, Hatching};
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::supervision::bird_supervisor::{Launchers, species};

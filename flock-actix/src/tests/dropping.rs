@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use actix::{Actor, Context};
 
-use crate::engine::bird;
+use crate::bird;
 use crate::testing::MemoryStore;
 use crate::tests::birds::*;
 use crate::tests::fake::*;

@@ -10,8 +10,8 @@ use flock_proto::{EndWhy, Fence};
 use serde::{Deserialize, Serialize};
 
 use crate::base::error::CallError;
+use crate::bird;
 use crate::cluster::delivery::settings::Settings;
-use crate::engine::bird;
 use crate::engine::bird::{Bird, Hatching};
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;

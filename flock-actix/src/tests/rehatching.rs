@@ -6,7 +6,7 @@ use actix::prelude::*;
 use flock_proto::{Fence, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::engine::bird;
+use crate::bird;
 use crate::tests::birds::signal;
 use crate::tests::fake::*;
 use crate::{Bird, Hatching};
