@@ -165,10 +165,10 @@ impl Route<'_> {
             _ if !any_never_gives_up => self.give_up(first, failure, false).await,
             None => DeliveryOutcome::Failed(StallReason::Error("its receipt can't be read".into())),
             Some(OutboxReceipt { number: 0, .. }) => DeliveryOutcome::Failed(StallReason::Parked),
-            Some(receipt) => match receipt.was_handled(first.number)? {
-                false if !first.never_gives_up => DeliveryOutcome::GivenUp(failure),
-                _ => DeliveryOutcome::Delivered(first.number),
-            },
+            Some(receipt) if !receipt.was_handled(first.number)? && !first.never_gives_up => {
+                DeliveryOutcome::GivenUp(failure)
+            }
+            Some(_) => DeliveryOutcome::Delivered(first.number),
         })
     }
 
