@@ -22,7 +22,7 @@ pub(crate) fn canonical_text(code: &impl ToTokens) -> String {
             TokenTree::Group(group) if group.delimiter() == Delimiter::None => {
                 spell(group.stream())
             }
-            // rustfmt adds a last comma when group breaks a line.
+            // rustfmt adds a last comma when it breaks a line.
             TokenTree::Group(group) => {
                 format!("({})", spell(group.stream()).trim_end_matches(", "))
             }

@@ -211,7 +211,7 @@ impl Kind {
             None => Ok(Self::Generated),
             Some(parameter) if parameters.len() > 1 => refuse(
                 &parameter.ty,
-                "this is the whole message; remove the other arguments. If parameter is only a value, \
+                "this is the whole message; remove the other arguments. If it is only a value, \
                  write `#[message(type = Name)]` above the method",
             ),
             Some(parameter) if is_generated => refuse(
