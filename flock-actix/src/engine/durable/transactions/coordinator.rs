@@ -150,6 +150,9 @@ impl Coordinator {
                 // their birds.
                 let declined = Returned { answer: Bytes::new(), is_err: true };
                 let finished = membership.finish(&declined, &mut self.timer).await;
+                if matches!(finished, Err(AttemptError::NeedsOwnRound)) {
+                    self.joining.use_own_round();
+                }
                 let failure = finished.err().filter(|error| error.cause().is_some());
                 return Err(failure.unwrap_or(AttemptError::MissedBird));
             }
