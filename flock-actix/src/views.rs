@@ -110,7 +110,7 @@
 ///
 /// | on a field | meaning |
 /// |---|---|
-/// | `#[table(skip)]`, `#[serde(skip)]` | no column |
+/// | `#[table(skip)]`, `#[serde(skip)]` | no column, and no field in the row type |
 /// | `#[table(text)]`, `#[table(json)]`, `#[table(decimal)]`, `#[table(as = Type)]` | chooses the [column's type](macro@ViewRow#choosing-a-column); `#[serde(flatten)]` needs `text` or `json` |
 /// | `#[table(name = column)]` | renames the column and the row's field |
 /// | `#[serde(rename)]`, and the struct's `rename_all` | applies to a serialized row, and not to SQL |

@@ -24,7 +24,7 @@
 //! | 0.1.3 | A nest doesn't know refused followers, so events wait for the snapshots of its followers. | `feeds/joining/admission.rs` |
 //! | 0.1.4 | Transactions are refused. | `durable/transactions/coordinator.rs` |
 //! | 0.1.4 | A nest can't report its load, so a caller that sheds goes by its own. | `delivery/load_reports.rs` |
-//! | 0.1.5 | Transactions share no rounds. | `durable/transactions/joining.rs` |
+//! | 0.1.5 | Transactions share no rounds. | `durable/transactions/round_entry.rs` |
 //! | 0.1.6 | A nest has no recipients and no members of groups. | `delivery/recipients/sender.rs` |
 //!
 //! A rule also holds for the releases before its own.

@@ -8,7 +8,7 @@
 //! The path of a call:
 //!
 //! - `pending_calls`: the calls that wait for their outcome.
-//! - `send`: finds the mailbox or the link for a message.
+//! - `send`: finds the mailbox or the link for a message. It also forwards a call whose bird has moved.
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
@@ -27,7 +27,8 @@
 //!
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
 //! - `inactive_entries`: the entries without an instance, which `deadlines` checks.
-//! - `relay`: forwards calls between other nests. `forwarded`: tracks them.
+//! - `relay`: carries calls between two nests that have no link to each other.
+//! - `forwarded`: tracks the calls of other nests that `relay` or `send` has passed on.
 //! - `unproven`: sends back the calls of members that haven't yet proved that they share this nest's store.
 //!
 //! Birds:
@@ -130,7 +131,7 @@ use crate::cluster::delivery::instances::{Instances, StartInstances};
 use crate::cluster::delivery::losses::Losses;
 use crate::cluster::delivery::members::Members;
 use crate::cluster::delivery::pending_calls::PendingCalls;
-use crate::cluster::delivery::send::Parked;
+use crate::cluster::delivery::send::DelayedRetry;
 use crate::cluster::delivery::service::Service;
 use crate::cluster::delivery::settings::Settings;
 use crate::cluster::delivery::shutdown::Shutdown;
@@ -174,7 +175,7 @@ pub(crate) struct DataPlane {
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
     pending: PendingCalls,
-    parked: Mutex<VecDeque<Parked>>,
+    delayed_retries: Mutex<VecDeque<DelayedRetry>>,
     pub(crate) backlogs: Backlogs,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
@@ -228,7 +229,7 @@ impl DataPlane {
             store: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
-            parked: Mutex::default(),
+            delayed_retries: Mutex::default(),
             backlogs: Backlogs::default(),
             waiting_bytes: WaitingBytes::default(),
             inactive_entries: InactiveEntries::new(),
@@ -313,7 +314,7 @@ impl DataPlane {
     pub(crate) fn has_waiting_messages(&self) -> bool {
         let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());
         self.side.is_busy()
-            || !lock(&self.parked).is_empty()
+            || !lock(&self.delayed_retries).is_empty()
             || !self.backlogs.is_empty()
             || self.table.entries().iter().any(waits)
     }
@@ -321,7 +322,7 @@ impl DataPlane {
     /// How many messages wait to be routed again.
     #[cfg(any(feature = "metrics", feature = "testing"))]
     pub(crate) fn parked_messages(&self) -> usize {
-        lock(&self.parked).len()
+        lock(&self.delayed_retries).len()
     }
 
     pub(crate) fn local_birds(&self) -> Vec<BirdName> {

@@ -433,7 +433,8 @@ pub enum Route {
     /// it knows for sure whether the bird exists.
     ///
     /// Forward the waiting calls to that nest. Calls that may start the bird on demand are an
-    /// exception, and stay queued here. Don't cache this route.
+    /// exception. They are routed again, because that nest may lack their species.
+    /// Don't cache this route.
     AskRingOwner(NestId),
     /// Nowhere: no bird of this name exists.
     NoSuchBird,

@@ -1,4 +1,4 @@
-//! The option `index(…)` of `#[view]`.
+//! The option `index(…)` of `#[view]` and `#[table]`.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};

@@ -25,7 +25,7 @@ pub(super) struct FieldAccess {
     pub(super) source: TokenStream,
     /// What serde writes into the column, unless that is the field itself.
     pub(super) written: Option<TokenStream>,
-    /// Goes with `written`: the `read` of a `FieldType`, unless the field's own type reads it.
+    /// The function that deserializes what `written` has produced. `None` if the field's own type does that.
     pub(super) read: Option<TokenStream>,
     /// The `option` of a `FieldType`.
     pub(super) option: Option<&'static str>,

@@ -40,6 +40,9 @@ impl Builder {
     /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail at
     /// once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
     ///
+    /// A transaction that queues for a busy bird may fail only after it has waited: for this time if the queue is
+    /// long, and otherwise for five times as long, but at least a second.
+    ///
     /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
     /// Zero, the default, turns shedding off.
     ///

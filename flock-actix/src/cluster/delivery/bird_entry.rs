@@ -37,6 +37,8 @@ pub(crate) enum BirdPhase {
     Departed,
     /// The bird has moved to the nest with this id. Until the stored time, calls that still arrive
     /// here are forwarded to that nest. Boxed, like `Grounded`, to keep `BirdPhase` small.
+    ///
+    /// This is needed only if the member list alone doesn't lead to that nest. After most moves, the phase is `Gone`.
     Moved(Box<(NestId, Time)>),
     /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
     /// expires at the stored time, and the next call then looks the bird up again.

@@ -11,7 +11,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::cluster::delivery::send::Parked;
+use crate::cluster::delivery::send::DelayedRetry;
 
 /// How often deadlines are checked. A call may time out up to two intervals late, because its timer
 /// only starts at the next check, and its expiry is only noticed at another check.
@@ -63,11 +63,11 @@ impl DataPlane {
     }
 
     fn try_parked(self: &Arc<Self>, now: Time) {
-        let mut parked = lock(&self.parked);
-        let count = parked.partition_point(|parked| parked.due <= now);
-        let due: Vec<_> = parked.drain(..count).collect();
-        drop(parked);
-        for Parked { name, envelope, .. } in due {
+        let mut delayed_retries = lock(&self.delayed_retries);
+        let count = delayed_retries.partition_point(|retry| retry.due <= now);
+        let due: Vec<_> = delayed_retries.drain(..count).collect();
+        drop(delayed_retries);
+        for DelayedRetry { name, envelope, .. } in due {
             if envelope.is_over(now) {
                 self.losses.fail(envelope, CallError::TimedOut);
             } else {

@@ -98,8 +98,8 @@ impl DataPlane {
             // An instance ends when its entry is removed.
             waiting.extend(self.table.enter(&entry, BirdPhase::Gone, |_| true));
         }
-        let parked = std::mem::take(&mut *lock(&self.parked));
-        waiting.extend(parked.into_iter().map(|parked| parked.envelope));
+        let delayed_retries = std::mem::take(&mut *lock(&self.delayed_retries));
+        waiting.extend(delayed_retries.into_iter().map(|retry| retry.envelope));
         let unsent = self.backlogs.take();
         if !unsent.is_empty() {
             tracing::warn!(

@@ -36,13 +36,13 @@ use crate::cluster::delivery::{DataPlane, MAX_WAITING, hold_state};
 use crate::cluster::transport::interface::{DataLink, LinkError, LinkId};
 
 /// The delay before an undeliverable message is routed again.
-const PARK_FOR: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The maximum number of parked messages (messages waiting to be routed again).
-const MAX_PARKED: usize = 16_384;
+/// The maximum number of messages that wait to be routed again.
+const MAX_DELAYED_RETRIES: usize = 16_384;
 
 /// A message that can't be delivered yet, and when to try again.
-pub(super) struct Parked {
+pub(super) struct DelayedRetry {
     pub(super) due: Time,
     pub(super) name: Box<str>,
     pub(super) envelope: Envelope,
@@ -444,7 +444,7 @@ impl DataPlane {
         info.deadline.since(now)
     }
 
-    /// Queues a message that can't be delivered yet. The message is routed again after `PARK_FOR`.
+    /// Queues a message that can't be delivered yet. The message is routed again after `RETRY_DELAY`.
     pub(super) fn park(&self, name: &str, envelope: Envelope) -> Result<(), NoRoom> {
         let view = self.members.load();
         // True if this nest is leaving and no other nest can take over the birds.
@@ -453,18 +453,22 @@ impl DataPlane {
             self.losses.fail(envelope, CallError::Leaving);
             return Ok(());
         }
-        let mut parked = lock(&self.parked);
+        let mut delayed_retries = lock(&self.delayed_retries);
         if self.is_closed() {
-            // A closed nest never retries parked messages, and the message may hold a reference that keeps this
+            // A closed nest never routes a message again, and the message may hold a reference that keeps this
             // nest in memory.
-            drop(parked);
+            drop(delayed_retries);
             self.losses.fail(envelope, CallError::Leaving);
             return Ok(());
         }
-        if parked.len() >= MAX_PARKED {
+        if delayed_retries.len() >= MAX_DELAYED_RETRIES {
             return Err(NoRoom { envelope, full: Full::Queues });
         }
-        parked.push_back(Parked { due: self.now() + PARK_FOR, name: name.into(), envelope });
+        delayed_retries.push_back(DelayedRetry {
+            due: self.now() + RETRY_DELAY,
+            name: name.into(),
+            envelope,
+        });
         Ok(())
     }
 

@@ -36,7 +36,7 @@ pub(crate) struct Settings {
     pub(crate) default_budget: Option<fn() -> usize>,
     /// Whether durable birds on demand stay awake until that budget is used up.
     pub(crate) stays_awake: bool,
-    /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
+    /// How long this nest remembers where a bird has moved, if the member list alone doesn't lead there.
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
     pub(crate) call_deadline: Duration,

@@ -8,7 +8,7 @@
 //!
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
 //! - `coordinator`: repeats attempts. `attempt`: runs the user's code. `attempt_error`: why an attempt has failed.
-//! - `joining`: chooses a round for each attempt.
+//! - `round_entry`: queues each attempt for a shared round, or begins one of its own.
 //! - `unnamed_birds`: acquires the birds that the closure calls without having named them.
 //! - `stopwatch`: measures the time of the user's code. `scope`: tells whether a task runs inside of a transaction.
 //! - `part_receipts`: tells a repeat that a restore has discarded one bird's changes.
@@ -52,7 +52,6 @@ mod held_birds;
 mod held_turns;
 mod hold;
 pub(super) mod hold_request;
-mod joining;
 mod keys;
 mod lease_timer;
 mod limits;
@@ -68,6 +67,7 @@ mod queue_progress;
 mod read_check;
 mod round;
 mod round_birds;
+mod round_entry;
 mod round_scheduler;
 mod round_size;
 mod round_state;

@@ -47,7 +47,8 @@ impl Columns {
         }
         if let Some(only) = &options.only {
             only.iter().try_for_each(|name| all.find(name).map(drop))?;
-            // A map's key can be a secret, such as a token.
+            // The id and a log's position stay even if `only` doesn't list them. A map's key doesn't, because it can be
+            // a secret, such as a token.
             let always_stays = |column: &Column| {
                 matches!(
                     (&column.origin, &options.row_source),
@@ -101,7 +102,7 @@ impl Column {
         if matches!(choice, Some(None)) || !serde.is_stored() {
             return Ok(None);
         }
-        // So a field that is renamed only in Rust leaves the rows as they are.
+        // The column's name replaces serde's. A field that is renamed only in Rust then changes no stored row.
         if name.is_some() {
             serde.remove("rename");
         }

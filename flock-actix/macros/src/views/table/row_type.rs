@@ -99,7 +99,8 @@ impl<'a> RowType<'a> {
         let Column { name, ty, .. } = column;
         // A list would repeat its table's warnings.
         access.warns = self.view.row == self.table.options.own.row;
-        // The bird's field has the same serde options, so this is the value that it has after a wake.
+        // Take the value after a round trip through serde. The bird's field has the same serde options, so that is
+        // also its value once the bird has slept and hatched again.
         access.source = quote!(_stored);
         access.write_key = match self.view.order.iter().flatten().find(|key| is_field(key)) {
             Some(key) => {

@@ -10,7 +10,7 @@ use crate::engine::durable::signals::wake;
 use crate::engine::durable::transactions::hold::{self, Granted, Hold, Purpose, all};
 use crate::engine::durable::transactions::lease_timer::LeaseTimer;
 use crate::engine::durable::transactions::limits::{
-    LEASE, STUCK_AFTER, TAKE_WITHIN, WAIT_GROWS_BY,
+    ACQUIRE_WITHIN, LEASE, STUCK_AFTER, WAIT_GROWS_BY,
 };
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 
@@ -70,7 +70,13 @@ pub(super) async fn wait_until_later_birds_are_free(
 ) -> Result<(), CallError> {
     if let [first, _, ..] = birds {
         // This only wakes the bird, because nests remember a `delete` only if its bird was awake.
-        drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
+        drop(wake::chirp(
+            &plan.plane,
+            first.name(),
+            first.species,
+            plan.began_at(),
+            ACQUIRE_WITHIN,
+        ));
     }
     wait_until_free(plan, &birds[1..]).await
 }
@@ -78,7 +84,7 @@ pub(super) async fn wait_until_later_birds_are_free(
 /// Waits until each of these birds has been free.
 pub(super) async fn wait_until_free(plan: &Plan, birds: &[BirdTarget]) -> Result<(), CallError> {
     let chirp = |bird: &BirdTarget| {
-        wake::chirp(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN)
+        wake::chirp(&plan.plane, bird.name(), bird.species, plan.began_at(), ACQUIRE_WITHIN)
     };
     all(birds.iter().map(chirp).collect()).await.map(drop)
 }
@@ -92,7 +98,7 @@ impl Acquisition<'_> {
         let mut granted = None;
         if !self.holds.is_empty() {
             let until = || (waiter.moved_at() + self.stall_limit).min(self.since + self.longest);
-            granted = self.timer.wait_while(until, &mut request).await?;
+            granted = self.timer.wait_until_moving_time(until, &mut request).await?;
             if granted.is_none() {
                 self.release_all();
             }
@@ -121,8 +127,8 @@ impl Acquisition<'_> {
     fn release_all(&mut self) {
         self.holds.clear();
         self.timer.leases.clear();
-        self.stall_limit = (self.stall_limit * WAIT_GROWS_BY).min(TAKE_WITHIN);
-        self.longest = TAKE_WITHIN;
+        self.stall_limit = (self.stall_limit * WAIT_GROWS_BY).min(ACQUIRE_WITHIN);
+        self.longest = ACQUIRE_WITHIN;
         self.plan.storage.transactions.stats.note_abort();
     }
 }

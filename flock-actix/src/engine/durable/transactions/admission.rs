@@ -117,12 +117,12 @@ fn reason_to_dismiss(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
         match holds.iter().find(|hold| hold.bird == *bird) {
             None => lacking.push(bird.clone()),
             // A nest of version 0.1.5 has just joined.
-            Some(hold) if hold.sharing.is_none() => return Some(Reply::OldBird),
+            Some(hold) if hold.sharing.is_none() => return Some(Reply::BirdOnOldNest),
             Some(hold) if hold.is_too_new_for(plan) => {
                 return Some(Reply::Failed(CallError::NoSuchBird));
             }
             Some(_) => {}
         }
     }
-    (!lacking.is_empty()).then_some(Reply::Lacks(lacking))
+    (!lacking.is_empty()).then_some(Reply::BirdsWereBusy(lacking))
 }

@@ -52,7 +52,7 @@ async fn supervise(
     let returned = tokio::select! {
         biased;
         error = membership.evicted() => Some(Err(error)),
-        returned = timer.wait_while(|| calls.deadline(), &mut body) => returned?,
+        returned = timer.wait_until_moving_time(|| calls.deadline(), &mut body) => returned?,
     };
     calls.check_time()?;
     if let Some(returned) = returned {

@@ -165,7 +165,7 @@ impl TransactionBuilder {
         E: Serialize + DeserializeOwned,
     {
         let plan = Arc::new(Plan::new(self.home, self.others, self.key?)?);
-        let permit = if self.may_be_shed { admit(&plan)? } else { None };
+        let permit = if self.may_be_shed { ask_shedder(&plan)? } else { None };
         let body = move |tx| async move {
             let result = body(tx).await;
             Ok(Returned { answer: result.encode()?, is_err: result.is_err() })
@@ -187,7 +187,7 @@ impl TransactionBuilder {
 }
 
 /// Asks the load shedder. A transaction that gets `None` is never shed.
-fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<CallPermit>, CallError> {
+fn ask_shedder(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<CallPermit>, CallError> {
     let Some(shedder) = &plane.shedder else { return Ok(None) };
     let permit = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());
     permit.inspect_err(|_| storage.transactions.stats.note_end(Ending::Shed))

@@ -17,11 +17,11 @@ use crate::engine::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::engine::durable::transactions::acquire::Acquired;
 use crate::engine::durable::transactions::attempt_error::AttemptError;
 use crate::engine::durable::transactions::body::Transaction;
-use crate::engine::durable::transactions::joining::Joining;
 use crate::engine::durable::transactions::lease_timer::LeaseTimer;
 use crate::engine::durable::transactions::limits::MAX_BIRDS;
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 use crate::engine::durable::transactions::round::{Membership, make_check_rows};
+use crate::engine::durable::transactions::round_entry::RoundEntry;
 use crate::engine::durable::transactions::round_state::Returned;
 use crate::engine::durable::transactions::stats::Ending;
 use crate::engine::durable::transactions::unnamed_birds::UnnamedBirds;
@@ -38,7 +38,7 @@ const ATTEMPTS_WITHOUT_BIRD: u32 = 6;
 pub(super) struct Coordinator {
     plan: Arc<Plan>,
     timer: LeaseTimer,
-    joining: Joining,
+    round_entry: RoundEntry,
     backoff: Backoff,
     /// Whether the commit of an attempt may have landed.
     is_in_doubt: bool,
@@ -58,7 +58,7 @@ impl Coordinator {
     pub(super) fn new(plan: Arc<Plan>, within: Duration, permit: Option<CallPermit>) -> Self {
         Self {
             timer: LeaseTimer::new(plan.plane.clone(), plan.plane.now() + within),
-            joining: Joining::new(plan.clone(), permit),
+            round_entry: RoundEntry::new(plan.clone(), permit),
             plan,
             backoff: Backoff::CALLS,
             is_in_doubt: false,
@@ -95,7 +95,7 @@ impl Coordinator {
             Ok(Acquired::Receipt(receipt)) => return Ok(Some(Finished::Before(receipt))),
             Err(error) => return self.on_not_begun(error).map(|()| None),
         };
-        let unnamed_birds = Arc::new(UnnamedBirds::new(self.plan.clone(), self.joining.misses));
+        let unnamed_birds = Arc::new(UnnamedBirds::new(self.plan.clone(), self.round_entry.misses));
         let returned =
             attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), body).await;
         match self.finish(&mut membership, returned).await {
@@ -104,11 +104,12 @@ impl Coordinator {
         }
     }
 
-    /// This, `finish` and `conclude` have a box, or each user's program would compile them.
+    /// This, `finish` and `conclude` return boxed futures. Otherwise they would be part of the generic `run`, and each
+    /// user's program would compile them again.
     fn begin(&mut self) -> BoxFuture<'_, Result<Acquired<Membership>, AttemptError>> {
         Box::pin(async {
             self.check_conditions().await?;
-            self.joining.join(&mut self.timer).await
+            self.round_entry.join(&mut self.timer).await
         })
     }
 
@@ -151,7 +152,7 @@ impl Coordinator {
                 let declined = Returned { answer: Bytes::new(), is_err: true };
                 let finished = membership.finish(&declined, &mut self.timer).await;
                 if matches!(finished, Err(AttemptError::NeedsOwnRound)) {
-                    self.joining.use_own_round();
+                    self.round_entry.use_own_round();
                 }
                 let failure = finished.err().filter(|error| error.cause().is_some());
                 return Err(failure.unwrap_or(AttemptError::MissedBird));
@@ -176,7 +177,7 @@ impl Coordinator {
         let may_be_due_to_bird = error
             .cause()
             .is_some_and(|cause| !matches!(cause, CallError::Busy | CallError::Overloaded));
-        if may_be_due_to_bird && let Some(plan) = self.plan.forget() {
+        if may_be_due_to_bird && let Some(plan) = self.plan.without_found_birds() {
             self.change_plan(plan);
             if !error.is_transient() {
                 return Ok(());
@@ -200,7 +201,7 @@ impl Coordinator {
             error = AttemptError::NeedsOwnRound;
         }
         if error.needs_own_round() {
-            self.joining.use_own_round();
+            self.round_entry.use_own_round();
         }
         if error.is_transient()
             && let Some(plan) = self.plan.learn(found)
@@ -208,10 +209,10 @@ impl Coordinator {
             self.change_plan(plan);
         }
         if !matches!(error, AttemptError::MissedBird) {
-            self.joining.on_failed(membership);
+            self.round_entry.on_failed(membership);
             return Err(error.into_call_error());
         }
-        self.joining.misses.0 += 1;
+        self.round_entry.misses.0 += 1;
         self.plan.storage.transactions.stats.note_miss();
         if self.plan.plane.now() < self.timer.deadline { Ok(()) } else { Err(CallError::TimedOut) }
     }
@@ -228,7 +229,7 @@ impl Coordinator {
 
     fn change_plan(&mut self, plan: Plan) {
         self.plan = Arc::new(plan);
-        self.joining.change_plan(self.plan.clone());
+        self.round_entry.change_plan(self.plan.clone());
     }
 
     /// Returns whether another attempt follows.

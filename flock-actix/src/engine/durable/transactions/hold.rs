@@ -18,7 +18,7 @@ use crate::cluster::delivery::pending_calls::DecodeAnswer;
 use crate::engine::durable::calls::terms::{CallMode, WRAPPED_CALL, Wrapped};
 use crate::engine::durable::storage::Storage;
 use crate::engine::durable::transactions::limits::{
-    ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
+    ACQUIRE_WITHIN, ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER,
 };
 use crate::engine::durable::transactions::members::MemberOutcomes;
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
@@ -94,8 +94,9 @@ fn ask(
         Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |key| &key.bytes), Dialect::OWN),
         _ => wrap(&[], &RoundRequest { only_reads: plan.key.is_none(), keys }.payload()),
     };
-    let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, message) };
-    let within = TAKE_WITHIN + ANSWER_MARGIN;
+    let info =
+        CallInfo { made: plan.began_at(), ..CallInfo::new(plane.me(), bird.species, message) };
+    let within = ACQUIRE_WITHIN + ANSWER_MARGIN;
     let taken = plane
         .call_decoding(name.as_str(), info, &body, within, |_, answer| wire::read_answer(answer));
     let plane = plane.clone();
@@ -170,7 +171,7 @@ impl Hold {
 
     /// Whether a bird of this name was stopped since the transaction began.
     pub(super) fn is_too_new_for(&self, plan: &Plan) -> bool {
-        self.sharing.and_then(|sharing| sharing.last_stop).is_some_and(|at| plan.made() <= at)
+        self.sharing.and_then(|sharing| sharing.last_stop).is_some_and(|at| plan.began_at() <= at)
     }
 
     /// Call this before the bird's write may reach the store.

@@ -1,4 +1,4 @@
-//! Bounds each wait of a coordinator, and renews the leases of its birds meanwhile.
+//! Ends each wait of a coordinator at the transaction's deadline or earlier, and renews the leases of its birds meanwhile.
 //!
 //! Its timer is a pending call that nobody answers. That works on any runtime, and ends with the nest.
 
@@ -76,11 +76,11 @@ impl LeaseTimer {
         until: Time,
         work: impl Future<Output = T>,
     ) -> Result<T, CallError> {
-        self.wait_while(|| until, work).await?.ok_or(CallError::TimedOut)
+        self.wait_until_moving_time(|| until, work).await?.ok_or(CallError::TimedOut)
     }
 
     /// Gives `None` at a time that may change meanwhile. Fails with `TimedOut` at the deadline.
-    pub(super) async fn wait_while<T>(
+    pub(super) async fn wait_until_moving_time<T>(
         &mut self,
         until: impl Fn() -> Time,
         work: impl Future<Output = T>,

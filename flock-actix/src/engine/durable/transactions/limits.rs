@@ -23,7 +23,7 @@ pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// How long an attempt waits for one bird, and at most holds some while it waits for the others.
-pub(super) const TAKE_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const ACQUIRE_WITHIN: Duration = Duration::from_secs(10);
 
 /// A transaction frees its birds if the queue of the next one stands still for this long.
 pub(super) const STUCK_AFTER: Duration = Duration::from_millis(100);

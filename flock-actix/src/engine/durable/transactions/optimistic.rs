@@ -22,7 +22,7 @@ pub(super) async fn try_all(
 ) -> Result<Option<Acquired<Vec<Hold>>>, CallError> {
     let breaker = &plan.storage.transactions.try_breaker;
     let until = plan.plane.now() + hold::time_limit_of_try(&plan.plane, &plan.storage);
-    let answered = timer.wait_while(|| until, first_refusal_or_all(plan)).await?;
+    let answered = timer.wait_until_moving_time(|| until, first_refusal_or_all(plan)).await?;
     match answered {
         Some(Some(_)) => breaker.on_success(),
         Some(None) => breaker.on_refusal(),

@@ -33,7 +33,7 @@ pub(super) struct Plan {
     learned: Vec<BirdTarget>,
     /// `None` if the transaction only reads.
     pub(super) key: Option<Key>,
-    made: Hlc,
+    began_at: Hlc,
 }
 
 #[derive(Clone)]
@@ -76,7 +76,16 @@ impl Plan {
         }
 
         let names = birds.iter().map(|bird| bird.name().clone()).collect();
-        Ok(Self { made: plane.hlc(), plane, storage, home, birds, names, learned: Vec::new(), key })
+        Ok(Self {
+            began_at: plane.hlc(),
+            plane,
+            storage,
+            home,
+            birds,
+            names,
+            learned: Vec::new(),
+            key,
+        })
     }
 
     /// Adds the birds that an attempt has found. Beyond the limit, those of earlier attempts give way.
@@ -94,7 +103,7 @@ impl Plan {
     }
 
     /// Leaves only the named birds. `None` if there are no others.
-    pub(super) fn forget(&self) -> Option<Self> {
+    pub(super) fn without_found_birds(&self) -> Option<Self> {
         (!self.learned.is_empty()).then(|| self.with_learned(Vec::new()))
     }
 
@@ -117,8 +126,8 @@ impl Plan {
 
     /// When the transaction began. Every attempt sends this time with its requests, so that no attempt starts a bird
     /// again that was stopped since.
-    pub(super) fn made(&self) -> Hlc {
-        if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.made }
+    pub(super) fn began_at(&self) -> Hlc {
+        if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.began_at }
     }
 
     /// Fails if the actor of one of these birds polls the transaction. Once held, it would stop doing so.

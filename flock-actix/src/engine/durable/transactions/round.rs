@@ -13,7 +13,7 @@ use crate::engine::durable::storage::queues::{Lane, QueuePosition};
 use crate::engine::durable::transactions::attempt_error::AttemptError;
 use crate::engine::durable::transactions::hold::{Hold, Purpose, RunToCompletion, all};
 use crate::engine::durable::transactions::lease_timer::{LeaseTimer, Leases};
-use crate::engine::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
+use crate::engine::durable::transactions::limits::{ACQUIRE_WITHIN, LEASE, MAX_BYTES};
 use crate::engine::durable::transactions::members::{MemberOutcomes, Members};
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 use crate::engine::durable::transactions::round_birds::BirdUsage;
@@ -197,7 +197,7 @@ impl Closing {
     async fn check(self) -> Result<(), AttemptError> {
         let Self { round_state, outcomes, needed, idle, .. } = self;
         let form = round_state.form();
-        let ask = |(hold, _): &(Hold, _)| hold.send(Step::Check { outcomes, form }, TAKE_WITHIN);
+        let ask = |(hold, _): &(Hold, _)| hold.send(Step::Check { outcomes, form }, ACQUIRE_WITHIN);
         let checks = needed.iter().map(ask).collect();
         drop(idle);
         let answers: Vec<Option<Checked>> = all(checks).await?;

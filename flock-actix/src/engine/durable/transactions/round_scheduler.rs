@@ -76,7 +76,7 @@ impl RoundScheduler {
             match taken {
                 Ok(holds) => return Some(holds),
                 Err(error) => {
-                    for waiter in wait_queues.take_until(&self.queue_key, newest.made()) {
+                    for waiter in wait_queues.take_until(&self.queue_key, newest.began_at()) {
                         waiter.tell(Reply::Failed(error.clone()));
                     }
                 }
@@ -84,7 +84,8 @@ impl RoundScheduler {
         }
     }
 
-    /// Asks with the time of the newest transaction, since a stop that refuses that one refuses all.
+    /// A bird refuses a transaction that began before the bird's last stop. So this asks with the time of the newest
+    /// transaction: if that one is refused, all in the queue would be.
     async fn acquire_birds(&self, newest: &Plan) -> Result<Vec<Hold>, CallError> {
         let mut timer = self.timer();
         timer.wait(wait_until_later_birds_are_free(newest, &self.birds)).await?;

@@ -13,7 +13,7 @@ use crate::engine::durable::signals::wake;
 use crate::engine::durable::transactions::hold::{self, Granted, Hold, Purpose};
 use crate::engine::durable::transactions::lease_timer::LeaseTimer;
 use crate::engine::durable::transactions::limits::{
-    FIND_WITHIN, STUCK_AFTER, TAKE_WITHIN, WAIT_GROWS_BY,
+    ACQUIRE_WITHIN, FIND_WITHIN, STUCK_AFTER, WAIT_GROWS_BY,
 };
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 
@@ -40,13 +40,13 @@ enum Approach {
 
 impl Misses {
     /// Whether the next attempt waits in the mailboxes of the birds that it finds. It needs a round to itself.
-    pub(super) const fn call_for_waiting(self) -> bool {
+    pub(super) const fn next_attempt_waits(self) -> bool {
         self.0 > 0 && self.0.is_multiple_of(MISSES_BEFORE_WAIT)
     }
 
     /// Of two waiting attempts that block each other, the one with more misses gives up later.
     fn stretch(self, time_limit: Duration) -> Duration {
-        if !self.call_for_waiting() {
+        if !self.next_attempt_waits() {
             return time_limit;
         }
         let earlier_waits = self.0 / MISSES_BEFORE_WAIT - 1;
@@ -113,7 +113,7 @@ impl UnnamedBirds {
         let storage = &self.plan.storage;
         if lock(&storage.transactions.stuck).contains(&bird.hash()) {
             Approach::Miss
-        } else if self.misses.call_for_waiting() {
+        } else if self.misses.next_attempt_waits() {
             Approach::Wait
         } else if is_shared || storage.nest_before_format(WITH_ROUNDS).is_none() {
             Approach::Try
@@ -133,9 +133,10 @@ async fn avoid_while_stuck(plan: Arc<Plan>, bird: BirdTarget) {
     if !lock(&storage.transactions.stuck).insert(bird.hash()) {
         return;
     }
-    let end = plane.now() + TAKE_WITHIN;
-    let ping =
-        || wake::ping_even_if_held(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+    let end = plane.now() + ACQUIRE_WITHIN;
+    let ping = || {
+        wake::ping_even_if_held(plane, bird.name(), bird.species, plan.began_at(), ACQUIRE_WITHIN)
+    };
     while ping().await.is_err_and(|error| error.is_transient())
         && plane.now() < end
         && !plane.is_closed()
@@ -150,7 +151,13 @@ async fn try_or_wake(plan: &Plan, bird: &BirdTarget) -> Result<Granted, CallErro
     if let Ok(granted) = hold::try_acquire(plan, bird, Vec::new()).await {
         return Ok(granted);
     }
-    wake::ping_even_if_held(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN)
-        .await?;
+    wake::ping_even_if_held(
+        &plan.plane,
+        bird.name(),
+        bird.species,
+        plan.began_at(),
+        ACQUIRE_WITHIN,
+    )
+    .await?;
     hold::try_acquire(plan, bird, Vec::new()).await
 }

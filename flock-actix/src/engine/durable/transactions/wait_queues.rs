@@ -1,6 +1,7 @@
 //! Counts how many of this nest's transactions name each bird, and queues those that wait for a round.
 //!
-//! A transaction in a queue holds nothing and has done nothing, so this is where load is shed.
+//! A transaction in a queue holds no bird. Before its first attempt it has had no effect either, so this is where
+//! transactions are shed under overload.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -19,7 +20,8 @@ use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 use crate::engine::durable::transactions::round::Membership;
 use crate::engine::durable::transactions::round_size::{RoundReport, RoundSize};
 
-/// Health names a bird for which a transaction has been queueing this long.
+/// Health names a bird for which a transaction has been queueing this long. No transaction in a short queue is shed
+/// before this time.
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(1);
 
 /// How long a refusal shows in the nest's health.
@@ -81,11 +83,11 @@ pub(super) enum Reply {
     /// An earlier attempt has left this receipt.
     Receipt(Bytes),
     /// The tries at these birds were refused.
-    Lacks(Vec<BirdTarget>),
+    BirdsWereBusy(Vec<BirdTarget>),
     /// Its bird couldn't look up the key.
     UnknownKey,
     /// One of its birds runs on a nest of version 0.1.5, which can't serve several members.
-    OldBird,
+    BirdOnOldNest,
     Failed(CallError),
 }
 
@@ -164,15 +166,15 @@ impl WaitQueues {
     }
 
     /// Refuses a newcomer before it wakes any bird, if a whole round waits and is already late.
-    pub(super) fn admit(
+    pub(super) fn refuse_if_full(
         &self,
         queue_key: &QueueKey,
-        aim: Duration,
+        shed_after: Duration,
         now: Time,
     ) -> Result<(), CallError> {
         let mut state = lock(&self.0);
         let full = state.queues.get(queue_key).filter(|queue| queue.waiters.len() >= MAX_MEMBERS);
-        if full.and_then(Queue::oldest).is_some_and(|oldest| now.since(oldest.since) > aim) {
+        if full.and_then(Queue::oldest).is_some_and(|oldest| now.since(oldest.since) > shed_after) {
             state.note_refusal(queue_key, now);
             return Err(CallError::Busy);
         }
@@ -222,11 +224,11 @@ impl WaitQueues {
         newest
     }
 
-    /// Removes the transactions that were made until then.
-    pub(super) fn take_until(&self, queue_key: &QueueKey, made: Hlc) -> Vec<Waiter> {
+    /// Removes the transactions that began at or before this time.
+    pub(super) fn take_until(&self, queue_key: &QueueKey, began_at: Hlc) -> Vec<Waiter> {
         let queues = &mut lock(&self.0).queues;
         let Some(queue) = queues.get_mut(queue_key) else { return Vec::new() };
-        let early = queue.waiters.iter().filter(|(_, waiter)| waiter.plan.made() <= made);
+        let early = queue.waiters.iter().filter(|(_, waiter)| waiter.plan.began_at() <= began_at);
         queue.remove_all(early.map(|(ticket, _)| *ticket).collect())
     }
 

@@ -7,7 +7,8 @@
 use crate::engine::durable::views::key::shape;
 use crate::store::views::{Column, ColumnType};
 
-/// Enough to find any two widened columns among 60 of 64 bits, and any combination among five.
+/// Limits the search. In a row with 60 integers of 64 bits, this finds any two that were widened. In a row with five,
+/// it finds any combination.
 const MAX_TRIES: usize = 100_000;
 
 /// Each type of integer, whether it is signed, and the bits of its greatest value. Likelier ones come first.

@@ -1,4 +1,5 @@
-//! Finds a round for each attempt at a transaction: one that it shares, or one of its own.
+//! How an attempt at a transaction enters a round: it queues for a shared one, or acquires its birds itself. The wait
+//! in a queue, with its time limits, is here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::engine::durable::transactions::acquire::{
 use crate::engine::durable::transactions::attempt_error::AttemptError;
 use crate::engine::durable::transactions::hold::{Hold, Purpose};
 use crate::engine::durable::transactions::lease_timer::LeaseTimer;
-use crate::engine::durable::transactions::limits::TAKE_WITHIN;
+use crate::engine::durable::transactions::limits::ACQUIRE_WITHIN;
 use crate::engine::durable::transactions::plan::{BirdTarget, Plan};
 use crate::engine::durable::transactions::round::{Membership, Round};
 use crate::engine::durable::transactions::siblings::Sibling;
@@ -38,11 +39,12 @@ const MOST_REFUSALS: usize = 4;
 const SHED_ANYWAY_FACTOR: u32 = 5;
 
 /// Until this is dropped, the wait queues count the transaction among those that need its birds.
-pub(super) struct Joining {
+pub(super) struct RoundEntry {
     plan: Arc<Plan>,
     ticket: u64,
     permit: Option<CallPermit>,
-    /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
+    /// `None` if the transaction must not be shed. A shed transaction has had no effect, and after a failed attempt
+    /// that is no longer certain.
     shed_after: Option<Duration>,
     is_first_attempt: bool,
     mode: Mode,
@@ -72,7 +74,7 @@ struct QueueEntry<'a> {
     ticket: u64,
 }
 
-impl Joining {
+impl RoundEntry {
     pub(super) fn new(plan: Arc<Plan>, permit: Option<CallPermit>) -> Self {
         Self {
             ticket: plan.storage.transactions.wait_queues.enter(&plan),
@@ -80,7 +82,8 @@ impl Joining {
             plan,
             permit,
             is_first_attempt: true,
-            // Another member might hold the bird whose actor polls this transaction.
+            // If a bird's actor awaits this transaction, it shares no round. Another member might hold that bird, which
+            // would then stop polling this transaction.
             mode: if Turns::current().is_some() { Mode::OwnRound } else { Mode::FIRST },
             misses: Misses::default(),
             refused_by: Vec::new(),
@@ -111,7 +114,7 @@ impl Joining {
             match Box::pin(self.queue(timer)).await? {
                 Reply::Membership(membership) => return Ok(Acquired::Holds(membership)),
                 Reply::Receipt(receipt) => return Ok(Acquired::Receipt(receipt)),
-                Reply::Lacks(birds) => {
+                Reply::BirdsWereBusy(birds) => {
                     self.on_refused(&birds);
                     timer.wait(wait_until_free(&plan, &birds)).await?;
                 }
@@ -119,7 +122,7 @@ impl Joining {
                     self.mode.note_failed_attempt();
                     return Err(AttemptError::Evicted);
                 }
-                Reply::UnknownKey | Reply::OldBird => self.mode = Mode::Unqueued,
+                Reply::UnknownKey | Reply::BirdOnOldNest => self.mode = Mode::Unqueued,
                 Reply::Failed(error) => return Err(error.into()),
             }
         }
@@ -150,7 +153,7 @@ impl Joining {
     }
 
     const fn is_alone(&self) -> bool {
-        !matches!(self.mode, Mode::SharedRound { .. }) || self.misses.call_for_waiting()
+        !matches!(self.mode, Mode::SharedRound { .. }) || self.misses.next_attempt_waits()
     }
 
     /// Whether the transaction may use the steps that came with rounds: tries and queues.
@@ -181,8 +184,8 @@ impl Joining {
         let Plan { plane, storage, .. } = &*self.plan;
         let wait_queues = &storage.transactions.wait_queues;
         let queue_key = QueueKey::new(&self.plan, &self.queues_for);
-        if let Some(aim) = self.shed_after {
-            wait_queues.admit(&queue_key, aim, plane.now())?;
+        if let Some(shed_after) = self.shed_after {
+            wait_queues.refuse_if_full(&queue_key, shed_after, plane.now())?;
         }
         timer.wait(self.wake_birds(wait_queues)).await?;
         // The queue has its own rule for shedding. If its transactions kept their permits, the nest would shed the calls
@@ -202,7 +205,7 @@ impl Joining {
             .shed_after
             .map(|after| since + after.saturating_mul(SHED_ANYWAY_FACTOR).max(LONG_WAIT));
         let until = || shed_anyway_at.unwrap_or(Time::NEVER);
-        let reply = match timer.wait_while(until, &mut replied).await.transpose() {
+        let reply = match timer.wait_until_moving_time(until, &mut replied).await.transpose() {
             Some(reply) => reply,
             None => {
                 wait_queues.shed(&entry.queue_key, self.ticket, plane.now());
@@ -228,11 +231,11 @@ impl Joining {
                 &plan.plane,
                 bird.name(),
                 bird.species,
-                plan.made(),
-                TAKE_WITHIN,
+                plan.began_at(),
+                ACQUIRE_WITHIN,
             );
-            // The bird that it queues for needn't answer. That one is woken only because nests don't remember the
-            // `delete` of a sleeping bird.
+            // Each ping is sent at once. That to the bird with the queue isn't awaited, because that bird is busy. It
+            // only wakes the bird, since nests remember a `delete` only if its bird was awake.
             if !self.queues_for.contains(bird) {
                 pings.push(ping);
             }
@@ -282,7 +285,7 @@ fn begin_lone_round(
     }
 }
 
-impl Drop for Joining {
+impl Drop for RoundEntry {
     fn drop(&mut self) {
         self.plan.storage.transactions.wait_queues.leave(&self.plan);
     }
