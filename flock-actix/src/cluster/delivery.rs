@@ -321,7 +321,7 @@ impl DataPlane {
 
     /// How many messages wait to be routed again.
     #[cfg(any(feature = "metrics", feature = "testing"))]
-    pub(crate) fn parked_messages(&self) -> usize {
+    pub(crate) fn delayed_messages(&self) -> usize {
         lock(&self.delayed_retries).len()
     }
 

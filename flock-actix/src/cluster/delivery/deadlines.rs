@@ -54,7 +54,7 @@ impl DataPlane {
         for link in self.forwarded.take_overdue(now) {
             self.pending.fail_sent_over(link, |_| false);
         }
-        self.try_parked(now);
+        self.retry_due_messages(now);
         self.backlogs.send_more(self);
         self.notify_of_lost_replies(now);
         self.check_inactive_entries(now);
@@ -62,7 +62,7 @@ impl DataPlane {
         self.service.sweep(self, now);
     }
 
-    fn try_parked(self: &Arc<Self>, now: Time) {
+    fn retry_due_messages(self: &Arc<Self>, now: Time) {
         let mut delayed_retries = lock(&self.delayed_retries);
         let count = delayed_retries.partition_point(|retry| retry.due <= now);
         let due: Vec<_> = delayed_retries.drain(..count).collect();

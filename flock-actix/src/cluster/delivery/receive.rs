@@ -167,7 +167,7 @@ impl DataPlane {
             head.hop = 0;
         }
         if let Some(envelope) = self.envelope(None, &head, body)
-            && let Err(no_room) = self.park(head.name, envelope)
+            && let Err(no_room) = self.retry_later(head.name, envelope)
         {
             self.losses.lose(no_room.envelope);
         }

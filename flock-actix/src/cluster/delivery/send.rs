@@ -342,7 +342,7 @@ impl DataPlane {
                 Step::Forward { dest, link } => {
                     return self.forward(&name, hash, envelope, dest, link);
                 }
-                Step::Deliver | Step::Wait => return self.park(name.as_str(), envelope),
+                Step::Deliver | Step::Wait => return self.retry_later(name.as_str(), envelope),
                 Step::Retry => return self.return_to_sender(name.as_str(), envelope),
             }
         }
@@ -376,7 +376,7 @@ impl DataPlane {
         link: NestId,
     ) -> Result<(), NoRoom> {
         let Some(link) = self.link(link, (link == dest).then_some(hash)) else {
-            return self.park(name.as_str(), envelope);
+            return self.retry_later(name.as_str(), envelope);
         };
         let info = *envelope.info();
         let own = self.members.is_me(info.origin);
@@ -414,7 +414,7 @@ impl DataPlane {
                 }
                 return match refused {
                     LinkError::Full => Err(NoRoom { envelope, full: Full::Link(link) }),
-                    LinkError::Closed => self.park(name.as_str(), envelope),
+                    LinkError::Closed => self.retry_later(name.as_str(), envelope),
                 };
             }
             Err(error) => self.losses.fail(envelope, error),
@@ -445,7 +445,7 @@ impl DataPlane {
     }
 
     /// Queues a message that can't be delivered yet. The message is routed again after `RETRY_DELAY`.
-    pub(super) fn park(&self, name: &str, envelope: Envelope) -> Result<(), NoRoom> {
+    pub(super) fn retry_later(&self, name: &str, envelope: Envelope) -> Result<(), NoRoom> {
         let view = self.members.load();
         // True if this nest is leaving and no other nest can take over the birds.
         let is_last = view.ring().is_empty() && view.my_state() == Some(NestState::Leaving);
@@ -483,7 +483,7 @@ impl DataPlane {
             && self.members.is_me(call.info.origin)
         {
             call.info.hop = 0;
-            return self.park(name, envelope);
+            return self.retry_later(name, envelope);
         }
         let info = envelope.info();
         let fingerprint = self.members.load().fingerprint();

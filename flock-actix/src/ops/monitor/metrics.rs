@@ -287,7 +287,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
         .shown_species()
         .map(|species| ([species.shown_as], plane.failed_hatches_of(species.name)));
     out.counters("failed_hatches", "Failed hatches that aren't retried.", ["species"], rows)?;
-    let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
+    let rows = [(["inbox"], census.queued), (["routing"], plane.delayed_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
 }
 

@@ -109,7 +109,7 @@ impl<'a> Nests<'a> {
             {
                 return Err(format!("the hatch or the inbox of {}", entry.name));
             }
-            if nest.plane().parked_messages() > 0 {
+            if nest.plane().delayed_messages() > 0 {
                 return Err(format!("a message without a route on {}", nest.name()));
             }
         }

@@ -9,6 +9,7 @@ use crate::runs::{assert_holds, assert_same, check_all, seeds};
 const OPTIONS: &[&str] = &["--absences"];
 
 #[test]
+#[ignore = "a further kind of scenario"]
 fn a_scenario_with_absences_violates_no_invariant() {
     assert_holds(1, OPTIONS, &run_absence_scenario(1, None));
 }

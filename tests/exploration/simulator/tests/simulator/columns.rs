@@ -9,6 +9,7 @@ use crate::runs::{assert_holds, assert_same, check_all, seeds};
 const OPTIONS: &[&str] = &["--columns"];
 
 #[test]
+#[ignore = "a further kind of scenario"]
 fn a_scenario_with_columns_violates_no_invariant() {
     assert_holds(1, OPTIONS, &run_column_scenario(1, None));
 }

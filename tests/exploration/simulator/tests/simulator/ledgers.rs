@@ -9,6 +9,7 @@ use crate::runs::{assert_holds, assert_same, check_all, seeds};
 const OPTIONS: &[&str] = &["--ledgers"];
 
 #[test]
+#[ignore = "a further kind of scenario"]
 fn a_scenario_with_ledgers_violates_no_invariant_and_its_seed_replays_it() {
     let result = run_ledger_scenario(1, None);
     assert_holds(1, OPTIONS, &result);

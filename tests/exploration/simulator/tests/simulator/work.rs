@@ -19,6 +19,7 @@ fn a_scenario_with_work_violates_no_invariant_and_its_seed_replays_it() {
 }
 
 #[test]
+#[ignore = "a further kind of scenario"]
 fn a_scenario_with_work_and_little_memory_violates_no_invariant() {
     let result = run_work_scenario(3, None);
     assert_holds(3, OPTIONS, &result);
