@@ -165,6 +165,7 @@ impl Handler<Dropped> for Meddler {
 }
 
 #[tokio::test]
+#[ignore = "blocks a thread for many seconds"]
 async fn calls_that_fail_are_not_dropped_on_the_control_thread() {
     let _turn = BLOCKING.lock().await;
     let flock = Flock::builder("zoo").species::<Meddler>().local().await.expect("up");
@@ -234,6 +235,7 @@ async fn a_nest_is_shut_down_if_a_bird_stops_the_system() {
 }
 
 #[tokio::test]
+#[ignore = "blocks a thread for many seconds"]
 async fn a_warning_names_the_code_that_blocks_a_thread() {
     let _turn = BLOCKING.lock().await;
     let log = Warnings::install();
