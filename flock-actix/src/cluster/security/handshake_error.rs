@@ -32,7 +32,7 @@ pub(crate) enum HandshakeError {
     #[error("{0}")]
     Mismatch(Mismatch),
     /// The peer rejected this nest, usually because of this nest's certificate.
-    #[cfg_attr(not(feature = "tls"), expect(dead_code))]
+    #[cfg_attr(not(feature = "tls"), allow(dead_code))]
     #[error("it doesn't accept this nest's certificate: {0}")]
     Refused(String),
     /// This nest rejected the peer, usually because of the peer's certificate.
