@@ -39,7 +39,7 @@ use crate::store::{StoreError, StoreErrorKind, StoreSource};
 /// It also decodes the checkpoints of each job that [declares their type](crate::jobs::Job::CHECKPOINT).
 ///
 /// It reads a value again if a default or an upgrade has added to it, and fails if the result
-/// [varies](Verdict::Varying).
+/// [varies](crate::check::Verdict::Varying).
 ///
 /// The flock may keep running. The check then sees each bird at another moment.
 #[must_use = "a check does nothing until it is awaited"]

@@ -2,7 +2,7 @@
 
 use flock_proto::{BirdName, Shown};
 
-/// Why an operation of a [`Store`](super::Store) failed. The text says what to do, and never
+/// Why an operation of a [`Store`](crate::store::Store) failed. The text says what to do, and never
 /// contains a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", Shown(text))]
