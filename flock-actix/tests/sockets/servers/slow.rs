@@ -20,8 +20,11 @@ impl Slow {
     }
 }
 
+/// Makes two calls at once, because a nest sheds the calls to birds that already have one. A single call would take the
+/// place of the background load at its bird, and could be accepted every time.
 pub(super) async fn work(flock: &Flock) -> HttpResult<&'static str> {
-    flock.by_id::<Slow>(0)?.work().await?;
+    let bird = flock.by_id::<Slow>(0)?;
+    tokio::try_join!(bird.work().into_future(), bird.work().into_future())?;
     Ok("done")
 }
 
