@@ -309,8 +309,8 @@ impl Connection {
             return;
         }
         drop((feed, open_guard));
-        // A command may have caused the refusal, so its acknowledgement is still sent. It needn't wait for events,
-        // because no more come, and the client won't reconnect to ask for it.
+        // A command may have caused the refusal, so its acknowledgement is still sent. After a refusal,
+        // the client doesn't reconnect to ask for it. No further events come, so it is sent without waiting for them.
         if why.is_refusal() {
             let ack = timeout(CLOSE_WITHIN, commands.finish()).await;
             ack.ok().flatten().into_iter().for_each(|ack| acks.push(ack));

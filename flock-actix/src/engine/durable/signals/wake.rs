@@ -13,7 +13,7 @@ use crate::cluster::delivery::call_info::{CHIRP, CallInfo, PING_EVEN_IF_HELD, WA
 /// A message that makes a durable bird check its row if it is awake.
 pub(crate) const CHECK: MessageId = MessageId::of("flock.check");
 
-/// MessagePack's nil: the body of these messages, and the answer to some other signals.
+/// The encoding of nil in MessagePack. The messages in this file have it as their body.
 pub(super) const NIL: &[u8] = &[0xc0];
 
 /// Calls a bird, so that it wakes if it is asleep. It doesn't if it was stopped after `made`.

@@ -1,4 +1,4 @@
-//! Why one attempt at a transaction has failed. The coordinator decides by this what the next attempt does.
+//! Why one attempt at a transaction has failed. The coordinator chooses its next attempt by this cause.
 
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::engine::durable::transactions::wire::STEP_REFUSED;
@@ -21,7 +21,7 @@ pub(super) enum AttemptError {
 }
 
 impl AttemptError {
-    /// The error that the member gets who has caused this one.
+    /// Converts a round's error for the member that has caused it. That member's next attempt needs its own round.
     pub(super) fn for_failed_member(self) -> Self {
         match self {
             Self::Evicted => Self::NeedsOwnRound,
