@@ -69,8 +69,8 @@ pub(super) struct Checks {
     pair_cut_at: Time,
     /// The longest delay that a link has had since the flock last converged.
     pub(super) slowest: Duration,
-    /// For each bird, when it last began to hatch with an injected delay.
-    hatches_slowly: BTreeMap<BirdName, Time>,
+    /// For each bird, when it last began to hatch with an injected delay, or may move to another build.
+    delayed: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
     /// get a lower fencing token than before.
     pub(super) skewed: bool,
@@ -194,8 +194,8 @@ impl Checks {
         self.pair_cut_at = now;
     }
 
-    pub(super) fn on_slow_hatch(&mut self, name: &BirdName, now: Time) {
-        self.hatches_slowly.insert(name.clone(), now);
+    pub(super) fn on_delay(&mut self, name: &BirdName, now: Time) {
+        self.delayed.insert(name.clone(), now);
     }
 
     pub(super) fn on_leave(&mut self, host: usize, now: Time) {

@@ -18,6 +18,9 @@ use crate::{
 /// they would take too long.
 const FEW: usize = 8;
 
+/// The wire tag of [`Frame::Ready`], which a settled nest sends to begin a hand-over.
+const READY: u8 = 31;
+
 /// The wire tag of [`Frame::Refused`], which a nest sends to reject the hand-over of a bird.
 const REFUSED: u8 = 34;
 
@@ -45,6 +48,18 @@ impl World {
         }
     }
 
+    /// Records that a nest was settled in a view that it left within the same input. That happens
+    /// if one of its birds has waited to ask for another build. Only its `Ready` shows it.
+    fn note_brief_settling(&mut self, host: usize, frame: &[u8]) {
+        if frame.get(1) == Some(&READY)
+            && let Ok(Frame::Ready(ready)) = Frame::decode(frame)
+            && let Some(nest) = &self.hosts[host].nest
+            && nest.view().fingerprint() != ready.view
+        {
+            self.checks.on_settled(host, nest.id(), ready.view);
+        }
+    }
+
     pub(super) fn carry_out(&mut self, host: usize) {
         let Some(nest) = &mut self.hosts[host].nest else { return };
         // Reuse the buffer of the last call. If an effect leads to a nested call, that call
@@ -64,7 +79,10 @@ impl World {
 
     fn carry_out_one(&mut self, host: usize, effect: Effect) {
         match effect {
-            Effect::Send { to, frame } => self.send_frame(host, to, frame),
+            Effect::Send { to, frame } => {
+                self.note_brief_settling(host, &frame);
+                self.send_frame(host, to, frame);
+            }
             Effect::Dial { address } => {
                 let delay = self.latency();
                 self.later(delay, host, Later::Dial(address, 0));
@@ -366,7 +384,7 @@ impl World {
         }
         if self.slow_hatches > 0 && self.extra_rng.one_in(self.slow_hatches) {
             delay += Duration::from_millis(self.extra_rng.below(2_000));
-            self.checks.on_slow_hatch(&name, self.now);
+            self.checks.on_delay(&name, self.now);
         }
         self.later(delay, host, Later::Hatched(name, fence, why, ok));
     }

@@ -227,9 +227,11 @@ impl World {
         }
     }
 
-    /// Freezes a process for a while, even if it was frozen recently.
+    /// Freezes a process for a while, even if it was frozen recently. This never shortens a freeze,
+    /// because the process's timers have been postponed to its end.
     pub fn freeze_hard(&mut self, host: usize, span: Duration) {
-        let until = self.hosts[host].asleep_until.max(self.now + span);
+        let machine = &self.hosts[host];
+        let until = machine.frozen_until.max(machine.asleep_until).max(self.now + span);
         self.hosts[host].frozen_until = until;
         self.checks.on_freeze(host, until);
     }

@@ -432,7 +432,7 @@ impl<'a> ScriptRunner<'a> {
             return;
         }
         let skew = i64::from(seconds) * 1_000_000;
-        self.world.checks.skewed = true;
+        self.world.checks.on_skew();
         self.world.add_host_with_skew(if early { -skew } else { skew });
         self.tally.joins += 1;
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::sim::World;
+use crate::sim::calls::DEADLINE;
 use crate::sim::world::SPECIES;
 use crate::{Arguments, BirdName, BuildId, Hosting, Input, SpeciesId, SpeciesRules, with_labels};
 
@@ -71,6 +72,8 @@ impl World {
         for host in self.checks.hosts_of(name) {
             let fence = self.hosts[host].process.table.get(name).map(|entry| entry.fence);
             if let Some(fence) = fence.filter(|_| !self.is_frozen(host)) {
+                // The bird moves only when its nest is settled, which may take a while.
+                self.checks.on_delay(name, self.now + DEADLINE);
                 let to = (0..PROGRAMS).map(BuildId).collect();
                 self.feed(host, Input::Divert { name: name.clone(), fence, to });
             }

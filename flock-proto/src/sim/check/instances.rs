@@ -91,6 +91,13 @@ impl Checks {
         self.on_fault();
     }
 
+    /// Records that a clock is off by more than the allowed limit. Forgets the fencing tokens of
+    /// birds without an instance, because they may have been lost with a host.
+    pub(in crate::sim) fn on_skew(&mut self) {
+        self.skewed = true;
+        self.fences.retain(|name, _| self.instances.contains_key(name));
+    }
+
     /// Forgets the fencing token of a bird whose hand-over data was lost with a host. Unless the
     /// clocks differ, a new token must still exceed it.
     pub(in crate::sim) fn on_handover_lost(&mut self, name: &BirdName) {

@@ -72,11 +72,12 @@ impl World {
 
     /// Whether a request has taken longer than five seconds and ten trips over the slowest link. It
     /// may use its whole timeout in two cases: nests with different species and labels need twice as
-    /// many trips, and a freeze or a slow hatch may follow the seconds that a lost link has cost.
+    /// many trips, and a freeze, a slow hatch or a move to another build may follow the seconds
+    /// that a lost link has cost.
     fn is_late(&self, asked: &Asked) -> bool {
         let checks = &self.checks;
         let meanwhile = |at: &Time| *at > asked.at;
-        let slow = checks.hatches_slowly.get(&asked.name).is_some_and(meanwhile);
+        let slow = checks.delayed.get(&asked.name).is_some_and(meanwhile);
         let is_held_up =
             meanwhile(&checks.pair_cut_at) && (slow || checks.thawed.values().any(meanwhile));
         self.now > asked.at + DEADLINE + 10 * checks.slowest && !self.variety.random && !is_held_up

@@ -158,11 +158,10 @@ impl World {
             let id = self.hosts[other].nest.as_ref().map(crate::Nest::id);
             id.is_some_and(|id| after.member(id).is_some())
         };
-        let seeds_down = self.hosts[host].seeds.iter().all(|&seed| self.nest(seed).is_none());
         let apart = self.up().into_iter().any(|other| other != host && !knows(other));
-        if apart && (self.checks.has_had_fault || seeds_down) {
-            // Without a running seed, this nest forms a separate flock. Treat the two flocks like
-            // the sides of a partition.
+        if apart && (self.checks.has_had_fault || !self.has_seed_in_flock(host)) {
+            // Without such a seed, this nest forms a separate flock. Treat the two flocks like the
+            // sides of a partition.
             self.checks.on_fault();
             self.facts.on_partition(now);
         }
@@ -178,6 +177,20 @@ impl World {
             let what = format!("host {host} is up, but missing in the view of host {other}");
             self.checks.fail("I16", what);
         }
+    }
+
+    /// Whether a seed of this host has joined a flock, or is joining and has such a seed itself.
+    fn has_seed_in_flock(&self, host: usize) -> bool {
+        let mut visited = BTreeSet::from([host]);
+        let mut seeds: Vec<usize> = self.hosts[host].seeds.iter().copied().collect();
+        while let Some(seed) = seeds.pop() {
+            let Some(nest) = self.nest(seed).filter(|_| visited.insert(seed)) else { continue };
+            if nest.view().my_state() != Some(NestState::Joining) {
+                return true;
+            }
+            seeds.extend(&self.hosts[seed].seeds);
+        }
+        false
     }
 
     /// Checks invariant I14: a nest is declared dead only if its process is gone, or if it failed
