@@ -374,9 +374,17 @@ impl Registry {
         self.write(&record.name, record.name.hash64(), &record.entry(), |_| true)
     }
 
-    /// The names whose winning records have a diversion. This visits all records.
+    /// Replaces all records of a name by a copy of the winner. The copy keeps the time of the
+    /// bird's start, by which a retried stop tells this bird from a later one.
+    pub(crate) fn keep_winner(&mut self, name: &BirdName) -> Option<Change> {
+        let winner = self.winner(name)?;
+        let args = winner.args.clone();
+        Some(self.change_needs(winner, args))
+    }
+
+    /// The names of the records that have a diversion. This visits all records.
     pub(crate) fn diverted_names(&self) -> Vec<BirdName> {
-        let records = self.first_records_in(0..=u64::MAX);
+        let records = self.live.range(0..=u64::MAX);
         let diverted =
             records.filter(|entry| Needs::new(entry.species, entry.args).diversion().is_some());
         diverted.map(|entry| BirdName::trusted(entry.name)).collect()

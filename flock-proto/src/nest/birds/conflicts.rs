@@ -87,7 +87,8 @@ impl Birds {
         let hatched =
             self.instances.birds.get(name).is_some_and(|bird| bird.phase == InstancePhase::Running);
         if !is_only_record && hatched && self.registry.siblings(name).len() > 1 {
-            self.rewrite(io, name, None);
+            let change = self.registry.keep_winner(name);
+            self.on_own_change(io, change);
         }
         if !self.diversions.asked.is_empty() {
             self.divert_if_asked(io, name);

@@ -61,13 +61,15 @@ impl Birds {
     /// so only the timestamps can tell.
     pub(super) fn is_younger(&self, io: &Io, name: &BirdName, made: Hlc) -> bool {
         // Trust `record.hlc` as the bird's start time only if it is at most `max_clock_skew` ahead of
-        // this nest's clock, and the record is the original. The copy of a dead nest's record counts
-        // too, because it keeps the timestamp.
+        // this nest's clock, and the record is the original. Two kinds of copies count too, because
+        // they keep the timestamp: that of a dead nest's record, and one with a diversion.
         let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
-            let is_inherited = record.is_copy && io.view().member(record.birth.origin).is_none();
-            (record.dot == record.birth || is_inherited) && started > made && started <= latest
+            let keeps_time = record.is_copy
+                && (io.view().member(record.birth.origin).is_none()
+                    || record.needs().diversion().is_some());
+            (record.dot == record.birth || keeps_time) && started > made && started <= latest
         })
     }
 
@@ -88,5 +90,29 @@ impl Birds {
         let created =
             winner.as_ref().is_some_and(|record| record.started_by == StartedBy::Request(token));
         self.decide_stop(io, name, key, created, again && winner.is_none());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::base::diversion::Diversion;
+    use crate::nest::birds::stops::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::{BuildId, Config, SpeciesId};
+
+    #[test]
+    fn a_retried_stop_spares_a_later_bird_that_has_moved_to_another_build() {
+        let mut io = Io::with_peers(1, Config::default());
+        let mut birds = Birds::new(io.registry(), Requests::new(1));
+        let name = bird("a");
+        let made = io.stamp();
+        birds.registry.start(&name, SpeciesId(1), b"", 1, io.stamp());
+        let record = birds.registry.winner(&name).expect("a record");
+        let diversion =
+            Diversion { to: BuildId(2), left: vec![BuildId(1)], by: io.id(), after_seal: 0 };
+        let args = record.args.with_diversion(Some(&diversion));
+        birds.registry.change_needs(record, args);
+        assert!(birds.is_younger(&io, &name, made));
     }
 }
