@@ -87,3 +87,26 @@ impl Birds {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::redirects::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::{Config, Hlc, SpeciesId};
+
+    #[test]
+    fn a_route_that_was_wanted_during_a_hatch_is_forgotten_afterwards() {
+        let species = SpeciesId(1);
+        let mut io = Io::with_peers(0, Config::default());
+        io.me.species.insert(species);
+        let mut birds = Birds::new(io.registry(), Requests::new(1));
+        let name = bird("a");
+        birds.registry.start(&name, species, b"", 1, Hlc(1));
+        birds.consider(&mut io, &name, name.hash64());
+        let fence = birds.instances.bird(&name).expect("a hatching bird").fence;
+        birds.on_wanted(&io, name.clone());
+        birds.on_hatched(&mut io, name, fence);
+        assert!(birds.callers.is_empty());
+    }
+}

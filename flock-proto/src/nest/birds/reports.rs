@@ -20,6 +20,8 @@ impl Birds {
             bird.lineage.forget_hatch_states();
             if bird.phase == InstancePhase::Hatching {
                 bird.phase = InstancePhase::Running;
+                // The driver may have asked for a route before it learned of the hatch.
+                self.callers.remove(&name);
                 self.standby.ensure_copy(io, &self.instances, &name);
             }
         }
