@@ -110,6 +110,11 @@ impl Agreement {
         self.knowledge.insert(id, digest);
     }
 
+    /// Whether nest `id` had the same version vector as this nest has now, when it last reported it.
+    pub(super) fn has_same_operations(&self, registry: &Registry, id: NestId) -> bool {
+        self.knowledge.get(&id) == Some(&registry.vector_digest())
+    }
+
     /// Records that nest `id` comes from the other side of a partition: it already belonged to a
     /// flock when this nest first saw it.
     pub(super) fn note_from_other_side(&mut self, peers: &Peers, id: NestId) {

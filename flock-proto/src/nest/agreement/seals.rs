@@ -384,7 +384,7 @@ impl Agreement {
     ) {
         self.seal_seq += 1;
         let known = registry.vector_digest();
-        let same = self.knowledge.get(&to) == Some(&known);
+        let same = self.has_same_operations(registry, to);
         // Send a long list in parts, because it doesn't fit into one frame. If nest `to` has just
         // joined, it may own the names of half a million birds that run here.
         let most = io.config.listed_at_once.max(1);

@@ -219,7 +219,7 @@ impl Birds {
         &mut self,
         io: &mut Io,
         from: NestId,
-        Refused { instance, .. }: Refused,
+        Refused { instance, view }: Refused,
     ) {
         if !self.instances.is_my_handover(&instance) {
             return;
@@ -233,7 +233,7 @@ impl Birds {
             self.instances.suspended.take_back(&instance.name);
             self.dirty.insert(instance.name);
         }
-        self.void_seal(io, from);
+        self.void_seal(io, from, view);
     }
 
     pub(super) fn on_depart(&mut self, io: &mut Io, from: NestId, depart: Depart) {
@@ -431,7 +431,7 @@ mod tests {
     use crate::nest::birds::hand_over::*;
     use crate::nest::io::testing::bird;
     use crate::nest::requests::Requests;
-    use crate::wire::Seal;
+    use crate::wire::{Ready, Seal};
     use crate::{Config, SpeciesId};
 
     #[test]
@@ -480,6 +480,29 @@ mod tests {
             assert!(birds.instances.offers.is_empty());
             assert_eq!(birds.instances.listing_for(owner).is_empty(), is_alive);
         }
+    }
+
+    #[test]
+    fn a_refusal_by_a_nest_that_knows_the_same_is_not_retried_at_once() {
+        for knows_the_same in [false, true] {
+            let mut io = Io::with_peers(1, Config::default());
+            let mut birds = Birds::new(io.registry(), Requests::new(1));
+            let owner = NestId(1);
+            let view = io.view().fingerprint();
+            confirm(&mut birds, &mut io, owner);
+            birds.on_ready(&io, owner, Ready { view, seal: 1 });
+            if !knows_the_same {
+                birds.registry.add_self_to_vector();
+            }
+            birds.void_seal(&mut io, owner, view);
+            assert_eq!(has_sent_seal(&mut io), !knows_the_same);
+            birds.ask_missing_seals(&mut io);
+            assert!(has_sent_seal(&mut io));
+        }
+    }
+
+    fn has_sent_seal(io: &mut Io) -> bool {
+        io.sent().iter().any(|(_, frame)| matches!(frame, Frame::Seal(_)))
     }
 
     fn confirm(birds: &mut Birds, io: &mut Io, from: NestId) {

@@ -5,7 +5,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
 use crate::wire::{Ready, Seal, SealPart};
-use crate::{BirdName, NestId, NestState};
+use crate::{BirdName, Fingerprint, NestId, NestState};
 
 impl Birds {
     pub(crate) fn send_seal_and(&mut self, io: &mut Io, to: NestId, wanted: bool) {
@@ -67,9 +67,14 @@ impl Birds {
     }
 
     /// Discards the view confirmation of nest `from`, and requests a new one. Called when that nest
-    /// refuses a hand-over, because the refusal shows that the two nests have different views.
-    pub(super) fn void_seal(&mut self, io: &mut Io, from: NestId) {
-        if self.agreement.discard_seal(from) {
+    /// refuses a hand-over in `view`, which shows that the two nests disagree about the owner.
+    pub(super) fn void_seal(&mut self, io: &mut Io, from: NestId, view: Fingerprint) {
+        // If the nests have the same view and operations, one of them has records ahead of their
+        // operations, from a comparison. A new seal can't help until those arrive, so the request
+        // is left to `ask_missing_seals`.
+        let can_help = view != io.view().fingerprint()
+            || !self.agreement.has_same_operations(&self.registry, from);
+        if self.agreement.discard_seal(from) && can_help {
             self.send_seal(io, from);
         }
     }
