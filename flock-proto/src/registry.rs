@@ -190,7 +190,7 @@ impl Registry {
     }
 
     pub(crate) fn winner_at(&self, hash: u64, name: &BirdName) -> Option<Record> {
-        self.winning(hash, name).map(Record::from)
+        self.winning(hash, name.as_str()).map(Record::from)
     }
 
     /// Whether the name has exactly one record, with this `birth` and without a halt.
@@ -203,16 +203,16 @@ impl Registry {
     /// Returns the operation that started the bird of this name, and whether the bird is grounded.
     /// Cheaper than [`Registry::winner`], which copies the whole record.
     pub fn winner_birth(&self, name: &BirdName) -> Option<(Dot, bool)> {
-        self.winning(name.hash64(), name).map(|entry| entry.birth_and_halt())
+        self.winning(name.hash64(), name.as_str()).map(|entry| entry.birth_and_halt())
     }
 
     /// What a nest needs to run the bird of this name.
     pub(crate) fn needs<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Needs<'a>> {
-        self.winning(hash, name).map(|entry| Needs::new(entry.species, entry.args))
+        self.winning(hash, name.as_str()).map(|entry| Needs::new(entry.species, entry.args))
     }
 
     pub(crate) fn is_stopping(&self, hash: u64, name: &BirdName) -> bool {
-        self.winning(hash, name).is_some_and(|entry| entry.is_stopping())
+        self.winning(hash, name.as_str()).is_some_and(|entry| entry.is_stopping())
     }
 
     /// Marks a bird as being stopped, by overwriting its record. The new record has timestamp 0, so
@@ -226,8 +226,8 @@ impl Registry {
     /// The record with the greatest timestamp determines the bird. If that bird also has a record
     /// that marks it as stopping, that record wins instead. No other record may override such a
     /// mark, because peers that later fetch the mark from the log treat it as a removal.
-    fn winning<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Entry<'a>> {
-        let siblings = || self.live.siblings(hash, name.as_str());
+    fn winning<'a>(&'a self, hash: u64, name: &'a str) -> Option<Entry<'a>> {
+        let siblings = || self.live.siblings(hash, name);
         let rank = |entry: &Entry<'_>| (entry.hlc, entry.dot);
         let mut has_mark = false;
         let latest =
@@ -388,6 +388,11 @@ impl Registry {
         let diverted =
             records.filter(|entry| Needs::new(entry.species, entry.args).diversion().is_some());
         diverted.map(|entry| BirdName::trusted(entry.name)).collect()
+    }
+
+    /// Whether a record with a diversion was added since the last call, by any nest.
+    pub(crate) const fn take_new_diversion(&mut self) -> bool {
+        self.live.take_new_diversion()
     }
 
     /// Restores the removed record of a bird that still runs on this nest. Keeps any records of the

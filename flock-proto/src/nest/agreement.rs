@@ -175,7 +175,7 @@ impl Agreement {
     }
 
     fn mark_seals_outdated(&mut self) {
-        self.seals.iter_mut().for_each(|(_, seal)| seal.is_current = false);
+        self.seals.iter_mut().for_each(|(_, seal)| seal.discard());
     }
 
     /// Whether all members have reported if they run this bird. Assumes that this nest owns the

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, VecDeque};
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 
+use crate::base::diversion::Diversion;
 use crate::registry::Registry;
 use crate::registry::codec::{Entry, Item, Op, Removal};
-use crate::{BirdName, Cause, Dot, Fence, Hlc};
+use crate::{BirdName, Cause, Dot, Fence, Hlc, Needs};
 
 /// The net change to one name. It results from either one local operation or a whole batch of
 /// operations from another nest.
@@ -35,6 +36,9 @@ pub struct Change<Name = BirdName> {
     /// Set if birds of this name were started separately, for example on two sides of a partition.
     /// Contains the start operation that won, and the one that lost.
     pub conflict: Option<(Dot, Dot)>,
+    /// Whether the name has kept its bird, but the bird's diversion to another build was added,
+    /// replaced or removed. That may give the name another owner.
+    pub changes_diversion: bool,
 }
 
 impl<Name> Change<Name> {
@@ -48,6 +52,7 @@ impl<Name> Change<Name> {
             fence: Fence(0),
             stopped_at: None,
             conflict: None,
+            changes_diversion: false,
         }
     }
 
@@ -95,10 +100,18 @@ impl Iterator for Changes<'_> {
     type Item = Change;
 
     fn next(&mut self) -> Option<Change> {
-        let Change { name, hash, before, after, cause, fence, stopped_at, conflict } =
-            self.0.pop_front()?;
-        let name = BirdName::trusted(&name);
-        Some(Change { name, hash, before, after, cause, fence, stopped_at, conflict })
+        let change = self.0.pop_front()?;
+        Some(Change {
+            name: BirdName::trusted(&change.name),
+            hash: change.hash,
+            before: change.before,
+            after: change.after,
+            cause: change.cause,
+            fence: change.fence,
+            stopped_at: change.stopped_at,
+            conflict: change.conflict,
+            changes_diversion: change.changes_diversion,
+        })
     }
 }
 
@@ -131,6 +144,8 @@ impl Touch {
 struct NameHistory {
     /// The result of [`Registry::births`] for this name before the batch.
     before: Vec<(Dot, bool)>,
+    /// The diversion of the name's previous bird.
+    diversion: Option<Diversion>,
     /// What the batch did to the record of the name's previous bird.
     end: RecordEvent,
     /// `(winner, loser)` of two concurrent starts. Set if the batch resolved their conflict, but
@@ -171,7 +186,9 @@ impl Registry {
                     name.insert(Touch { hash, only: Some(birth_and_halt), past: None });
                     return;
                 }
-                let past = Some(Box::new(NameHistory { before, ..NameHistory::default() }));
+                let diversion = self.diversion(hash, name.key());
+                let past =
+                    Some(Box::new(NameHistory { before, diversion, ..NameHistory::default() }));
                 name.insert(Touch { hash, only: None, past })
             }
         };
@@ -199,10 +216,13 @@ impl Registry {
             // The batch only added a new bird. That is the most frequent case, and needs no lookup.
             return Change { after: touch.only, ..change };
         };
-        let &NameHistory { ref before, end, won } = &**past;
+        let &NameHistory { ref before, ref diversion, end, won } = &**past;
         let after = self.births(touch.hash, &change.name);
         (change.before, change.after) = (before.first().copied(), after.first().copied());
         change.conflict = won;
+        change.changes_diversion = change.before.zip(change.after).is_some_and(|(old, new)| {
+            old.0 == new.0 && *diversion != self.diversion(touch.hash, &change.name)
+        });
         let is_in =
             |births: &[(Dot, bool)], wanted: Dot| births.iter().any(|(birth, _)| *birth == wanted);
         if let Some((old, _)) = change.before
@@ -222,6 +242,11 @@ impl Registry {
             change.conflict = Some((winner, loser));
         }
         change
+    }
+
+    fn diversion(&self, hash: u64, name: &str) -> Option<Diversion> {
+        let winner = self.winning(hash, name)?;
+        Needs::new(winner.species, winner.args).diversion()
     }
 
     /// Returns the start operation and grounded flag of each bird with a record of this name,

@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 use crate::registry::codec::Entry;
 use crate::registry::digest::{Sum, digest};
 use crate::registry::packed::{Packed, Tables};
-use crate::{Dot, NestId};
+use crate::{Dot, Needs, NestId};
 
 /// A list with more records than this is split, unless all its records have the same hash.
 const FULL: usize = 64;
@@ -38,6 +38,8 @@ pub(super) struct LiveRecords {
     tree: Tree,
     tables: Tables,
     names: usize,
+    /// Whether a record with a diversion was added since `take_new_diversion` was last called.
+    has_new_diversion: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +77,10 @@ impl LiveRecords {
 
     pub(super) const fn names(&self) -> usize {
         self.names
+    }
+
+    pub(super) const fn take_new_diversion(&mut self) -> bool {
+        std::mem::replace(&mut self.has_new_diversion, false)
     }
 
     /// Returns the digest and the number of all records.
@@ -149,6 +155,7 @@ impl LiveRecords {
     }
 
     pub(super) fn insert(&mut self, hash: u64, entry: &Entry<'_>) {
+        self.has_new_diversion |= Needs::new(entry.species, entry.args).diversion().is_some();
         let added = Sum { digest: digest(hash, entry.dot), records: 1 };
         let (at, depth) = self.tree.update(hash, |sum| *sum += added);
         let Some(node) = self.tree.nodes.get_mut(at) else { return };

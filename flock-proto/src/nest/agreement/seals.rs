@@ -57,6 +57,8 @@ pub(crate) struct Sealed {
     pub(crate) is_current: bool,
     /// Messages up to this sequence number are late.
     seq: u64,
+    /// The number of the peer's last earlier seal that [counted](Self::last_counted) in this view.
+    counted_before: u64,
     /// The peer's version vector, if the peer was ahead of this nest when the message arrived. The
     /// confirmation counts only after this nest has caught up with the vector.
     pub(crate) vector: Option<Vector>,
@@ -68,6 +70,21 @@ pub(crate) struct Sealed {
     /// Whether the peer had caught up with the version vector `LateOps::required` when it confirmed
     /// the view.
     pub(super) is_informed: bool,
+}
+
+impl Sealed {
+    /// The number of the peer's last seal that confirmed this view, and whose operations this nest
+    /// has. They say why a bird is missing from the seal's list. 0 if there is no such seal.
+    fn last_counted(&self, registry: &Registry) -> u64 {
+        let counts = self.is_current && Agreement::knows_all(registry, self);
+        if counts { self.seq } else { self.counted_before }
+    }
+
+    /// Stops this seal and all earlier ones from counting.
+    pub(super) const fn discard(&mut self) {
+        self.is_current = false;
+        self.counted_before = 0;
+    }
 }
 
 /// The members that are new in a hash ring.
@@ -128,7 +145,10 @@ impl Agreement {
         seal.is_none_or(|seal| {
             !seal.is_current || (!settled && replication.is_behind(registry, of))
         }) || self.is_uninformed(of)
-            || self.awaited.get(&of).is_some_and(|after| !self.has_sealed_after(of, *after))
+            || self
+                .awaited
+                .get(&of)
+                .is_some_and(|after| !self.has_sealed_after(registry, of, *after))
     }
 
     /// The number of the last seal that this nest has sent.
@@ -136,9 +156,10 @@ impl Agreement {
         self.seal_seq
     }
 
-    /// Whether nest `id` has confirmed the view with a seal whose number exceeds `after`.
-    pub(crate) fn has_sealed_after(&self, id: NestId, after: u64) -> bool {
-        self.seals.get(&id).is_some_and(|seal| seal.is_current && seal.seq > after)
+    /// Whether nest `id` has confirmed the view with a seal whose number exceeds `after`, and this
+    /// nest has the operations that preceded that seal.
+    pub(crate) fn has_sealed_after(&self, registry: &Registry, id: NestId, after: u64) -> bool {
+        self.seals.get(&id).is_some_and(|seal| seal.last_counted(registry) > after)
     }
 
     /// Keeps asking nest `from` for a seal whose number exceeds `after`.
@@ -146,11 +167,18 @@ impl Agreement {
         self.awaited.insert(from, after);
     }
 
-    /// Call this when nest `from` has confirmed the view. Returns whether any names were waiting
-    /// for its seal. A name that needs an even later seal calls `await_seal` again when it is
-    /// checked.
-    pub(crate) fn take_awaited_seal(&mut self, from: NestId) -> bool {
-        self.awaited.remove(&from).is_some()
+    /// Stops waiting for the seals that have arrived with their operations. Returns whether there
+    /// were any. A name that needs an even later seal calls `await_seal` again when it is checked.
+    #[inline]
+    pub(crate) fn take_awaited_seals(&mut self, registry: &Registry) -> bool {
+        if self.awaited.is_empty() {
+            return false;
+        }
+        let mut awaited = std::mem::take(&mut self.awaited);
+        let before = awaited.len();
+        awaited.retain(|id, after| !self.has_sealed_after(registry, *id, *after));
+        self.awaited = awaited;
+        self.awaited.len() < before
     }
 
     /// Whether all members have confirmed the view. Unlike `is_complete`, this waits for them even
@@ -339,6 +367,7 @@ impl Agreement {
             // mixed. The sender can't know that. Its earlier seals stop counting, so that this nest
             // asks for a new one.
             if let Some(last) = self.seals.get_mut(&from) {
+                last.counted_before = last.last_counted(registry);
                 last.is_current = false;
                 last.seq = seal.seq - 1;
             }
@@ -365,7 +394,16 @@ impl Agreement {
         let required = self.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| replication.has_all(from, required));
         let (awaits_ready, wants_ours) = (!listing.is_empty(), wanted);
-        let sealed = Sealed { is_current, is_informed, seq, vector, awaits_ready, wants_ours };
+        let counted_before = self.seals.get(&from).map_or(0, |last| last.last_counted(registry));
+        let sealed = Sealed {
+            is_current,
+            is_informed,
+            seq,
+            counted_before,
+            vector,
+            awaits_ready,
+            wants_ours,
+        };
         self.seals.insert(from, sealed);
         let confirmation =
             is_current.then_some(Confirmation { listing, after, wants_reply: wanted });
@@ -461,7 +499,7 @@ impl Agreement {
     pub(crate) fn discard_seal(&mut self, from: NestId) -> bool {
         let was_ready = self.ready.remove(&from);
         let Some(seal) = self.seals.get_mut(&from).filter(|_| was_ready) else { return false };
-        seal.is_current = false;
+        seal.discard();
         true
     }
 
@@ -501,6 +539,8 @@ mod tests {
             };
             agreement.receive_seal(io.peers(), &registry, &mut replication, peer, seal);
             assert_eq!(agreement.is_seal_wanted(&registry, &replication, peer), is_wanted, "{seq}");
+            // The birds that the first seal has listed need no further one.
+            assert!(agreement.has_sealed_after(&registry, peer, 0), "{seq}");
         }
     }
 }

@@ -12,8 +12,11 @@
 //!   last token.
 //!
 //! Under a quorum policy, the wait is `stable_after` plus 8 s. A nest starts no birds at all in
-//! that time if any bird might run on the missing nest. It must assume so just after it joins or
-//! regains its quorum, and if the missing nest hadn't finished handing birds over.
+//! that time if any bird might run on the missing nest. It must assume so in three cases:
+//!
+//! - It has just joined, or regained its quorum.
+//! - The missing nest hadn't finished handing birds over.
+//! - Birds had been diverted to other builds, in a deploy that wasn't over.
 //!
 //! A new nest needn't start the wait from the beginning. Each member with a quorum says in its
 //! `JoinAck` message how much longer it waits. If all have said so, the new nest waits only for the

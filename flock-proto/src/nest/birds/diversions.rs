@@ -10,6 +10,10 @@
 //! could then hatch a second instance. So the diversion contains the sequence number of its
 //! writer's last seal, and the new owner waits for a later one.
 //!
+//! The other side of a partition may add or remove a diversion, too. The nest that runs the bird
+//! on this side may learn that after the new owner does. So all members must confirm the view
+//! again, once they have the operation (`agreement/late_ops.rs`).
+//!
 //! A bird never returns to a build that it has left, so it can't move back and forth between two
 //! builds that each lack something of the other. The diversion ends when the bird's record does, or
 //! when the flock has one build again.
@@ -21,7 +25,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::placement::eligibility::Builds;
 use crate::registry::Record;
-use crate::{BirdName, BuildId, Effect, Fence, Member, NestId, NestState};
+use crate::{BirdName, BuildId, Effect, Fence, Member, NestId, NestState, View};
 
 #[derive(Debug, Default)]
 pub(super) struct Diversions {
@@ -59,15 +63,39 @@ impl Birds {
     }
 
     /// `has_met_others` says whether records may arrive that were written in another view.
-    pub(super) fn enter_ring_with_diversions(&mut self, io: &Io, has_met_others: bool) {
+    pub(super) fn enter_ring_with_diversions(
+        &mut self,
+        io: &Io,
+        before: &View,
+        has_met_others: bool,
+    ) {
         let apply = io.view().builds() == Builds::Separated;
+        if apply && (has_met_others || before.builds() != Builds::Separated) {
+            // Some members may still have diversions that others have removed or replaced.
+            self.agreement.note_changed_diversions();
+        }
         let diversions = &mut self.diversions;
         // A bird may still be on its way to the nest that an earlier view has diverted it to.
         if apply || !diversions.writers.is_empty() {
             diversions.writers = Agreement::sealing(io.peers()).collect();
         }
-        diversions.may_be_registered |= apply || has_met_others;
+        diversions.may_be_registered |= apply;
         diversions.is_searched = false;
+    }
+
+    /// Handles another nest's change of a bird's diversion. If a member has diverted a bird that it
+    /// runs, the new owner needs only that member's seal.
+    pub(super) fn on_diversion_changed(&mut self, io: &Io, name: &BirdName, hash: u64) {
+        if io.view().builds() != Builds::Separated {
+            return;
+        }
+        let Some(record) = self.registry.winner_at(hash, name) else { return };
+        let is_by_member = record.needs().diversion().is_some_and(|diversion| {
+            diversion.by == record.dot.origin && self.diversions.writers.contains(&diversion.by)
+        });
+        if !is_by_member {
+            self.agreement.note_changed_diversions();
+        }
     }
 
     /// Answers an instance that has asked for another build. This nest must own the name, and be settled.
@@ -127,6 +155,11 @@ impl Birds {
     /// Removes the diversions once they apply on no member. Nests of version 0.1.6 can't run such a bird.
     #[inline]
     pub(super) fn remove_outdated_diversions(&mut self, io: &mut Io) {
+        // A diversion may arrive long after the search, for example from a nest that has died.
+        if self.registry.take_new_diversion() {
+            self.diversions.may_be_registered = true;
+            self.diversions.is_searched = false;
+        }
         let Diversions { may_be_registered, is_searched, .. } = self.diversions;
         if !may_be_registered
             || is_searched
@@ -143,6 +176,7 @@ impl Birds {
             if self.owner(io, &name).is_some_and(|owner| Self::writes_for(io, owner))
                 && let Some(record) =
                     self.registry.winner(&name).filter(|record| !record.is_stopping())
+                && record.needs().diversion().is_some()
             {
                 let args = record.args.with_diversion(None);
                 let change = self.registry.change_needs(record, args);

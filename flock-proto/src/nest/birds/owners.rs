@@ -44,7 +44,7 @@ impl Birds {
         }
         let Diversion { by, after_seal, .. } = self.registry.needs(hash, name)?.diversion()?;
         let is_lacking = self.diversions.writers.contains(&by)
-            && !self.agreement.has_sealed_after(by, after_seal);
+            && !self.agreement.has_sealed_after(&self.registry, by, after_seal);
         is_lacking.then_some((by, after_seal))
     }
 

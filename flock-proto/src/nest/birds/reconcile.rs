@@ -31,7 +31,10 @@ impl Birds {
         if self.agreement.check_settled(io, &self.registry, &self.replication) {
             self.check_waiting_names();
         }
-        // Both steps above may have begun a scan.
+        if self.agreement.take_awaited_seals(&self.registry) {
+            self.check_waiting_names();
+        }
+        // The steps above may have begun a scan.
         self.dirty.extend(self.agreement.next_gained_names(io.view(), &io.config, &self.registry));
         self.reminders.check(io, &self.registry, &self.instances, &mut self.dirty);
         self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));

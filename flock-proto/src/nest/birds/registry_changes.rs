@@ -35,7 +35,10 @@ impl Birds {
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
     /// the change.
     pub(super) fn on_change(&mut self, io: &mut Io, change: Change, own: bool) {
-        let Change { name, hash, before, after, cause, fence, stopped_at, conflict } = change;
+        if change.changes_diversion && !own {
+            self.on_diversion_changed(io, &change.name, change.hash);
+        }
+        let Change { name, hash, before, after, cause, fence, stopped_at, conflict, .. } = change;
         if matches!(after, Some((_, true))) && !self.registry.is_stopping(hash, &name) {
             self.grounded.get_or_insert_with(&name, || io.now());
         } else if matches!(before, Some((_, true))) {

@@ -28,7 +28,13 @@ impl Birds {
     /// executed requests.
     pub(crate) fn note_disappeared(&mut self, io: &Io, before: &Arc<View>) {
         let is_settled = self.agreement.is_complete();
-        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
+        // Records don't show which diverted birds a member runs. Some may be on their way to another
+        // nest, and all lose their diversions if the member was the last nest of its build.
+        let owes = |id| {
+            !is_settled
+                || !self.elsewhere.listed_by(id).is_empty()
+                || self.diversions.writers.contains(&id)
+        };
         self.missing.note_disappeared(io, before, owes);
         // A leaving nest may die, too. Its last card can come later than the news that it is gone.
         let has_left = |member: &Member| {
@@ -57,7 +63,7 @@ impl Birds {
         if arrivals.any {
             self.fences.on_new_members(io, &mut self.instances, arrivals.from_partition);
         }
-        self.enter_ring_with_diversions(io, arrivals.from_partition);
+        self.enter_ring_with_diversions(io, before, arrivals.from_partition);
         self.demand.note_cut(io, &self.registry, &self.replication);
         self.report_lost(io, None);
         self.elsewhere.retain_owned(io.view(), &self.registry);
@@ -106,7 +112,8 @@ impl Birds {
     pub(crate) fn note_gone(&mut self, io: &Io, gone: &Member) {
         self.replication.note_gone(io.now(), gone.id, &gone.name);
         // It may have diverted birds, and died before it listed them.
-        let may_have_diverted = self.diversions.writers.contains(&gone.id);
+        let has_left = io.peers().roster.card(gone.id).is_some_and(|card| card.left);
+        let may_have_diverted = !has_left && self.diversions.writers.contains(&gone.id);
         if may_have_diverted
             || self.agreement.is_newcomer(gone.id)
             || !self.elsewhere.listed_by(gone.id).is_empty()
@@ -227,9 +234,6 @@ impl Birds {
         self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
         self.finish_early_ends(io);
         self.refuse_foreign_offers(io);
-        if self.agreement.take_awaited_seal(from) {
-            self.check_waiting_names();
-        }
         if after.is_some() {
             self.replication.request_ops(io, &self.registry, from);
         }
