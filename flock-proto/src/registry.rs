@@ -374,8 +374,8 @@ impl Registry {
         self.write(&record.name, record.name.hash64(), &record.entry(), |_| true)
     }
 
-    /// Replaces all records of a name by a copy of the winner. The copy keeps the time of the
-    /// bird's start, by which a retried stop tells this bird from a later one.
+    /// Replaces all records of a name by a copy of the winner. The copy keeps the winner's
+    /// timestamp. With a new one, a retried stop could take the bird for a later one, and spare it.
     pub(crate) fn keep_winner(&mut self, name: &BirdName) -> Option<Change> {
         let winner = self.winner(name)?;
         let args = winner.args.clone();

@@ -51,9 +51,12 @@ pub struct Record {
     pub dot: Dot,
     /// The operation that started the bird. Overwriting the record doesn't change this value.
     pub birth: Dot,
-    /// When the bird was started, or last halted, revived or restored. If a name has several records
-    /// after concurrent starts, a lookup returns the one with the greatest timestamp. A get-or-start
-    /// request writes a very small timestamp ([`Hlc::yielding`]), so that an existing bird wins.
+    /// When the bird was started, or last halted, revived or restored. Up to version 0.1.6, a merge
+    /// renews it, too.
+    ///
+    /// If a name has several records after concurrent starts, a lookup returns the one with the
+    /// greatest timestamp. A get-or-start request writes a very small timestamp
+    /// ([`Hlc::yielding`]), so that an existing bird wins.
     pub hlc: Hlc,
     /// The bird's name.
     pub name: BirdName,

@@ -69,7 +69,8 @@ pub(super) struct Checks {
     pair_cut_at: Time,
     /// The longest delay that a link has had since the flock last converged.
     pub(super) slowest: Duration,
-    /// For each bird, when it last began to hatch with an injected delay, or may move to another build.
+    /// For each bird, when it last began to hatch with an injected delay. If it has asked for another
+    /// build, this is the latest time at which it should move, which may lie in the future.
     delayed: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
     /// get a lower fencing token than before.

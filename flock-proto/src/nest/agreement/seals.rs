@@ -73,8 +73,9 @@ pub(crate) struct Sealed {
 }
 
 impl Sealed {
-    /// The number of the peer's last seal that confirmed this view, and whose operations this nest
-    /// has. They say why a bird is missing from the seal's list. 0 if there is no such seal.
+    /// The number of the peer's last seal that counts, or 0. A seal counts if it is for this view,
+    /// and this nest has all operations that preceded it. Without those, a bird that has ended would
+    /// look like one that must hatch, because the seal doesn't list it.
     fn last_counted(&self, registry: &Registry) -> u64 {
         let counts = self.is_current && Agreement::knows_all(registry, self);
         if counts { self.seq } else { self.counted_before }

@@ -12,11 +12,8 @@
 //!   last token.
 //!
 //! Under a quorum policy, the wait is `stable_after` plus 8 s. A nest starts no birds at all in
-//! that time if any bird might run on the missing nest. It must assume so in three cases:
-//!
-//! - It has just joined, or regained its quorum.
-//! - The missing nest hadn't finished handing birds over.
-//! - Birds had been diverted to other builds, in a deploy that wasn't over.
+//! that time if any bird might run on the missing nest. It must assume so just after it joins or
+//! regains its quorum, and if the missing nest hadn't finished handing birds over.
 //!
 //! A new nest needn't start the wait from the beginning. Each member with a quorum says in its
 //! `JoinAck` message how much longer it waits. If all have said so, the new nest waits only for the
@@ -30,7 +27,9 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
 use crate::registry::Registry;
 use crate::wire::Card;
-use crate::{BirdName, Me, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
+use crate::{
+    BirdName, Me, Member, Needs, NestId, NestName, NestState, Policy, SpeciesId, Time, View,
+};
 
 /// A nest that was up and disappeared without leaving.
 #[derive(Debug)]
@@ -171,6 +170,10 @@ impl Missing {
         self.0.len() < before
     }
 
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a missing nest owned this name, and may still run its bird.
     pub(crate) fn may_run_on_missing_nest(&self, registry: &Registry, name: &BirdName) -> bool {
         self.is_owned_by_missing_nest(registry, name, false)
@@ -197,7 +200,11 @@ impl Missing {
         let owned = |missing: &MissingNest| {
             missing.view.as_ref().is_none_or(|view| {
                 let hash = name.hash64();
-                [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(missing.id))
+                // A bird may still be on the nest that has diverted it to another build.
+                let diversion = registry.needs(hash, name).and_then(Needs::diversion);
+                let former = diversion.map(|diversion| diversion.by);
+                let nests = [view.owner(hash), owner_in(view, registry, name, hash), former];
+                nests.contains(&Some(missing.id))
             })
         };
         self.0.iter().any(|missing| missing.only_fenced == only_fenced && owned(missing))

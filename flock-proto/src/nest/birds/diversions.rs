@@ -39,6 +39,8 @@ pub(super) struct Diversions {
     /// Whether the registry may have diversions, and whether it has been searched for them in this view.
     may_be_registered: bool,
     is_searched: bool,
+    /// The names whose outdated diversions stay until their birds have moved here.
+    moving: Vec<BirdName>,
 }
 
 /// What a bird that wants another build does next.
@@ -81,6 +83,7 @@ impl Birds {
         }
         diversions.may_be_registered |= apply;
         diversions.is_searched = false;
+        diversions.moving.clear();
     }
 
     /// Handles another nest's change of a bird's diversion. If a member has diverted a bird that it
@@ -147,9 +150,13 @@ impl Birds {
         step
     }
 
-    /// Checks the waiting instances again. A joining nest can vanish without a change of the ring.
-    pub(super) fn review_diversions(&mut self) {
+    /// Checks the waiting instances again, because a joining nest can vanish without a change of the
+    /// ring. Also removes the outdated diversions of birds that have arrived.
+    pub(super) fn review_diversions(&mut self, io: &mut Io) {
         self.dirty.extend(self.diversions.asked.keys().cloned());
+        for name in std::mem::take(&mut self.diversions.moving) {
+            self.remove_diversion(io, name);
+        }
     }
 
     /// Removes the diversions once they apply on no member. Nests of version 0.1.6 can't run such a bird.
@@ -164,6 +171,9 @@ impl Birds {
         if !may_be_registered
             || is_searched
             || io.view().builds() == Builds::Separated
+            // Only its diversion shows that a bird may run on a nest that can't be reached.
+            || !self.missing.is_empty()
+            || self.quorum.lacks_quorum()
             || !self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)
         {
             return;
@@ -172,17 +182,25 @@ impl Birds {
         self.diversions.may_be_registered = !names.is_empty();
         self.diversions.is_searched = true;
         self.diversions.writers.clear();
+        self.diversions.moving.clear();
         for name in names {
-            if self.owner(io, &name).is_some_and(|owner| Self::writes_for(io, owner))
-                && let Some(record) =
-                    self.registry.winner(&name).filter(|record| !record.is_stopping())
-                && record.needs().diversion().is_some()
-            {
-                let args = record.args.with_diversion(None);
-                let change = self.registry.change_needs(record, args);
-                self.on_own_change(io, [change]);
-            }
+            self.remove_diversion(io, name);
         }
+    }
+
+    fn remove_diversion(&mut self, io: &mut Io, name: BirdName) {
+        let Some(record) = self.registry.winner(&name) else { return };
+        let is_writer = self.owner(io, &name).is_some_and(|owner| Self::writes_for(io, owner));
+        if !is_writer || record.is_stopping() || record.needs().diversion().is_none() {
+            return;
+        }
+        // If the bird ended on its old nest meanwhile, the new record could bring it back.
+        if self.runs_on(&name).is_some() {
+            return self.diversions.moving.push(name);
+        }
+        let args = record.args.with_diversion(None);
+        let change = self.registry.change_needs(record, args);
+        self.on_own_change(io, [change]);
     }
 
     /// Whether this nest removes the diversions of the names that `owner` owns. Normally each owner

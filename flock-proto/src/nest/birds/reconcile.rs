@@ -120,7 +120,7 @@ impl Birds {
         self.copies.expire_backups(io.now(), io.view());
         self.demand.expire(io.now(), &mut self.dirty);
         self.merges.saved.expire(io.now());
-        self.review_diversions();
+        self.review_diversions(io);
         self.demand.maintain_sleepers(
             io,
             &self.registry,

@@ -113,10 +113,9 @@ impl Birds {
                 let change = self.registry.end(&name, bird.fence);
                 self.on_own_change(io, change);
             } else {
-                // This bird lost a name conflict. To remove its record, rewrite the winner's
-                // record: a rewrite replaces all records of the name.
-                let halt = self.registry.winner(&name).and_then(|winner| winner.halt);
-                self.rewrite(io, &name, halt);
+                // This bird lost a name conflict, so its record must go.
+                let change = self.registry.keep_winner(&name);
+                self.on_own_change(io, change);
             }
         }
         let left = self.left_by(io, &name, &mut bird, state);

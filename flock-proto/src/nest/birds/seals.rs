@@ -69,9 +69,9 @@ impl Birds {
     /// Discards the view confirmation of nest `from`, and requests a new one. Called when that nest
     /// refuses a hand-over in `view`, which shows that the two nests disagree about the owner.
     pub(super) fn void_seal(&mut self, io: &mut Io, from: NestId, view: Fingerprint) {
-        // If the nests have the same view and operations, one of them has records ahead of their
-        // operations, from a comparison. A new seal can't help until those arrive, so the request
-        // is left to `ask_missing_seals`.
+        // Nests with the same view and operations can disagree only until more operations arrive.
+        // For example, a comparison may have brought a record ahead of its operation. So this nest
+        // pauses, and leaves the request to `ask_missing_seals`.
         let can_help = view != io.view().fingerprint()
             || !self.agreement.has_same_operations(&self.registry, from);
         if self.agreement.discard_seal(from) && can_help {

@@ -7,6 +7,9 @@ use crate::registry::StartedBy;
 use crate::wire::Outcome;
 use crate::{BirdName, Cause, Dot, Hlc};
 
+/// How much copies may add to a record's timestamp while a request is open. Each adds 1.
+const ADDED_BY_COPIES: u64 = 8;
+
 impl Birds {
     /// Executes a stop request. Removes the bird's record if `removes` is true.
     ///
@@ -69,7 +72,9 @@ impl Birds {
             let keeps_time = record.is_copy
                 && (io.view().member(record.birth.origin).is_none()
                     || record.needs().diversion().is_some());
-            (record.dot == record.birth || keeps_time) && started > made && started <= latest
+            let is_later = (record.dot == record.birth && started > made)
+                || (keeps_time && started.0 > made.0.saturating_add(ADDED_BY_COPIES));
+            is_later && started <= latest
         })
     }
 
@@ -95,6 +100,8 @@ impl Birds {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use crate::base::diversion::Diversion;
     use crate::nest::birds::stops::*;
     use crate::nest::io::testing::bird;
@@ -102,17 +109,21 @@ mod tests {
     use crate::{BuildId, Config, SpeciesId};
 
     #[test]
-    fn a_retried_stop_spares_a_later_bird_that_has_moved_to_another_build() {
+    fn a_retried_stop_spares_a_diverted_bird_only_if_it_was_started_later() {
         let mut io = Io::with_peers(1, Config::default());
         let mut birds = Birds::new(io.registry(), Requests::new(1));
         let name = bird("a");
-        let made = io.stamp();
-        birds.registry.start(&name, SpeciesId(1), b"", 1, io.stamp());
+        let before = io.stamp();
+        io.pass(Duration::from_millis(1));
+        let started = io.stamp();
+        birds.registry.start(&name, SpeciesId(1), b"", 1, started);
         let record = birds.registry.winner(&name).expect("a record");
         let diversion =
             Diversion { to: BuildId(2), left: vec![BuildId(1)], by: io.id(), after_seal: 0 };
         let args = record.args.with_diversion(Some(&diversion));
         birds.registry.change_needs(record, args);
-        assert!(birds.is_younger(&io, &name, made));
+        assert!(birds.is_younger(&io, &name, before));
+        // A stop has the very timestamp of the start if the starting nest's clock is ahead.
+        assert!(!birds.is_younger(&io, &name, started));
     }
 }

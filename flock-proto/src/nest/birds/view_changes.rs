@@ -28,13 +28,7 @@ impl Birds {
     /// executed requests.
     pub(crate) fn note_disappeared(&mut self, io: &Io, before: &Arc<View>) {
         let is_settled = self.agreement.is_complete();
-        // Records don't show which diverted birds a member runs. Some may be on their way to another
-        // nest, and all lose their diversions if the member was the last nest of its build.
-        let owes = |id| {
-            !is_settled
-                || !self.elsewhere.listed_by(id).is_empty()
-                || self.diversions.writers.contains(&id)
-        };
+        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
         self.missing.note_disappeared(io, before, owes);
         // A leaving nest may die, too. Its last card can come later than the news that it is gone.
         let has_left = |member: &Member| {

@@ -248,10 +248,11 @@ impl World {
     fn check_facts(&mut self) {
         let Some(nest) = self.nests().next() else { return };
         // With short logs, the operation that stopped a bird may be evicted from every log before
-        // it crosses a partition. If a nest was also garbage-collected, the stopped bird may
-        // survive.
+        // it crosses a partition. The stopped bird may then survive in a copy of its record.
+        // Nests write such copies when they retire a nest, and when they change a diversion.
         let retired: u64 = self.nests().map(|nest| nest.counters().retired).sum();
-        let forgetful = retired > 0 && self.has_short_log();
+        let has_copies = retired > 0 || (self.variety.programs && self.checks.has_had_fault());
+        let forgetful = has_copies && self.has_short_log();
         let facts = self.facts.all_certain().filter(|(_, alive)| *alive || !forgetful);
         let wrong = facts.into_iter().find_map(|(name, alive)| {
             let said = if alive { "started" } else { "stopped" };

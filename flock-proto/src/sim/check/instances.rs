@@ -91,11 +91,13 @@ impl Checks {
         self.on_fault();
     }
 
-    /// Records that a clock is off by more than the allowed limit. Forgets the fencing tokens of
-    /// birds without an instance, because they may have been lost with a host.
+    /// Records that a clock is off by more than the allowed limit. After a fault, forgets the fencing
+    /// tokens of birds without an instance, because they may have been lost with a host.
     pub(in crate::sim) fn on_skew(&mut self) {
         self.skewed = true;
-        self.fences.retain(|name, _| self.instances.contains_key(name));
+        if self.has_had_fault {
+            self.fences.retain(|name, _| self.instances.contains_key(name));
+        }
     }
 
     /// Forgets the fencing token of a bird whose hand-over data was lost with a host. Unless the
