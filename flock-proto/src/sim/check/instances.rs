@@ -84,6 +84,9 @@ impl Checks {
         let instances = &self.instances;
         self.crashes.retain(|name, _| instances.contains_key(name));
         self.forget_fences_of(host);
+        if self.skewed {
+            self.forget_unused_fences();
+        }
         // Two nests hold a new reminder, so it must outlive a single death in a whole flock.
         if self.has_had_fault {
             self.reminders.on_loss();
@@ -91,13 +94,18 @@ impl Checks {
         self.on_fault();
     }
 
-    /// Records that a clock is off by more than the allowed limit. After a fault, forgets the fencing
-    /// tokens of birds without an instance, because they may have been lost with a host.
+    /// Records that a clock is off by more than the allowed limit.
     pub(in crate::sim) fn on_skew(&mut self) {
         self.skewed = true;
         if self.has_had_fault {
-            self.fences.retain(|name, _| self.instances.contains_key(name));
+            self.forget_unused_fences();
         }
+    }
+
+    /// Forgets the fencing tokens of birds without an instance. They may have been lost with a
+    /// host, and a wrong clock can't make up for that.
+    fn forget_unused_fences(&mut self) {
+        self.fences.retain(|name, _| self.instances.contains_key(name));
     }
 
     /// Forgets the fencing token of a bird whose hand-over data was lost with a host. Unless the
