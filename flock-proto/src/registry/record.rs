@@ -111,7 +111,7 @@ impl Record {
 
     /// False for a record that has restored or revived its bird. Such a record and its copies must
     /// survive an earlier removal of the original.
-    pub(super) fn is_original_or_copy(&self) -> bool {
+    pub(crate) fn is_original_or_copy(&self) -> bool {
         self.is_copy || self.dot == self.birth
     }
 

@@ -4,7 +4,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::registry::Vector;
-use crate::{Dot, NestId, NestState};
+use crate::{BirdName, Dot, NestId, NestState};
 
 /// How far the peers are in pruning dead nests.
 #[derive(Clone, Copy, Debug)]
@@ -106,11 +106,21 @@ impl Birds {
     fn rewrite_records_of(&mut self, io: &mut Io, dead: &[NestId]) {
         for (name, dot) in self.replication.next_records_of(&io.config, &self.registry, dead) {
             let hash = name.hash64();
-            if self.owns(io, &name, hash) && self.is_settled(&name, hash) {
+            if self.owns(io, &name, hash)
+                && self.is_settled(&name, hash)
+                && !self.may_outlive_end(&name)
+            {
                 let change = self.registry.rewrite(&name, dot);
                 self.on_own_change(io, change);
             }
         }
+    }
+
+    /// Whether a copy of this name's record could bring back a bird that ends just now. That takes a
+    /// bird that still runs on another nest, and was revived or restored.
+    fn may_outlive_end(&self, name: &BirdName) -> bool {
+        self.runs_on(name).is_some()
+            && self.registry.winner(name).is_some_and(|record| !record.is_original_or_copy())
     }
 
     /// Rewrites or drops all records of the nests that a peer has pruned. `theirs` is its version
