@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flock_proto::sim::{Build, CallEnd, World};
 use flock_proto::{Config, NestId, NestName, Rebalancing, Ring, Rule, hash64};
 
-use crate::common::{SECOND, flock_on, names, nests};
+use crate::common::{SECOND, flock_on, frames, names, nests};
 
 fn ring(prefix: &str, nests: impl IntoIterator<Item = u64>) -> Ring {
     let name = |n| (NestId(n), NestName::new(&format!("{prefix}-{n}")).expect("a name"));
@@ -160,4 +160,35 @@ fn birds_wait_with_their_states_while_no_nest_is_eligible() {
     assert!(world.hosts_by_bird().is_empty());
     redeploy(&mut world, 1, Build::default());
     assert_eq!(world.hosts_by_bird().into_values().collect::<Vec<_>>(), vec![vec![1]; 30]);
+}
+
+/// The kind of the `Ops` frame, which carries registry operations.
+const OPS: u8 = 21;
+
+/// Operations cross a healed partition before the views merge. Meanwhile each side owns the bird,
+/// and replaces the other sides' records by its own. With labels, each is pushed at once.
+#[test]
+fn three_sides_that_meet_do_not_answer_each_new_record_with_another() {
+    for seed in 1..=12 {
+        let mut world = World::new(seed);
+        for host in [0, 2, 4] {
+            world.set_build(host, Build { gpu: true, ..Build::default() });
+        }
+        let mut world = flock_on(world, 6, &[]);
+        world.cut(&[0, 1], &[2, 3, 4, 5]);
+        world.cut(&[2, 3], &[4, 5]);
+        world.run(15 * SECOND);
+        for bird in &names(8) {
+            for host in [0, 2, 4] {
+                world.start(host, bird);
+            }
+        }
+        world.run(SECOND);
+        let before = frames(&world, OPS).0;
+        world.heal();
+        let is_flooded = world.run_until(30 * SECOND, |world| frames(world, OPS).0 > before + 500);
+        assert!(!is_flooded, "seed {seed}");
+        world.run_until_converged(SECOND);
+        assert_eq!(world.broken(), None, "seed {seed}");
+    }
 }

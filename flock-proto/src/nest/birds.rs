@@ -53,6 +53,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::elsewhere::Elsewhere;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
+use crate::nest::birds::conflicts::DuplicateRecords;
 use crate::nest::birds::diversions::Diversions;
 use crate::nest::birds::durable_records::AwaitedAcks;
 pub(super) use crate::nest::birds::pruning::WatermarkCheck;
@@ -100,6 +101,7 @@ pub(crate) struct Birds {
     on_hold: NameSet,
     awaited_acks: AwaitedAcks,
     diversions: Diversions,
+    duplicate_records: DuplicateRecords,
     /// Birds that this nest owns but can't run.
     unplaced: NameSet,
     /// The grounded birds of all nests, and when this nest learnt of each.
@@ -160,6 +162,7 @@ impl Birds {
             on_hold: NameSet::default(),
             awaited_acks: AwaitedAcks::default(),
             diversions: Diversions::default(),
+            duplicate_records: DuplicateRecords::default(),
             unplaced: NameSet::default(),
             grounded: NameMap::default(),
             callers: NameMap::default(),

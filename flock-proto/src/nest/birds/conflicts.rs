@@ -12,10 +12,39 @@
 //! instances merge without `Event::Conflict`.
 
 use crate::bugs::{Bug, planted};
+use crate::collections::name_sets::{NameList, NameSet};
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::{BirdName, Dot, EndWhy, Location};
+
+/// The names that have several records of one bird, which wait to be replaced by a single one.
+///
+/// After a partition, operations flow before the views have merged, so each side still owns the
+/// bird. If each answered the others' new records with its own at once, three sides would multiply
+/// the operations without limit. So a nest does that at most once a second.
+#[derive(Debug, Default)]
+pub(super) struct DuplicateRecords {
+    waiting: NameSet,
+    due: NameSet,
+}
+
+impl DuplicateRecords {
+    /// Whether the records of this name may be replaced now. If not, the name waits.
+    fn take_turn(&mut self, name: &BirdName) -> bool {
+        let is_due = self.due.remove(name);
+        if !is_due {
+            self.waiting.insert(name.clone());
+        }
+        is_due
+    }
+
+    /// Gives the waiting names their turn, and marks them to be checked.
+    pub(super) fn release(&mut self, dirty: &mut NameList) {
+        self.due = std::mem::take(&mut self.waiting);
+        dirty.extend(self.due.iter().cloned());
+    }
+}
 
 impl Birds {
     /// See [`Nest::locate`](crate::Nest::locate).
@@ -86,12 +115,21 @@ impl Birds {
         // fails, one of the losers gets the name.
         let hatched =
             self.instances.birds.get(name).is_some_and(|bird| bird.phase == InstancePhase::Running);
-        if !is_only_record && hatched && self.registry.siblings(name).len() > 1 {
-            let change = self.registry.keep_winner(name);
-            self.on_own_change(io, change);
+        if !is_only_record && hatched {
+            self.replace_siblings(io, name, birth);
         }
         if !self.diversions.asked.is_empty() {
             self.divert_if_asked(io, name);
+        }
+    }
+
+    /// Replaces the records of a name by one for the bird `birth`, which runs here.
+    fn replace_siblings(&mut self, io: &mut Io, name: &BirdName, birth: Dot) {
+        let siblings = self.registry.siblings(name);
+        let has_losers = siblings.iter().any(|record| record.birth != birth);
+        if has_losers || (siblings.len() > 1 && self.duplicate_records.take_turn(name)) {
+            let change = self.registry.keep_winner(name);
+            self.on_own_change(io, change);
         }
     }
 }

@@ -121,6 +121,7 @@ impl Birds {
         self.demand.expire(io.now(), &mut self.dirty);
         self.merges.saved.expire(io.now());
         self.review_diversions(io);
+        self.duplicate_records.release(&mut self.dirty);
         self.demand.maintain_sleepers(
             io,
             &self.registry,
