@@ -86,21 +86,6 @@ impl Birds {
         diversions.moving.clear();
     }
 
-    /// Handles another nest's change of a bird's diversion. If a member has diverted a bird that it
-    /// runs, the new owner needs only that member's seal.
-    pub(super) fn on_diversion_changed(&mut self, io: &Io, name: &BirdName, hash: u64) {
-        if io.view().builds() != Builds::Separated {
-            return;
-        }
-        let Some(record) = self.registry.winner_at(hash, name) else { return };
-        let is_by_member = record.needs().diversion().is_some_and(|diversion| {
-            diversion.by == record.dot.origin && self.diversions.writers.contains(&diversion.by)
-        });
-        if !is_by_member {
-            self.agreement.note_changed_diversions();
-        }
-    }
-
     /// Answers an instance that has asked for another build. This nest must own the name, and be settled.
     pub(super) fn divert_if_asked(&mut self, io: &mut Io, name: &BirdName) {
         let Some(builds) = self.diversions.asked.get(name) else { return };

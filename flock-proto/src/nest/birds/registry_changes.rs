@@ -11,6 +11,7 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
+use crate::placement::eligibility::Builds;
 use crate::registry::{Change, Grounding, Halt, Record, StartedBy};
 use crate::{BirdName, Cause, Dot, Effect, Event, Fence, Route};
 
@@ -149,6 +150,21 @@ impl Birds {
         // Skip names that don't concern this nest. Most changed names belong to other nests.
         if self.concerns(io, &name, hash) {
             self.dirty.insert_at(hash, name);
+        }
+    }
+
+    /// Handles another nest's change of a bird's diversion. If a member has diverted a bird that it
+    /// runs, the new owner needs only that member's seal.
+    fn on_diversion_changed(&mut self, io: &Io, name: &BirdName, hash: u64) {
+        if io.view().builds() != Builds::Separated {
+            return;
+        }
+        let Some(record) = self.registry.winner_at(hash, name) else { return };
+        let is_by_member = record.needs().diversion().is_some_and(|diversion| {
+            diversion.by == record.dot.origin && self.diversions.writers.contains(&diversion.by)
+        });
+        if !is_by_member {
+            self.agreement.note_changed_diversions();
         }
     }
 
