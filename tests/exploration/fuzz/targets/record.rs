@@ -67,9 +67,16 @@ fn meddled_with(link: &SealedLink, trusted: bool, mut feed: Feed<'_>, pieces: (u
     assert!(plain.len() == whole.len() || starts.contains(&plain.len()));
     whole.truncate(plain.len());
     assert!(plain[..] == whole[..], "other data was received than was sent");
-    if wire == real {
+    if is_equal(&wire, &real) {
         assert_eq!((end.is_ok(), plain.len()), (true, flushes.concat().len()));
     }
+}
+
+/// Compares without `memcmp`, whose arguments libFuzzer copies into later inputs. All inputs share a
+/// link's key and nonces, unlike real connections. So a record from an earlier input would be accepted.
+fn is_equal(left: &[u8], right: &[u8]) -> bool {
+    let difference = left.iter().zip(right).fold(0, |bits, (left, right)| bits | (left ^ right));
+    left.len() == right.len() && difference == 0
 }
 
 fn is_refused(end: &io::Result<()>) -> bool {
