@@ -374,8 +374,9 @@ impl Registry {
         self.write(&record.name, record.name.hash64(), &record.entry(), |_| true)
     }
 
-    /// Replaces all records of a name by a copy of the winner. The copy keeps the winner's
-    /// timestamp. With a new one, a retried stop could take the bird for a later one, and spare it.
+    /// Replaces all records of a name by a copy of the winner. The copy's timestamp is only 1 greater
+    /// than the winner's. With the current time, the bird would look newly started, and a retried
+    /// stop request could leave it running.
     pub(crate) fn keep_winner(&mut self, name: &BirdName) -> Option<Change> {
         let winner = self.winner(name)?;
         let args = winner.args.clone();

@@ -48,8 +48,10 @@ impl World {
         }
     }
 
-    /// Records that a nest was settled in a view that it left within the same input. That happens
-    /// if one of its birds has waited to ask for another build. Only its `Ready` shows it.
+    /// Treats a `Ready` frame for an earlier view as proof that the nest was settled in that view.
+    ///
+    /// The simulator inspects a nest only between inputs. A single input can make the nest settled
+    /// and then change its view, if one of its birds has asked for another build.
     fn note_brief_settling(&mut self, host: usize, frame: &[u8]) {
         if frame.get(1) == Some(&READY)
             && let Ok(Frame::Ready(ready)) = Frame::decode(frame)

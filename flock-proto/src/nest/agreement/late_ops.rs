@@ -30,13 +30,14 @@ pub(crate) struct LateOps {
 }
 
 impl Agreement {
-    /// Makes all members confirm the view again once they have this nest's diversions. Does nothing
-    /// unless the view tells builds apart.
+    /// Pauses hatching until each member has received this nest's registry operations, and has
+    /// confirmed the view again. Has no effect unless diversions apply (`Builds::Separated`).
     pub(crate) const fn note_changed_diversions(&mut self) {
         self.late_ops.has_changed_diversions = true;
     }
 
-    /// Call this only when no new member is awaited. Their operations may be late ones, too.
+    /// Asks all members to confirm the view again if late operations have arrived. Call this only
+    /// after new members have confirmed it, because they may bring late operations, too.
     #[inline]
     pub(super) fn check_late_ops(&mut self, view: &View, config: &Config, registry: &Registry) {
         let counts_ops = config.policy != Policy::Available && !view.is_uniform();

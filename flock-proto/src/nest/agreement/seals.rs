@@ -365,8 +365,8 @@ impl Agreement {
         }
         let Some(listing) = self.whole_listing(from, &mut seal) else {
             // A part of the list of birds was lost, or two lists came by different routes and got
-            // mixed. The sender can't know that. Its earlier seals stop counting, so that this nest
-            // asks for a new one.
+            // mixed. The sender can't know that. So this nest marks the previous seal as outdated,
+            // which makes it ask for a new one. Birds that the previous seal has listed needn't wait.
             if let Some(last) = self.seals.get_mut(&from) {
                 last.counted_before = last.last_counted(registry);
                 last.is_current = false;

@@ -10,9 +10,9 @@
 //! could then hatch a second instance. So the diversion contains the sequence number of its
 //! writer's last seal, and the new owner waits for a later one.
 //!
-//! The other side of a partition may add or remove a diversion, too. The nest that runs the bird
-//! on this side may learn that after the new owner does. So all members must confirm the view
-//! again, once they have the operation (`agreement/late_ops.rs`).
+//! The other side of a partition may add or remove a diversion, too. When the partition heals, that
+//! operation may reach the bird's new owner before it reaches the nest that runs the bird. So the
+//! new owner waits until all members have the operation (`agreement/late_ops.rs`).
 //!
 //! A bird never returns to a build that it has left, so it can't move back and forth between two
 //! builds that each lack something of the other. The diversion ends when the bird's record does, or
@@ -156,7 +156,8 @@ impl Birds {
         if !may_be_registered
             || is_searched
             || io.view().builds() == Builds::Separated
-            // Only its diversion shows that a bird may run on a nest that can't be reached.
+            // A diverted bird may still run on an unreachable nest. Without its diversion, the new
+            // owner wouldn't wait for that nest.
             || !self.missing.is_empty()
             || self.quorum.lacks_quorum()
             || !self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)

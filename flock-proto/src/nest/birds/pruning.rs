@@ -116,8 +116,8 @@ impl Birds {
         }
     }
 
-    /// Whether a copy of this name's record could bring back a bird that ends just now. That takes a
-    /// bird that still runs on another nest, and was revived or restored.
+    /// Whether copying this name's record could undo a concurrent end of its bird. That can happen
+    /// only if the bird still runs on another nest, and was once revived or restored.
     fn may_outlive_end(&self, name: &BirdName) -> bool {
         self.runs_on(name).is_some()
             && self.registry.winner(name).is_some_and(|record| !record.is_original_or_copy())

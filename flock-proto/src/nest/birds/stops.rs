@@ -7,7 +7,8 @@ use crate::registry::StartedBy;
 use crate::wire::Outcome;
 use crate::{BirdName, Cause, Dot, Hlc};
 
-/// How much copies may add to a record's timestamp while a request is open. Each adds 1.
+/// A margin for comparing a copied record's timestamp with that of a stop request. Each copy by
+/// `Registry::change_needs` raises the timestamp by 1, which must not make the bird look younger.
 const ADDED_BY_COPIES: u64 = 8;
 
 impl Birds {
@@ -63,9 +64,9 @@ impl Birds {
     /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
     /// so only the timestamps can tell.
     pub(super) fn is_younger(&self, io: &Io, name: &BirdName, made: Hlc) -> bool {
-        // Trust `record.hlc` as the bird's start time only if it is at most `max_clock_skew` ahead of
-        // this nest's clock, and the record is the original. Two kinds of copies count too, because
-        // they keep the timestamp: that of a dead nest's record, and one with a diversion.
+        // `record.hlc` is the bird's start time in three kinds of records: the original, a copy of a
+        // dead nest's record, and a copy with a diversion. It isn't trusted if it is more than
+        // `max_clock_skew` ahead of this nest's clock.
         let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
