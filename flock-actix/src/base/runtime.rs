@@ -15,6 +15,7 @@ pub(crate) mod io_delegation;
 pub(crate) mod job_threads;
 pub(crate) mod log_interest;
 pub(crate) mod panics;
+pub(crate) mod pending_wakes;
 pub(crate) mod persistent_actor;
 pub(crate) mod process;
 pub(crate) mod signals;

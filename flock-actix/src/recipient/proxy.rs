@@ -5,7 +5,6 @@
 //! and nothing piles up in its mailbox.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -15,6 +14,7 @@ use actix::{Actor, ActorContext, ActorState, Addr, Handler, MessageResult, Recip
 use futures_core::Stream;
 
 use crate::base::runtime::lock;
+use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::engine::bird::Wire;
 use crate::recipient::thread_order::{self, Unforwarded};
 
@@ -34,8 +34,7 @@ pub(super) struct Proxy<T: Unpin + 'static> {
     actor: ProxyActor<T>,
     mailbox: Mutex<AddressReceiver<ProxyActor<T>>>,
     waker: Waker,
-    /// The calls of `forward` that aren't served yet. The thread that raises this from 0 serves them all.
-    wakes: AtomicUsize,
+    wakes: PendingWakes,
     /// Set by [`Self::keep_while_used`].
     itself: OnceLock<Mutex<Option<Arc<Self>>>>,
 }
@@ -48,7 +47,7 @@ impl<T: Clone + Send + Sync + Unpin + 'static> Proxy<T> {
             actor: ProxyActor(target),
             mailbox: Mutex::new(mailbox),
             waker: Arc::new(ProxyWaker(proxy.clone())).into(),
-            wakes: AtomicUsize::new(0),
+            wakes: PendingWakes::default(),
             itself: OnceLock::new(),
         });
         // This registers the waker.
@@ -65,7 +64,7 @@ impl<T: Clone + Send + Sync + Unpin + 'static> Proxy<T> {
 
     /// Whether a recipient exists, or one of its messages is still being forwarded.
     pub(super) fn is_used(&self) -> bool {
-        let forwards = || self.wakes.load(SeqCst) > 0;
+        let forwards = || self.wakes.is_claimed();
         // actix may call the waker on a thread that forwards, and so holds the lock.
         forwards() || lock(&self.mailbox).connected() || forwards()
     }
@@ -85,16 +84,16 @@ impl<T: Clone + Send + Sync + Unpin + 'static> Proxy<T> {
     }
 
     fn forward(&self) {
-        if self.wakes.fetch_add(1, SeqCst) > 0 {
+        if !self.wakes.claim() {
             return;
         }
         let mut actor = self.actor.clone();
         loop {
-            let served = self.wakes.load(SeqCst);
+            let seen = self.wakes.seen();
             while let Poll::Ready(Some(mut envelope)) = self.next() {
                 thread_order::forwarding(|| envelope.handle(&mut actor, &mut ProxyContext));
             }
-            if self.wakes.fetch_sub(served, SeqCst) == served {
+            if self.wakes.try_release(seen) {
                 return;
             }
         }

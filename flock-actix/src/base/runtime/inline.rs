@@ -2,7 +2,6 @@
 //! another thread, which takes longer than all else in a call.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
 
@@ -10,6 +9,7 @@ use tokio::task::{Unconstrained, unconstrained};
 
 use crate::base::runtime::lock;
 use crate::base::runtime::panics::caught;
+use crate::base::runtime::pending_wakes::PendingWakes;
 
 /// Polls `future` now, and again whenever it is woken. It lives as long as something holds its waker.
 ///
@@ -18,30 +18,29 @@ use crate::base::runtime::panics::caught;
 pub(crate) fn spawn(future: impl Future<Output = ()> + Send + Unpin + 'static) {
     // tokio's budget belongs to the task that happens to run.
     let future = Mutex::new(Some(unconstrained(future)));
-    Arc::new(Inline { future, wakes: AtomicUsize::new(0) }).wake();
+    Arc::new(Inline { future, wakes: PendingWakes::default() }).wake();
 }
 
 struct Inline<F> {
     /// `None` once it has ended.
     future: Mutex<Option<Unconstrained<F>>>,
-    /// The wakes that no poll has followed yet. The thread that raises this from 0 makes the polls.
-    wakes: AtomicUsize,
+    wakes: PendingWakes,
 }
 
 impl<F: Future<Output = ()> + Send + Unpin + 'static> Wake for Inline<F> {
     fn wake(self: Arc<Self>) {
-        if self.wakes.fetch_add(1, SeqCst) > 0 {
+        if !self.wakes.claim() {
             return;
         }
         let waker = Waker::from(self.clone());
         let mut slot = lock(&self.future);
         while let Some(future) = &mut *slot {
-            let served = self.wakes.load(SeqCst);
+            let seen = self.wakes.seen();
             // A panic must not reach the code that has woken the future. The panic hook has reported it.
             let polled = caught(|| Pin::new(future).poll(&mut Context::from_waker(&waker)));
             if !polled.is_ok_and(|polled| polled.is_pending()) {
                 let _ = caught(|| *slot = None);
-            } else if self.wakes.fetch_sub(served, SeqCst) == served {
+            } else if self.wakes.try_release(seen) {
                 return;
             }
         }

@@ -11,7 +11,7 @@
 
 use std::cell::Cell;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{self, Poll, Wake, Waker};
 
@@ -23,6 +23,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::base::runtime::panics::caught;
+use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::base::runtime::threads::{Executors, Threads};
 use crate::base::runtime::{lock, persistent_actor, tasks};
 use crate::engine::calls::router::spare_context::SpareContext;
@@ -40,8 +41,8 @@ thread_local! {
 struct Mailbox {
     receiver: Mutex<AddressReceiver<Router>>,
     waker: Waker,
-    /// Above 0 while a thread is responsible for the messages: the one that has raised it, or then the data thread.
-    wakes: AtomicUsize,
+    /// The thread that claims these may hand its responsibility over to the data thread.
+    wakes: PendingWakes,
     /// Makes the data thread responsible.
     hand_over: mpsc::UnboundedSender<()>,
     needs_data_thread: AtomicBool,
@@ -55,7 +56,7 @@ pub(crate) fn start(threads: &Threads) -> Addr<Router> {
     let mailbox = Arc::new_cyclic(|mailbox| Mailbox {
         receiver: Mutex::new(receiver),
         waker: Arc::new(MailboxWaker(mailbox.clone())).into(),
-        wakes: AtomicUsize::new(1),
+        wakes: PendingWakes::claimed(),
         hand_over,
         needs_data_thread: AtomicBool::new(false),
         executors: threads.executors.clone(),
@@ -109,7 +110,7 @@ impl Wake for MailboxWaker {
         let Some(mailbox) = self.0.upgrade() else { return };
         mailbox.executors.note_router_sender();
         let may_handle = mailbox.may_handle_here();
-        if mailbox.wakes.fetch_add(1, SeqCst) == 0
+        if mailbox.wakes.claim()
             && !(may_handle && mailbox.handle_some(|envelope| mailbox.handle_here(envelope)))
         {
             // The error means that the data thread has ended.
@@ -136,12 +137,12 @@ impl Mailbox {
         let cx = &mut task::Context::from_waker(&self.waker);
         self.executors.as_router(|| {
             for _ in 0..MESSAGES_AT_ONCE {
-                let wakes = self.wakes.load(SeqCst);
+                let seen = self.wakes.seen();
                 if let Poll::Ready(Some(envelope)) = Pin::new(&mut *receiver).poll_next(cx) {
                     if !handle(envelope) {
                         break;
                     }
-                } else if self.wakes.compare_exchange(wakes, 0, SeqCst, SeqCst).is_ok() {
+                } else if self.wakes.try_release(seen) {
                     return true;
                 }
             }
