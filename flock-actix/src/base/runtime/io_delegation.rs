@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::runtime::sockets::tcp::Socket;
-use crate::base::runtime::threads::{Executors, Lane, Sender};
+use crate::base::runtime::threads::{Executors, Lane, SendingRuntime};
 use crate::base::runtime::{lock, tasks};
 
 /// The work is delegated after this many polls, so that a few calls don't move it.
@@ -119,7 +119,7 @@ impl SocketWork {
         executors: &Executors,
         lane: Lane,
         pause: Duration,
-    ) -> (Sender, Handle) {
+    ) -> (SendingRuntime, Handle) {
         sleep(pause).await;
         loop {
             self.polls.store(0, Ordering::Relaxed);

@@ -33,7 +33,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::base::runtime::host::Host;
 use crate::base::runtime::threads::last_sender::LastSender;
-pub(crate) use crate::base::runtime::threads::last_sender::Sender;
+pub(crate) use crate::base::runtime::threads::last_sender::SendingRuntime;
 use crate::base::runtime::{callers, persistent_actor, tasks};
 
 /// Handles for spawning tasks on the threads of a nest. Cheap to clone.
@@ -209,12 +209,12 @@ impl Executors {
     }
 
     /// Who makes the calls of this lane now.
-    pub(crate) fn sender_in(&self, lane: Lane) -> Sender {
-        if lane == Lane::Router { self.router_sender.get() } else { Sender::always(lane) }
+    pub(crate) fn sender_in(&self, lane: Lane) -> SendingRuntime {
+        if lane == Lane::Router { self.router_sender.get() } else { SendingRuntime::always(lane) }
     }
 
     /// The runtime of this sender, if it can read sockets and isn't that of the data thread.
-    pub(crate) fn runtime_of(&self, sender: Sender) -> Option<Handle> {
+    pub(crate) fn runtime_of(&self, sender: SendingRuntime) -> Option<Handle> {
         match sender.lane() {
             Lane::Worker(index) => Some(self.at(Some(index)).runtime.clone()),
             Lane::Runtime(number) => callers::runtime(number),

@@ -11,7 +11,7 @@ pub(super) struct LastSender(AtomicU32);
 
 /// A lane's calls come from one sender for as long as this stays equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sender(u32);
+pub(crate) struct SendingRuntime(u32);
 
 impl LastSender {
     #[inline]
@@ -22,12 +22,12 @@ impl LastSender {
         }
     }
 
-    pub(super) fn get(&self) -> Sender {
-        Sender(self.0.load(Relaxed))
+    pub(super) fn get(&self) -> SendingRuntime {
+        SendingRuntime(self.0.load(Relaxed))
     }
 }
 
-impl Sender {
+impl SendingRuntime {
     pub(super) fn always(lane: Lane) -> Self {
         Self(lane.code().into())
     }

@@ -25,18 +25,18 @@ pub(super) struct Batch {
 }
 
 pub(super) struct Attempt {
-    pub(super) to: Receiver,
+    pub(super) to: Destination,
     pub(super) ack: Arc<Completion<Ack>>,
 }
 
 /// The newest member of a name.
 #[derive(Clone, Copy)]
-pub(super) struct Receiver {
+pub(super) struct Destination {
     pub(super) id: NestId,
     pub(super) via: Via,
 }
 
-impl Receiver {
+impl Destination {
     pub(super) fn named(plane: &DataPlane, name: &NestName) -> Option<Self> {
         let view = plane.members.load();
         let newest = view.members().iter().rfind(|member| member.name == *name)?;
@@ -49,7 +49,7 @@ impl Batch {
         Self { items, encoded: None, attempt: None }
     }
 
-    pub(super) fn send(&mut self, plane: &Arc<DataPlane>, name: &NestName, to: Receiver) {
+    pub(super) fn send(&mut self, plane: &Arc<DataPlane>, name: &NestName, to: Destination) {
         let (_, body) = self.encoded.get_or_insert_with(|| {
             let (from, batch) = (plane.name.clone(), new_id(plane));
             let head = Head { from, to: name.clone(), batch, first_receiver: to.id };

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::recipients::batch::{Attempt, Batch, Receiver};
+use crate::cluster::delivery::recipients::batch::{Attempt, Batch, Destination};
 use crate::cluster::delivery::recipients::peer::{OwnTurn, Peer};
 use crate::cluster::delivery::recipients::wire::{Ack, Failure, Id, Item, Question};
 
@@ -25,7 +25,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// Makes the first attempt on the current thread, and leaves the rest to the queue's task.
 pub(super) fn send_now(plane: &Arc<DataPlane>, to: &NestName, turn: OwnTurn) {
     let OwnTurn { queue, mut batch, task } = turn;
-    if let Some(receiver) = Receiver::named(plane, to) {
+    if let Some(receiver) = Destination::named(plane, to) {
         batch.send(plane, to, receiver);
     }
     let ack = batch.attempt.as_ref().map(|attempt| attempt.ack.clone());
@@ -86,7 +86,7 @@ impl Sender {
             let now = self.plane.now();
             if batch.attempt.is_none()
                 && !self.with_peer(|peer| peer.is_unresponsive(now))?
-                && let Some(receiver) = Receiver::named(&self.plane, &self.to)
+                && let Some(receiver) = Destination::named(&self.plane, &self.to)
             {
                 if self.old_nest == Some(receiver.id) {
                     let is_first_receiver = batch.was_only_sent_to(receiver.id);
