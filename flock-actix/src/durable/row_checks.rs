@@ -36,7 +36,8 @@ struct State {
 impl Storage {
     /// Begins a pass over the followed birds, if one is due. Call this periodically.
     pub(crate) fn check_followed_rows(self: &Arc<Self>, plane: &Arc<DataPlane>, now: Time) {
-        let (epoch, mut state) = (self.client.read_lease.epoch(now), lock(&self.row_checks.0));
+        let epoch = self.client.read_lease.epoch(now);
+        let mut state = lock(&self.row_checks.0);
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;
         }
@@ -48,7 +49,8 @@ impl Storage {
         }
         state.next_round = Time::NEVER;
         drop(state);
-        let (storage, plane) = (self.clone(), plane.clone());
+        let storage = self.clone();
+        let plane = plane.clone();
         plane.clone().spawn(async move {
             let is_done = call_all(&plane, &birds).await;
             let (checked, next_round) = (epoch.filter(|_| is_done), plane.now() + PAUSE);

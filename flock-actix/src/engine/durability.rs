@@ -1,7 +1,7 @@
 //! All that the engine uses of `durable`, the layer above it. No other module of the engine may import that layer.
 //!
-//! A nest without a store and a bird without one have `None` in place of these values. They are concrete types,
-//! because a trait object would make each call slower.
+//! The engine keeps the `Storage`, the `StoredBird` and the `Engine` in an `Option`, which is `None` if there is no
+//! store. They are concrete types, because a trait object would make each call slower.
 
 // A nest with a store has a `Storage`, which takes part in its leave and in its periodic work.
 pub(crate) use crate::durable::jobs::leave::CutOffAttempt;

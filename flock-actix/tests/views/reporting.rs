@@ -157,7 +157,8 @@ async fn a_reporting_database_follows_a_table_through_deploys(store: &Site) {
     place(&new, 3, 30).await;
     delete(&new, 4).await;
     servers.until_copied(&orders("id, cents"), "1|10\n3|30\n5|5").await;
-    let (notes, listed) = (orders("note"), "SELECT count(*) FROM flock.shop_orders_by_cents");
+    let notes = orders("note");
+    let listed = "SELECT count(*) FROM flock.shop_orders_by_cents";
     store.until_sql(listed, "3").await;
     for sql in [&notes, listed] {
         assert!(servers.copy.sql(sql).unwrap_err().contains("does not exist"));
@@ -167,13 +168,14 @@ async fn a_reporting_database_follows_a_table_through_deploys(store: &Site) {
     servers.until_copied(listed, "3").await;
 
     // A renamed column, for which the table is filled anew.
-    let (old, new) =
-        (new, servers.nest("with-remark", Builder::species::<with_remark::Order>).await);
+    let old = new;
+    let new = servers.nest("with-remark", Builder::species::<with_remark::Order>).await;
     old.leave().await.unwrap();
     place(&new, 1, 100).await;
     delete(&new, 5).await;
     place(&new, 6, 6).await;
-    let (remarks, expected) = (orders("id, remark"), "1|note 100\n3|note 30\n6|note 6");
+    let remarks = orders("id, remark");
+    let expected = "1|note 100\n3|note 30\n6|note 6";
     store.until_sql(&remarks, expected).await;
     servers.until_renewed(&servers.copy).await;
     assert!(servers.copy.sql(&notes).unwrap_err().contains("is incomplete"));
@@ -197,7 +199,8 @@ async fn a_reporting_database_has_all_that_the_view_of_a_log_reads(store: &Site)
     servers.until_copied("SELECT count(*) FROM flock.flock_trash", "0").await;
     assert_eq!(servers.copy.sql(ledger).unwrap(), "990|10");
 
-    // Without that table, the copy would be wrong only between the pieces.
+    // Without `flock_trash`, the copy would be wrong only between the pieces, which the checks above can miss. So this
+    // checks that the recipe publishes every table that a view reads.
     let unpublished =
         "SELECT table_name FROM information_schema.view_table_usage WHERE view_schema = 'flock'
         AND (starts_with(view_name, 'shop_') OR starts_with(view_name, 'flock_view_'))

@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn a_future_goes_on_in_the_thread_that_wakes_it() {
-        let ((wake, woken), (tell, mut told)) = (oneshot::channel::<()>(), oneshot::channel());
+        let (wake, woken) = oneshot::channel::<()>();
+        let (tell, mut told) = oneshot::channel();
         spawn(Box::pin(async move {
             let _ = woken.await;
             let _ = tell.send(thread::current().id());

@@ -52,7 +52,8 @@ struct Meter {
 
 pub(super) fn play(word: &str) -> Option<Result<()>> {
     let serve = async {
-        let (name, seed) = (std::env::var(NAME_VARIABLE)?, std::env::var(SEED_VARIABLE)?);
+        let name = std::env::var(NAME_VARIABLE)?;
+        let seed = std::env::var(SEED_VARIABLE)?;
         let flock = nest(&name)?.seeds([seed]).join().await?;
         println!("{}", flock.address().context("the nest has no address")?);
         std::io::stdout().flush()?;
@@ -130,7 +131,8 @@ async fn measure(
 impl Meter {
     /// Sends one line after the other.
     async fn measure(&mut self, say: impl Fn(Line)) -> Result<Costs> {
-        let (cpu_before, mut times) = (self.cpu()?, Vec::new());
+        let cpu_before = self.cpu()?;
+        let mut times = Vec::new();
         for _ in 0..self.lines {
             let begun = Instant::now();
             say(Line("x".repeat(64)));

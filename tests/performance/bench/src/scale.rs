@@ -80,7 +80,8 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
 impl<'a> Run<'a> {
     fn start(size: usize, birds: usize, progress: &'a Progress) -> Result<Self> {
         progress.now(format_args!("starting {size} nests"));
-        let (mut figures, begun) = (Figures::default(), Instant::now());
+        let mut figures = Figures::default();
+        let begun = Instant::now();
         let mut nests = nests(1)?;
         for joiner in all_join(size - 1, &seeds(&nests))? {
             nests.add(joiner);
@@ -89,7 +90,8 @@ impl<'a> Run<'a> {
         figures.show("nests", size as f64);
         figures.show("seconds until they are one flock", begun.elapsed().as_secs_f64());
 
-        let (birds, mut started) = (names(birds), 0);
+        let birds = names(birds);
+        let mut started = 0;
         for batch in birds.chunks(STARTS_AT_ONCE) {
             progress.now(format_args!("{started} birds have started"));
             let start = Command::StartMany { names: batch.to_vec(), deadline: PATIENCE };
@@ -119,9 +121,12 @@ impl<'a> Run<'a> {
         self.progress.now("measuring the idle nests");
         let pids: Vec<_> = self.nests.all().map(Nest::pid).collect();
         let cpu = || pids.iter().map(|&pid| cpu_of(pid)).sum::<Result<Duration>>();
-        let (cpu_before, bytes_before, begun) = (cpu()?, loopback_bytes()?, Instant::now());
+        let cpu_before = cpu()?;
+        let bytes_before = loopback_bytes()?;
+        let begun = Instant::now();
         std::thread::sleep(span);
-        let (cpu, bytes) = (cpu()?.saturating_sub(cpu_before), loopback_bytes()? - bytes_before);
+        let cpu = cpu()?.saturating_sub(cpu_before);
+        let bytes = loopback_bytes()? - bytes_before;
         let nest_seconds = begun.elapsed().as_secs_f64() * pids.len() as f64;
 
         // The median leaves out the caller, which has held all names for this bench.
@@ -249,7 +254,8 @@ impl<'a> Run<'a> {
     fn end_load(&mut self) -> Result<()> {
         let load = self.nests.quiet(&[CALLER]);
         if let [first, ..] = &load.failed[..] {
-            let (step, failed) = (&self.figures.heading, load.failed.len());
+            let step = &self.figures.heading;
+            let failed = load.failed.len();
             anyhow::bail!("{step}{failed} calls have failed, the first: {first}");
         }
         self.figures.at_least("calls, all answered", load.answered as f64, 1.0);

@@ -16,7 +16,8 @@ pub(crate) struct SendingRuntime(u32);
 impl LastSender {
     #[inline]
     pub(super) fn note(&self, lane: Lane) {
-        let (last, lane) = (self.0.load(Relaxed), lane.code());
+        let last = self.0.load(Relaxed);
+        let lane = lane.code();
         if last as u16 != lane {
             self.0.store((last | 0xffff).wrapping_add(1) | u32::from(lane), Relaxed);
         }

@@ -51,7 +51,8 @@ impl Batch {
 
     pub(super) fn send(&mut self, plane: &Arc<DataPlane>, name: &NestName, to: Destination) {
         let (_, body) = self.encoded.get_or_insert_with(|| {
-            let (from, batch) = (plane.name.clone(), new_id(plane));
+            let from = plane.name.clone();
+            let batch = new_id(plane);
             let head = Head { from, to: name.clone(), batch, first_receiver: to.id };
             (to.id, wire::encode_batch(&head, &self.items))
         });

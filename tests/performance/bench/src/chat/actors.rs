@@ -110,7 +110,8 @@ impl Handler<Open> for Host {
     fn handle(&mut self, open: Open, _: &mut Context<Self>) -> Self::Result {
         let group = self.0.group::<Line>(GROUP);
         Box::pin(async move {
-            let (group, sessions) = (group.ok()?, open.run().await?);
+            let group = group.ok()?;
+            let sessions = open.run().await?;
             sessions.0.iter().try_for_each(|session| group.join(session.clone()).map(drop)).ok()?;
             Some(sessions)
         })

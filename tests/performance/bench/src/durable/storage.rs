@@ -114,7 +114,9 @@ struct Auction {
 fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let count =
         |name| options.get(name).map(|count: std::num::NonZero<u32>| i64::from(count.get()));
-    let (lots, large, bids) = (count("--lots")?, count("--large")?, count("--bids")?);
+    let lots = count("--lots")?;
+    let large = count("--large")?;
+    let bids = count("--bids")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut figures = Figures::default();
     runtime.block_on(async {
@@ -231,7 +233,8 @@ impl Auction {
     async fn bid(&self, side: Side, number: i64) -> Result<()> {
         let random = hash(number);
         let id = (random >> 1).cast_signed() % self.lots;
-        let (user, price) = (2000 + number % 500, 1000 + 30 * number);
+        let user = 2000 + number % 500;
+        let price = 1000 + 30 * number;
         // As long as the text of a UUID.
         let key = format!("{random:016x}{:020}", hash(-number));
         let has_counted = match side {
