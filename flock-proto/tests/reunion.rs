@@ -58,3 +58,31 @@ fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
         assert_eq!(taken, [&(1, name.clone(), state_of(name))], "{name:?}");
     }
 }
+
+#[test]
+fn a_first_hatch_that_fails_after_a_heal_keeps_the_bird_and_the_state_of_the_other_side() {
+    let mut flock = Direct::of(2);
+    let name = flock.names_of(0, "slow", 1).remove(0);
+    flock.start_from(1, &name, 0);
+    flock.pass(Duration::from_millis(100));
+    let (_, _, first_fence) = flock.hatching.pop().expect("the first hatch, on nest 0");
+
+    flock.muted.insert(0);
+    flock.pass(Duration::from_secs(20));
+    flock.hatch();
+    flock.muted.clear();
+    flock.break_link(0, 1);
+    flock.pass(Duration::from_secs(15));
+    let (nest, _, fence) = flock.departing.pop().expect("the second instance moves back");
+    let snapshot = Some(state_of(&name).into());
+    flock.feed(nest, Input::Departed { name: name.clone(), fence, crashes: Vec::new(), snapshot });
+    flock.pass(Duration::from_secs(1));
+    let merge = [(0, name.clone(), state_of(&name))];
+    assert_eq!(std::mem::take(&mut flock.merged), merge);
+
+    let reason = "the database has timed out".to_owned();
+    flock.feed(0, Input::HatchFailed { name: name.clone(), fence: first_fence, reason });
+    flock.pass(Duration::from_secs(1));
+    assert_eq!(flock.hatching.len(), 1, "the bird hatches again");
+    assert_eq!(flock.merged, merge);
+}

@@ -321,7 +321,9 @@ impl Direct {
                     self.break_link(at, other);
                 }
                 Effect::Dial { address } => self.dial(at, address),
-                Effect::Hatch { name, fence, why, snapshot, .. } => {
+                Effect::Hatch { name, fence, why, snapshot, merges, .. } => {
+                    self.merged
+                        .extend(merges.into_iter().map(|state| (at, name.clone(), state.bytes)));
                     self.restored.extend(snapshot.map(|state| (name.clone(), state.bytes)));
                     self.why.insert(name.clone(), why);
                     self.hatching.push((at, name, fence));

@@ -339,7 +339,10 @@ impl Birds {
         }
         let (latest, backup_holders) = self.take_offers(io, name, Some(birth));
         self.fences.raise(io, &mut self.instances, name, Fence(0));
-        if let Some(Handover { carried, .. }) = latest {
+        if let Some(Handover { carried, unhatched, .. }) = latest {
+            if !unhatched {
+                self.outdate_own_first_hatch(io, name);
+            }
             // Report a merge only if two instances ran at the same time. That isn't the case if the
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
             // instance is gone.

@@ -35,10 +35,12 @@ impl Birds {
         fence: Fence,
         reason: String,
     ) {
-        let Some(bird) = self.take_bird(io, &name, fence) else { return };
+        let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
         // Another nest may have acknowledged the start meanwhile. The bird then hatches again.
         let record = self.registry.winner(&name).filter(|record| record.birth == bird.birth);
-        if !(bird.first && record.is_some_and(|record| record.outlives_failed_hatch())) {
+        if bird.first && record.is_some_and(|record| record.outlives_failed_hatch()) {
+            self.merges.keep_for_next_hatch(io, &name, &mut bird);
+        } else {
             self.drop_unhatched(io, &name, bird.birth, &reason);
         }
         self.forget_failed(io, bird.key(&name));

@@ -1,6 +1,7 @@
 //! Executes requests to start or revive a bird.
 
 use crate::nest::birds::Birds;
+use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage, StartRole, hatch_failed};
 use crate::older::Capability;
@@ -123,6 +124,20 @@ impl Birds {
             return Some(self.registry.last_dot());
         }
         Some(record.dot)
+    }
+
+    /// Rewrites the record of a bird that has hatched elsewhere, if its first hatch still runs here.
+    /// The other nest may have acknowledged the start, so a failure here must not remove the bird.
+    pub(super) fn outdate_own_first_hatch(&mut self, io: &mut Io, name: &BirdName) {
+        if self.instances.bird(name).is_some_and(Instance::is_unhatched)
+            && let Some(record) = self.registry.winner(name)
+            && record.started_by != StartedBy::Call
+            && record.halt.is_none()
+            && record.is_original_or_copy()
+        {
+            let change = self.registry.re_add(&record, record.hlc);
+            self.on_own_change(io, [change]);
+        }
     }
 
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the

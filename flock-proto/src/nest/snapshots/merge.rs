@@ -140,6 +140,13 @@ impl Merges {
         }
     }
 
+    /// Keeps the states that an instance would have merged, if its hatch hadn't failed.
+    pub(crate) fn keep_for_next_hatch(&mut self, io: &Io, name: &BirdName, failed: &mut Instance) {
+        for snapshot in std::mem::take(failed.lineage.hatch_states()).into_all() {
+            self.add_leftover(io.now(), &io.config, name, snapshot);
+        }
+    }
+
     /// Keeps a state for the next instance of this bird to merge.
     fn add_leftover(&mut self, now: Time, config: &Config, name: &BirdName, snapshot: Snapshot) {
         let leftover = Leftover { snapshot, until: now + config.aftermath };
