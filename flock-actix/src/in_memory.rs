@@ -5,6 +5,7 @@
 //! A [`Fence`] comes from the nests' clocks, so it has these limits:
 //!
 //! - If all nests that knew a token are gone, the next one may be lower.
+//! - Only the clocks order the tokens of two sides of a partition. Two from the same microsecond can be equal.
 //! - After a nest's death, clock skew can lower the token. A `fenced` species prevents that: its birds restart 500
 //!   ms later. Set [`clock_skew`](crate::Builder::clock_skew) to at least the largest difference between your
 //!   clocks.

@@ -7,6 +7,7 @@
 //!
 //! - A `stop` may return `Ok` for a free name.
 //! - A `start` whose bird was stopped meanwhile may fail with `AlreadyExists`.
+//! - Rarely, a `start` whose hatch has failed runs again, and has the answer of that second attempt.
 //! - A `stop` may return `Ok` and miss its bird, if the clocks differ by more than the bird's age.
 //! - Rarely, a `stop` also ends the next bird of its name, or a `start` fails for lack of an eligible nest although
 //!   its bird runs.

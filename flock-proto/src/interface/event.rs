@@ -83,7 +83,8 @@ pub enum Event {
     /// A grounded bird was revived, so it hatches again.
     Revived(BirdName),
     /// After a partition, a name has two records from different sides. Only one record remains.
-    /// A nest that hasn't noticed the partition doesn't report this.
+    /// A nest that hasn't noticed the partition doesn't report this. It can also happen if a nest
+    /// dies during a start, and another nest repeats that start.
     Conflict {
         /// The name that both sides used.
         bird: BirdName,

@@ -88,6 +88,8 @@ pub(super) struct Checks {
     /// For each bird, when it last began to hatch with an injected delay. If it has asked for another
     /// build, this is the latest time at which it should move, which may lie in the future.
     delayed: BTreeMap<BirdName, Time>,
+    /// When each bird last asked for another build. Its open requests then go to its new owner.
+    pub(super) diverted: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
     /// get a lower fencing token than before.
     pub(super) skewed: bool,
@@ -118,6 +120,9 @@ pub(super) struct Checks {
     last_births: BTreeMap<BirdName, Dot>,
     /// Birds that were ended because their nest left without handing them over.
     left_behind: BTreeSet<BirdName>,
+    /// The names whose start had not reached all nests when the nest that executed it died, since the
+    /// flock last converged.
+    started_by_dead_nest: BTreeSet<BirdName>,
     /// Birds that every nest knows to be dead, identified by their start operations.
     known_dead: BTreeSet<Dot>,
     /// Birds that ended permanently, identified by their start operations. Some nests may still
@@ -259,6 +264,7 @@ impl Checks {
         self.flocks.unite();
         (self.partitioned, self.may_be_split) = (false, false);
         self.has_missed_nests = false;
+        self.started_by_dead_nest.clear();
         self.deafened.clear();
         self.view_changes.clear();
         self.is_rebalance_open = false;

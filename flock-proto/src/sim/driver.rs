@@ -391,6 +391,7 @@ impl World {
         self.checks.check_ended(&name, birth);
         self.checks.check_handed_over(&name, birth, why, crashes);
         self.check_majority((&name, birth), host, why);
+        let whole = whole && !self.has_foreign_fence(&name, host);
         self.checks.on_instance(&name, birth, fence, host, whole);
         let now = self.now;
         let entry = self.hosts[host].process.table.entry(name.clone()).or_default();

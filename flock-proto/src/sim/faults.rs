@@ -19,6 +19,9 @@ impl World {
             self.checks.reminders.on_loss();
         }
         nest.kept_birds().for_each(|name| self.checks.on_handover_lost(name));
+        let nests = || self.hosts.iter().filter_map(|host| host.nest.as_ref());
+        let is_known = |birth| nests().all(|nest| nest.registry().covers(birth));
+        self.checks.on_starter_dead(nest.id(), is_known);
         self.checks.on_host_gone(host);
         self.forget_states_of(host);
         self.close_links_of(host, Duration::ZERO);

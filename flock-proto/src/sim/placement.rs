@@ -75,6 +75,7 @@ impl World {
             if let Some(fence) = fence.filter(|_| !self.is_frozen(host)) {
                 // The bird moves only when its nest is settled, which may take a while.
                 self.checks.on_delay(name, self.now + DEADLINE);
+                self.checks.diverted.insert(name.clone(), self.now);
                 let record = self.nest(host).and_then(|nest| nest.registry().registration(name));
                 let is_live = record
                     == self

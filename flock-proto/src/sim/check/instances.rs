@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::sim::check::Checks;
 use crate::sim::host::{CRASH_WINDOW, MAX_CRASHES};
 use crate::sim::world::World;
-use crate::{BirdName, Dot, Fence, Hlc, Time, Why};
+use crate::{BirdName, Dot, Fence, Hlc, NestId, Time, Why};
 
 /// A running instance of a bird.
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +21,8 @@ pub(super) struct RunningInstance {
 const EDGE: Duration = Duration::from_secs(1);
 
 impl Checks {
-    /// Records and checks a new instance. `whole` is true if all hosts can reach each other.
+    /// Records and checks a new instance. `whole` is true if all hosts can reach each other, and
+    /// the name's last fencing token isn't from a separate flock.
     pub(in crate::sim) fn on_instance(
         &mut self,
         name: &BirdName,
@@ -261,9 +262,24 @@ impl Checks {
         }
     }
 
-    /// Checks invariant I38: only the sides of a partition have conflicts.
+    /// Records the starts that a dying nest has executed, and that another nest hasn't heard of.
+    /// That nest may start the name again, and can't tell the dead nest from one that is cut off.
+    pub(in crate::sim) fn on_starter_dead(
+        &mut self,
+        starter: NestId,
+        is_known: impl Fn(Dot) -> bool,
+    ) {
+        for (birth, name) in &self.births {
+            if birth.origin == starter && !is_known(*birth) {
+                self.started_by_dead_nest.insert(name.clone());
+            }
+        }
+    }
+
+    /// Checks invariant I38: only the sides of a partition have conflicts, and a start that a death
+    /// has interrupted.
     pub(in crate::sim) fn check_conflict(&mut self, name: &BirdName, host: usize) {
-        if !self.may_be_split() {
+        if !self.may_be_split() && !self.started_by_dead_nest.contains(name) {
             self.fail("I38", format!("host {host} reports a conflict of {name} in a whole flock"));
         }
     }

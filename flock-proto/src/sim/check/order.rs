@@ -27,6 +27,8 @@ struct Request {
     is_start: bool,
     sent: Time,
     answer: Option<(Time, Answer)>,
+    /// Whether a first hatch under its name has failed before the answer.
+    has_seen_failed_hatch: bool,
 }
 
 impl History {
@@ -35,11 +37,20 @@ impl History {
             Input::Many(inputs) => return inputs.iter().for_each(|input| self.note(input, sent)),
             Input::Start { req, name, .. } => (req, name, true),
             Input::Stop { req, name, .. } | Input::Undo { req, name, .. } => (req, name, false),
+            Input::HatchFailed { name, .. } => return self.on_failed_hatch(name),
             _ => return,
         };
         // An undo spares the birds of other starts, so it has the outcome of an unanswered stop.
         let answer = matches!(input, Input::Undo { .. }).then_some((sent, Answer::TimedOut));
-        self.requests.insert(*req, Request { name: name.clone(), is_start, sent, answer });
+        let name = name.clone();
+        let request = Request { name, is_start, sent, answer, has_seen_failed_hatch: false };
+        self.requests.insert(*req, request);
+    }
+
+    fn on_failed_hatch(&mut self, name: &BirdName) {
+        for request in self.requests.values_mut() {
+            request.has_seen_failed_hatch |= request.name == *name && request.answer.is_none();
+        }
     }
 
     /// Records that a bird has ended by itself. Its owner learns that `within` this time.
@@ -57,9 +68,20 @@ impl Request {
         } else {
             vec![Step::FreeIfTaken]
         };
+        // The requester ignores the failure of a delegated hatch if two nests had permission for
+        // the start, because it can't tell whose hatch that was. Its retry then starts again.
+        let may_have_run_twice = self.is_start && self.has_seen_failed_hatch && !is_traced;
+        let first_run = if may_have_run_twice { unknown.clone() } else { Vec::new() };
         let (answered, steps) = match &self.answer {
             None | Some((_, Answer::TimedOut)) => (Time::NEVER, unknown),
-            Some((at, Answer::Started { fresh: true })) => (*at, vec![Step::Take(number)]),
+            Some((at, Answer::Started { fresh: true })) => {
+                (*at, [first_run, vec![Step::Take(number)]].concat())
+            }
+            Some((at, Answer::Started { .. } | Answer::AlreadyExists { .. }))
+                if may_have_run_twice =>
+            {
+                (*at, [first_run, vec![Step::FindTaken]].concat())
+            }
             Some((at, Answer::Started { .. } | Answer::AlreadyExists { .. }))
                 if !is_traced && at.since(self.sent) >= Config::default().retry_every =>
             {
@@ -89,7 +111,7 @@ impl World {
     /// than the time between the two.
     pub(in crate::sim) fn note_answer(&mut self, req: ReqId, answer: &Answer) -> Option<BirdName> {
         let skew = if self.checks.skewed {
-            self.config.max_clock_skew
+            self.config.max_clock_skew.max(self.spread_of_clocks())
         } else {
             self.config.clock_skew * u32::from(self.is_fenced)
         };
@@ -103,12 +125,19 @@ impl World {
         let may_have_missed = *answer == Answer::Stopped
             && !skew.is_zero()
             && (self.now >= request.sent + self.config.retry_every
-                || self.checks.view_changes.iter().any(|(_, at)| *at >= request.sent))
-            && requests.values().any(is_close);
+                || self.checks.view_changes.iter().any(|(_, at)| *at >= request.sent)
+                || self.checks.diverted.get(&request.name).is_some_and(|at| *at >= request.sent))
+            && (skew > self.elapsed() || requests.values().any(is_close));
         let request = self.checks.order.requests.get_mut(&req)?;
         let answer = if may_have_missed { Answer::TimedOut } else { answer.clone() };
         request.answer.get_or_insert((self.now, answer));
         may_have_missed.then(|| request.name.clone())
+    }
+
+    /// The greatest difference between two hosts' clocks.
+    fn spread_of_clocks(&self) -> Duration {
+        let skews = || self.hosts.iter().map(|host| host.skew);
+        Duration::from_micros(skews().max().unwrap_or(0).abs_diff(skews().min().unwrap_or(0)))
     }
 
     /// Checks the history of a flock that has converged, and begins the next one.

@@ -13,7 +13,7 @@ const AWAKE: Duration = Duration::from_secs(15);
 /// How long a bird may take to stop after its nest has decided to stop it.
 const STOPPING: Duration = Duration::from_secs(1);
 
-/// Tells apart flocks that were formed separately. Each is a majority of its own, so I19 holds
+/// Tells apart flocks that were formed separately. Each is a majority of its own, so I11 and I19 hold
 /// between two of their nests only once one has listed the other as a member.
 #[derive(Debug, Default)]
 pub(super) struct Flocks {
@@ -55,10 +55,10 @@ impl Flocks {
 impl World {
     /// Records which nests a host has met, directly or through other nests.
     pub(in crate::sim) fn on_met(&mut self, host: usize, before: Option<&View>, after: &View) {
+        self.checks.flocks.on_view(host, after, &self.by_id);
         if !self.wants_majority() {
             return;
         }
-        self.checks.flocks.on_view(host, after, &self.by_id);
         let mut met = self.checks.met.remove(&host).unwrap_or_default();
         let is_new = |id: &NestId| before.is_none_or(|before| before.member(*id).is_none());
         for id in after.ids().filter(is_new) {
@@ -67,6 +67,12 @@ impl World {
             met.extend(theirs.into_iter().flatten());
         }
         self.checks.met.insert(host, met);
+    }
+
+    /// Whether the name's highest fencing token is from a flock that this host has never met.
+    pub(in crate::sim) fn has_foreign_fence(&self, name: &BirdName, host: usize) -> bool {
+        let Some(&(_, _, issuer)) = self.checks.fences.get(name) else { return false };
+        self.hosts[issuer].id().is_some_and(|id| self.checks.flocks.is_foreign(host, issuer, id))
     }
 
     /// Whether at most one side of a partition can have a quorum.
