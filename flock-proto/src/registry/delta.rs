@@ -147,6 +147,7 @@ impl Registry {
             Err(error) => return Joined::Bad(error),
         };
         let mut touched = Touched::with_capacity_and_hasher(hashes.len(), RandomState::default());
+        let mut by_retired = Vec::new();
         for (item, at) in blob.items.clone().flatten().zip(0..) {
             if at % PREFETCHED == 0 {
                 self.live.prefetch(hashes.iter().skip(at).take(PREFETCHED).copied());
@@ -155,9 +156,17 @@ impl Registry {
                 Item::Op { dot, hash, covers, op } if !self.covers(dot) => {
                     self.apply(dot, hash, covers, op, &mut touched);
                 }
+                Item::Op { dot, op: Op::Add(entry), .. } if self.vector.is_retired(dot.origin) => {
+                    by_retired.push(entry);
+                }
                 Item::Record(entry) => self.put_peers(&entry, &mut touched),
                 _ => {}
             }
+        }
+        // This nest may have retired their writer since it asked for the delta. Such a record can
+        // be the successor of one that the operations above have removed.
+        for entry in by_retired {
+            self.put_peers(&entry, &mut touched);
         }
         let mut changes = self.finish(touched);
         changes.find_causes(blob.items.flatten());
