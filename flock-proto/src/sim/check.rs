@@ -40,7 +40,7 @@ use crate::sim::check::states::Remembered;
 use crate::sim::check::stops::MayBeFreed;
 
 use crate::sim::world::START;
-use crate::{BirdName, Dot, Fence, Fingerprint, NestId, NestName, Time};
+use crate::{BirdName, Config, Dot, Fence, Fingerprint, NestId, NestName, Time};
 
 /// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +66,8 @@ pub(super) struct Checks {
     /// Whether the flock may have been split in that time, so that a bird may have two instances.
     /// Deaths alone don't set it.
     may_be_split: bool,
+    /// Until this time, a nest may still expect records from the other side of the last split.
+    split_remembered_until: Time,
     /// When links have begun to drop frames silently, in that time.
     pub(super) deafened: Vec<Time>,
     /// Whether a nest has reported another as dead in that time, or has lacked a quorum. The dead
@@ -262,6 +264,9 @@ impl Checks {
     pub(super) fn on_converged(&mut self) {
         self.reset_expected_states();
         self.flocks.unite();
+        if self.may_be_split() {
+            self.split_remembered_until = self.now + Config::default().aftermath;
+        }
         (self.partitioned, self.may_be_split) = (false, false);
         self.has_missed_nests = false;
         self.started_by_dead_nest.clear();

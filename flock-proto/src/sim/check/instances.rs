@@ -277,9 +277,11 @@ impl Checks {
     }
 
     /// Checks invariant I38: only the sides of a partition have conflicts, and a start that a death
-    /// has interrupted.
+    /// has interrupted. Soon after a split, a start that overtakes a stop can look like one.
     pub(in crate::sim) fn check_conflict(&mut self, name: &BirdName, host: usize) {
-        if !self.may_be_split() && !self.started_by_dead_nest.contains(name) {
+        let may_look_like_one =
+            self.now < self.split_remembered_until && self.may_be_freed.has(name);
+        if !self.may_be_split() && !self.started_by_dead_nest.contains(name) && !may_look_like_one {
             self.fail("I38", format!("host {host} reports a conflict of {name} in a whole flock"));
         }
     }

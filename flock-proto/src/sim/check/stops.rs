@@ -22,6 +22,10 @@ impl MayBeFreed {
         }
     }
 
+    pub(super) fn has(&self, name: &BirdName) -> bool {
+        self.0.contains(name)
+    }
+
     /// Accepts a later stop of a bird whose record was removed as idle. Only for scripts with a
     /// short registry log, in which a nest may learn that a record is gone, but not why.
     pub(in crate::sim) fn note_idle_end(&mut self, name: &BirdName) {
@@ -32,7 +36,7 @@ impl MayBeFreed {
 impl Checks {
     /// Checks that an instance ends with `EndWhy::Stopped` only if its name may have been freed.
     pub(in crate::sim) fn on_told_stopped(&mut self, name: &BirdName, host: usize) {
-        if !self.may_be_freed.0.contains(name) {
+        if !self.may_be_freed.has(name) {
             self.fail("I6", format!("host {host} stops {name}, but nobody has asked for that"));
         }
     }
