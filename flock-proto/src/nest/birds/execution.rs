@@ -47,7 +47,7 @@ impl Birds {
                 let (requests, cx) = &mut self.requests_with(io);
                 requests.finish_start(cx, name, key, op);
             }
-            Stage::Reviving(op, birth) if runs(birth) => {
+            Stage::Reviving { op, birth, .. } if runs(birth) => {
                 self.answer(io, name, key, Outcome::Revived, Some(op));
             }
             // Another nest executed the start and forwarded it here. Wait for the bird's record.
@@ -59,7 +59,7 @@ impl Birds {
             // the request: it will be repeated, and the new owner will answer it.
             _ if !mine => self.requests.leave_to_owner(name, key),
             Stage::Hatching(_, birth) => self.check_start(io, name, hash, key, birth),
-            Stage::Reviving(_, birth) => self.check_revival(io, name, key, birth),
+            Stage::Reviving { birth, .. } => self.check_revival(io, name, key, birth),
             Stage::Ending(op) if self.is_over(name) => {
                 self.answer(io, name, key, Outcome::Stopped, op);
             }

@@ -177,7 +177,7 @@ impl Birds {
             Some(Why::Start)
         } else if handover.is_some() {
             Some(Why::Move)
-        } else if self.requests.is_being_revived(io.peers(), name) {
+        } else if self.requests.is_being_revived(name) {
             Some(Why::Revive)
         } else {
             self.wake_or_sleep(io, winner)
@@ -214,7 +214,7 @@ impl Birds {
             || self.demand.is_demanded(io, &self.reminders, winner)
             || self.demand.is_asleep(name)
             || self.requests.is_being_started(io.peers(), name, birth)
-            || self.requests.is_being_revived(io.peers(), name))
+            || self.requests.is_being_revived(name))
     }
 
     fn hatch(&mut self, io: &mut Io, record: Record, why: Why, handover: Handover) {

@@ -167,12 +167,9 @@ impl Birds {
             None => Outcome::NoSuchBird,
             // An earlier attempt of this request may already have revived the bird.
             Some(record) if record.halt.is_none() && again => {
-                return self.requests.wait(
-                    &mut self.dirty,
-                    name,
-                    key,
-                    Stage::Reviving(record.dot, record.birth),
-                );
+                let stage =
+                    Stage::Reviving { op: record.dot, birth: record.birth, was_grounded: false };
+                return self.requests.wait(&mut self.dirty, name, key, stage);
             }
             Some(record) if record.halt.is_none() => Outcome::NotGrounded,
             Some(record) if !io.view().is_eligible(io.id(), record.needs()) => {
@@ -184,12 +181,8 @@ impl Birds {
                 let change = self.registry.overwrite(name, stamp, None);
                 self.on_own_change(io, change);
                 let op = self.registry.last_dot();
-                return self.requests.wait(
-                    &mut self.dirty,
-                    name,
-                    key,
-                    Stage::Reviving(op, record.birth),
-                );
+                let stage = Stage::Reviving { op, birth: record.birth, was_grounded: true };
+                return self.requests.wait(&mut self.dirty, name, key, stage);
             }
         };
         self.answer(io, name, key, outcome, None);

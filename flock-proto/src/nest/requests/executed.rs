@@ -86,7 +86,7 @@ impl IncomingRequest {
         let birth = match self.stage {
             Stage::Hatching(_, birth) if self.start_role != StartRole::Found => Some(birth),
             Stage::Ending(_) | Stage::Stopping(_) | Stage::Stopped(_) => None,
-            Stage::New | Stage::Hatching(..) | Stage::Reviving(..) => return None,
+            Stage::New | Stage::Hatching(..) | Stage::Reviving { .. } => return None,
         };
         Some(Executed { origin, id, name: self.request.name.clone(), birth, hatched: false })
     }

@@ -73,9 +73,15 @@ pub(crate) enum Stage {
     /// The request waits for a bird to hatch. Contains the operation that wrote the bird's record,
     /// and the one that started the bird.
     Hatching(Dot, Dot),
-    /// The request waits for a bird to hatch again after too many crashes. Contains the operation
-    /// that revived the bird, and the one that started it.
-    Reviving(Dot, Dot),
+    /// The request waits for a bird to hatch again after too many crashes.
+    Reviving {
+        /// The operation that revived the bird.
+        op: Dot,
+        birth: Dot,
+        /// False for a retry that found the bird not grounded. Such a bird may never have been
+        /// grounded, so it keeps its standby checkpoint.
+        was_grounded: bool,
+    },
     /// A stop request waits for an instance to end. Contains the operation that must be replicated
     /// before the request is answered. That is the removal of the bird's record or, for a retry,
     /// this nest's latest operation.
@@ -332,7 +338,7 @@ impl Requests {
 
     pub(crate) fn is_hatch_awaited(&self, name: &BirdName) -> bool {
         self.stages(name)
-            .any(|(_, stage)| matches!(stage, Stage::Hatching(..) | Stage::Reviving(..)))
+            .any(|(_, stage)| matches!(stage, Stage::Hatching(..) | Stage::Reviving { .. }))
     }
 
     pub(crate) fn is_being_started(&self, peers: &Peers, name: &BirdName, birth: Dot) -> bool {
@@ -348,9 +354,9 @@ impl Requests {
 
     /// Whether this nest has executed a revive request for this bird, and the bird has yet to
     /// hatch.
-    pub(crate) fn is_being_revived(&self, peers: &Peers, name: &BirdName) -> bool {
-        let removed = |stage| matches!(stage, Stage::Reviving(op, _) if op.origin == peers.id);
-        self.stages(name).any(|(_, stage)| removed(stage))
+    pub(crate) fn is_being_revived(&self, name: &BirdName) -> bool {
+        self.stages(name)
+            .any(|(_, stage)| matches!(stage, Stage::Reviving { was_grounded: true, .. }))
     }
 
     /// Drops requests whose deadlines have passed. Also drops stored answers once no more copies of
