@@ -197,7 +197,9 @@ impl Handler<Add> for Fleeting {
     }
 }
 
-#[simulated::test]
+/// Each instance must end before the call follows it to the new nest. A call that is already in its mailbox fails
+/// with `NoSuchBird` instead, and real threads allow either order.
+#[simulated::test(virtual_only)]
 async fn a_call_that_keeps_moving_its_bird_fails_and_health_says_why() {
     let (flock, ids) = beside_canary::<Fleeting>().await;
     let moves = count_moves(&flock, ids[0]);
