@@ -8,7 +8,7 @@
 //! - Only the clocks order the tokens of two sides of a partition. Two from the same microsecond can be equal.
 //! - After a nest's death, clock skew can lower the token. A `fenced` species prevents that: its birds restart 500
 //!   ms later. Set [`clock_skew`](crate::Builder::clock_skew) to at least the largest difference between your
-//!   clocks. [`forget`](crate::Flock::forget) ends that wait early.
+//!   clocks.
 //! - Clocks must be within 10 s, unless the wrong one is behind most others. One that was set back is wrong until
 //!   it reaches its old time. A running nest ignores a greater jump until a peer confirms it.
 //! - A nest that *starts* alone with its clock ahead issues tokens that are too high, and the database rejects
