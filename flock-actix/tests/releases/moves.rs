@@ -197,8 +197,9 @@ impl Handler<Add> for Fleeting {
     }
 }
 
-/// Each instance must end before the call follows it to the new nest. A call that is already in its mailbox fails
-/// with `NoSuchBird` instead, and real threads allow either order.
+/// This test needs virtual time, where each new instance ends before the call reaches it.
+///
+/// On real threads, the call may reach the instance's mailbox first, and then fails with `NoSuchBird`.
 #[simulated::test(virtual_only)]
 async fn a_call_that_keeps_moving_its_bird_fails_and_health_says_why() {
     let (flock, ids) = beside_canary::<Fleeting>().await;

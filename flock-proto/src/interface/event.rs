@@ -84,8 +84,8 @@ pub enum Event {
     Revived(BirdName),
     /// After a partition, a name has two records from different sides. Only one record remains.
     /// A nest that hasn't noticed the partition doesn't report this. It can also happen if a nest
-    /// dies during a start, and another nest repeats that start. In the minute after a partition, it
-    /// can be a false alarm for a name that was stopped and started again at once.
+    /// dies during a start, and another nest repeats that start. In the minute after a partition,
+    /// this event can be a false alarm if a bird is stopped and its name is used again at once.
     Conflict {
         /// The name that both sides used.
         bird: BirdName,

@@ -163,8 +163,8 @@ impl Registry {
                 _ => {}
             }
         }
-        // This nest may have retired their writer since it asked for the delta. Such a record can
-        // be the successor of one that the operations above have removed.
+        // Keep the records of a writer that this nest has retired since it asked for the delta.
+        // Such a record can replace one that the operations above have removed.
         for entry in by_retired {
             self.put_peers(&entry, &mut touched);
         }

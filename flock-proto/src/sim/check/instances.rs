@@ -277,7 +277,7 @@ impl Checks {
     }
 
     /// Checks invariant I38: only the sides of a partition have conflicts, and a start that a death
-    /// has interrupted. Soon after a split, a start that overtakes a stop can look like one.
+    /// has interrupted. Soon after a split, a start that overtakes a stop can look like a conflict.
     pub(in crate::sim) fn check_conflict(&mut self, name: &BirdName, host: usize) {
         let may_look_like_one =
             self.now < self.split_remembered_until && self.may_be_freed.has(name);
