@@ -25,7 +25,7 @@
 //! INSERT INTO flock_inbox_shop (bird, method, args) VALUES ('wallet-7', 'credit', '{"cents": 500}');
 //! ```
 //!
-//! In Rust, [`into_inbox_row`](crate::Outgoing::into_inbox_row) makes these three values from a typed call.
+//! In Rust, [`into_inbox_row`](crate::calls::Outgoing::into_inbox_row) makes these three values from a typed call.
 //!
 //! In the names of the inbox, the flock's name is spelled as for views. A nest refuses to start if another
 //! flock's inbox has the same spelling.

@@ -271,7 +271,7 @@ impl TestFlock {
         &self.store
     }
 
-    /// While `twice` is true, each [keyed call](crate::Outgoing::once) and each message from an
+    /// While `twice` is true, each [keyed call](crate::calls::Outgoing::once) and each message from an
     /// [outbox](crate::Stored::send) is sent again after it has succeeded, as if its answer had been
     /// lost. A keyed call returns the second answer, which comes from the store.
     pub fn deliver_twice(&self, twice: bool) {

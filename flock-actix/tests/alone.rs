@@ -7,7 +7,9 @@ use std::fs;
 
 use crate::common::*;
 use crate::own_process::is_own_process;
-use flock_actix::{CallError, Flock, RequestError};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 
 /// The inodes of this process's internet sockets.
 fn sockets() -> BTreeSet<String> {

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::nests::StartError;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, BirdRef, CallError, Event, Flock, Hatching, RequestError, StartError, bird,
-};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// Checks that a nest still starts, calls and stops birds.

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::OnDemand;
+use flock_actix::calls::CallError;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Bird, Builder, CallError, Flock, Hatching, OnDemand, bird};
+use flock_actix::{Bird, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, seed, up, wait_until};

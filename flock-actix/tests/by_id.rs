@@ -4,8 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use actix::prelude::*;
+use flock_actix::birds::{ById, NameError};
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, ById, CallError, Flock, Hatching, NameError, bird};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// Asks a bird for the id that it has hatched with.

@@ -5,8 +5,9 @@ use std::time::Duration;
 use crate::common::*;
 use crate::gated::{Atomic, Gated, Now, open, reached};
 use actix::prelude::*;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Flock, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 async fn seen_from_both(flock: &TestFlock) -> [BirdRef<Counter>; 2] {

@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::runtime::{Builder, Runtime};
 

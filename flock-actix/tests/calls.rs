@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use crate::common::*;
 use crate::gated::{Atomic, Gated, Now, open};
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, Call, CallError, Cast, Flock};
+use flock_actix::{BirdRef, Call, Cast, Flock};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -12,8 +12,9 @@ use std::time::Duration;
 use crate::authority::{Authority, Papers};
 use crate::common::caller::Caller;
 use crate::common::*;
+use flock_actix::Builder;
+use flock_actix::nests::{StartError, Tls, TlsError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, StartError, Tls, TlsError};
 
 /// Starts nests that each have a certificate of their own.
 async fn certified(nests: usize) -> TestFlock {
@@ -77,7 +78,7 @@ async fn a_nest_without_a_valid_certificate_is_refused_and_both_nests_report_it(
     ];
     #[cfg(feature = "noise")]
     {
-        let key = flock_actix::ClusterKey::generate().expect("randomness");
+        let key = flock_actix::nests::ClusterKey::generate().expect("randomness");
         let keyed = stranger("keyed").key(key);
         cases.push((keyed, "it has no certificate, and", "it has a certificate, and"));
     }
@@ -112,7 +113,7 @@ async fn a_nest_whose_certificate_is_for_another_doesn_t_start() {
 #[tokio::test]
 async fn a_key_beside_certificates_is_a_start_up_error() {
     let authority = Authority::new();
-    let key = flock_actix::ClusterKey::generate().expect("randomness");
+    let key = flock_actix::nests::ClusterKey::generate().expect("randomness");
     let both = lone("papers").tls(authority.tls(&["both"])).key(key);
     let error = both.join().await.expect_err("no");
     assert!(matches!(error, StartError::KeyAndCertificate), "{error}");

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::common::*;
+use flock_actix::Flock;
 use flock_actix::testing::TestClock;
-use flock_actix::{Event, Events, Flock};
+use flock_actix::watching::{Event, Events};
 
 /// A clock that is an hour behind until the test corrects it.
 fn late() -> TestClock {

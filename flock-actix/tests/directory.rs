@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::nests::StartError;
 use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Builder, Flock, StartError};
+use flock_actix::{Builder, Flock};
 use tokio::time::Instant;
 
 use crate::common::{

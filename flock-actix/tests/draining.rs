@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::nests::Departure;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Departure, Flock, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -175,8 +177,8 @@ async fn start(
 /// Calls the bird from nest 1, and waits until it has started handling the message.
 async fn put_to_work<M>(flock: &TestFlock, name: &str, work: M) -> Called
 where
-    Slow: flock_actix::Hears<M>,
-    M: flock_actix::Wire<Result = ()> + Send,
+    Slow: flock_actix::birds::Hears<M>,
+    M: flock_actix::birds::Wire<Result = ()> + Send,
 {
     let call = slow(flock.nest(1), name).send(work).deadline(FOR_EVER).at_once();
     let call = actix::spawn(call);

@@ -6,11 +6,14 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
+use flock_actix::calls::Chirp;
+use flock_actix::reminders::{Due, Reminders, Retry};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
 use flock_actix::turmoil;
-use flock_actix::{
-    Bird, ById, Chirp, Due, Event, Flock, Hatching, Reminders, RequestError, Retry, bird,
-};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::requests::{Cause, RequestError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, CallError, Cause, Event, Flock, Hatching, RequestError, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Flock, Hatching, bird};
 use tokio::sync::Notify;
 
 #[simulated::test]

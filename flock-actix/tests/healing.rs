@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use flock_actix::testing::TestFlock;
-use flock_actix::{Event, Events};
+use flock_actix::watching::{Event, Events};
 
 use crate::common::{Warnings, at_once, start_on, until, wait_until};
 use crate::lobby::{

@@ -1,7 +1,9 @@
 //! The names and addresses of nests.
 
 use crate::common::*;
-use flock_actix::{Flock, NameError, StartError};
+use flock_actix::Flock;
+use flock_actix::birds::NameError;
+use flock_actix::nests::StartError;
 
 #[tokio::test]
 async fn port_0_binds_a_free_port_and_peers_learn_which_one() {
@@ -59,8 +61,9 @@ async fn peers_dial_what_a_nest_advertises() {
 #[tokio::test]
 async fn listening_everywhere_advertises_the_only_address_that_others_could_dial() {
     let machine = ["127.0.0.1", "169.254.0.9", "192.0.2.7", "::1", "fe80::1", "2001:db8::7"];
-    let nest =
-        lone("everywhere").bind("0.0.0.0:0").key(flock_actix::ClusterKey::generate().unwrap());
+    let nest = lone("everywhere")
+        .bind("0.0.0.0:0")
+        .key(flock_actix::nests::ClusterKey::generate().unwrap());
     let nest = nest
         .machine_addresses(machine.map(|address| address.parse().unwrap()))
         .join()

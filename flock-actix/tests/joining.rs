@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::common::*;
-use flock_actix::{Event, Flock, StartError};
+use flock_actix::Flock;
+use flock_actix::nests::StartError;
+use flock_actix::watching::Event;
 use tokio::time::Instant;
 
 /// How long a nest looks for a flock before it founds one. Long enough for a handshake on a busy machine.
@@ -69,7 +71,7 @@ async fn the_error_for_a_seed_that_is_a_web_server_says_so() {
 #[cfg(feature = "noise")]
 #[simulated::test]
 async fn wrong_missing_and_unexpected_keys_are_errors_that_name_the_cause() {
-    use flock_actix::ClusterKey;
+    use flock_actix::nests::ClusterKey;
     let key = || ClusterKey::generate().expect("randomness");
     let (keyed, open) =
         (lone("shop").key(key()).join().await.expect("up"), lone("shop").join().await.expect("up"));

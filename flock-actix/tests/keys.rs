@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use crate::common::caller::Caller;
 use crate::common::*;
+use flock_actix::nests::{ClusterKey, KeyError, StartError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, ClusterKey, Flock, KeyError, StartError};
+use flock_actix::{Builder, Flock};
 
 fn new_key() -> ClusterKey {
     ClusterKey::generate().expect("the system has randomness")

@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::nests::Departure;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, CallError, Departure, Flock, Hatching, RequestError, bird};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A bird that increments a counter in `STOPPED` when actix calls its `stopped()`.
@@ -73,7 +76,9 @@ async fn have_begun(clerk: &flock_actix::BirdRef<Clerk>) {
 async fn a_nest_that_has_left_refuses_requests_and_ends_its_events() {
     let nest = up(lone("left")).await;
     let nests = nest.nests().await;
-    assert!(matches!(&nests[..], [only] if only.me && only.state == flock_actix::NestState::Up));
+    assert!(
+        matches!(&nests[..], [only] if only.me && only.state == flock_actix::nests::NestState::Up)
+    );
     let mut events = nest.events();
     nest.leave().await.expect("it leaves");
     assert_eq!(nest.stop("robin").await, Err(RequestError::Closed));

@@ -4,10 +4,10 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::birds::Hatching;
+use flock_actix::birds::{ById, Hatching, Hears};
 use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Builder, ById, Flock, Hears, bird};
+use flock_actix::{Bird, Builder, Flock, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, wait_until};

@@ -10,7 +10,9 @@ use crate::common::log::Log;
 use crate::common::{PATIENCE, seed};
 use crate::own_process::is_own_process;
 use actix::{Actor, Context};
-use flock_actix::{Bird, ClusterKey, Flock, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::nests::ClusterKey;
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::Serialize;
 
 /// Flock's own lines, of any level.

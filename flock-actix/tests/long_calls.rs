@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use actix_rt::task::JoinHandle;
+use flock_actix::birds::Ending;
+use flock_actix::calls::CallError;
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::nests::Departure;
+use flock_actix::reminders::{Reminder, Reminders};
 use flock_actix::testing::TestFlock;
 use flock_actix::turmoil;
-use flock_actix::{
-    Bird, BirdRef, CallError, Departure, Ending, Event, Events, Hatching, Migrate, Reminder,
-    Reminders, SnapshotError, bird,
-};
+use flock_actix::watching::{Event, Events};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 

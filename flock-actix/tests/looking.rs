@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::common::*;
-use flock_actix::{CallError, Cause, Event, Flock, NestState, RequestError};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::nests::NestState;
+use flock_actix::requests::{Cause, RequestError};
+use flock_actix::watching::Event;
 
 #[simulated::test]
 async fn alive_and_whereis_return_the_same_on_every_nest() {

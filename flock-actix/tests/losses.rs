@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::in_memory::{Loss, Losses};
-use flock_actix::{BirdRef, Cause, Flock};
+use flock_actix::requests::Cause;
+use flock_actix::{BirdRef, Flock};
 use tokio::time::timeout;
 
 use crate::common::{Counter, PATIENCE, counters, in_time, start_on, wait_until};

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use actix::prelude::*;
+use flock_actix::birds::{ById, HatchWhy};
+use flock_actix::calls::Chirp;
+use flock_actix::reminders::{Reminder, Reminders};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, Builder, ById, Chirp, Flock, HatchWhy, Hatching, Reminder, Reminders, bird,
-};
+use flock_actix::{Bird, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::wait_until;

@@ -70,4 +70,4 @@ mod supervision;
 mod threads;
 mod unproven;
 
-use flock_actix::Tls;
+use flock_actix::nests::Tls;

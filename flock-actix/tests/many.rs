@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::NameError;
+use flock_actix::requests::{Outcomes, RequestError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Event, Flock, Hatching, NameError, Outcomes, RequestError, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize, Serializer};
 use tokio::time::Instant;
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::in_memory::{Migrate, SnapshotError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Event, Flock, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::common::*;
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Event, Flock, Hatching, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// Waits until each bird runs on the nest that owns its name, and returns the nest of each bird.

@@ -3,7 +3,10 @@
 use std::future::IntoFuture;
 
 use crate::common::*;
-use flock_actix::{BirdRef, CallError, Flock, NameError, RequestError};
+use flock_actix::birds::NameError;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
+use flock_actix::{BirdRef, Flock};
 
 fn bad_names() -> Vec<(String, NameError)> {
     vec![

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Flock, Hatching, RequestError, bird};
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A bird that starts its children while it hatches. So the children exist whenever the parent

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{Awake, ById, Ending};
+use flock_actix::in_memory::FenceHandle;
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Awake, Bird, BirdRef, Builder, ById, Ending, FenceHandle, Flock, Hatching, bird,
-};
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Add, HOUR};

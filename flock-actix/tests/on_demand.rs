@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use flock_actix::{CallError, Event, Flock, StartError};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::nests::StartError;
+use flock_actix::watching::Event;
 
 use crate::common::{Add, PATIENCE, Retire, counter, lone, seed, until};
 use crate::room::{NEVER, Room, SOON, Work, room, rooms};
@@ -212,7 +215,10 @@ async fn with_an_old_nest_a_first_call_says_what_is_unavailable() {
     until(&mut events, |event| matches!(event, Event::OldNest(_)).then_some(())).await;
     flock
         .eventually(PATIENCE, || async {
-            nest.nests().await.iter().all(|member| member.state == flock_actix::NestState::Up)
+            nest.nests()
+                .await
+                .iter()
+                .all(|member| member.state == flock_actix::nests::NestState::Up)
         })
         .await;
     for id in 0..10 {
@@ -220,7 +226,7 @@ async fn with_an_old_nest_a_first_call_says_what_is_unavailable() {
     }
     assert_eq!(
         nest.start::<Room>("room-1", 1).on("gpu").await,
-        Err(flock_actix::RequestError::OldNests)
+        Err(flock_actix::requests::RequestError::OldNests)
     );
     old.leave().await.expect("it leaves");
     flock.agree().await;

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::nests::{NestState, StartError};
+use flock_actix::requests::{Cause, RequestError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, CallError, Cause, Event, Flock, Hatching, NestState, RequestError, StartError, bird,
-};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Flock, Hatching, bird};
 use tokio::time::Instant;
 
 async fn alone() -> Flock {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use flock_actix::{Cause, Event, HatchWhy};
+use flock_actix::birds::HatchWhy;
+use flock_actix::requests::Cause;
+use flock_actix::watching::Event;
 
 use crate::common::{PATIENCE, until};
 use crate::mailer::{Mailer, chirp, mailers};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flock_actix::{Event, Policy};
+use flock_actix::nests::Policy;
+use flock_actix::watching::Event;
 
 use crate::common::{Add, HOUR, PATIENCE, until};
 use crate::note::*;

@@ -5,8 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::Ending;
+use flock_actix::in_memory::{Migrate, SnapshotError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Ending, Event, Events, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::watching::{Event, Events};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

@@ -1,9 +1,11 @@
 //! Network partitions, and what happens when they end.
 
 use crate::common::*;
+use flock_actix::calls::CallError;
 use flock_actix::in_memory::Loss;
+use flock_actix::requests::Cause;
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Cause, Event};
+use flock_actix::watching::Event;
 use futures_util::FutureExt as _;
 
 /// Cuts nest 0 off from nests 1 and 2, and waits until all of them have noticed.

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::common::{PATIENCE, start_on};
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, BirdRef, CallError, Checkpoints, Hatching, Migrate, RequestError, SnapshotError, Standby,
-    bird,
-};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::nests::NestState;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, Builder, CallError, Checkpoints, Event, Flock, Hatching, Migrate, NestState, Problem,
-    RequestError, SnapshotError, Standby, bird,
-};
+use flock_actix::watching::{Event, Problem};
+use flock_actix::{Bird, Builder, Flock, Hatching, bird};
 
 use crate::common::{Add, Counter, PATIENCE, Say, Tell, counter, names, owner, seed, until};
 use crate::room::{Room, SOON, Store, room};
@@ -131,7 +133,7 @@ async fn loses_its_only_eligible_nest(flock: TestFlock) {
     assert!(web.metrics().await.contains("flock_unplaced_birds 1"));
 
     let _second = join(&flock, "second", |nest| {
-        store.nest(nest).rebalancing(flock_actix::Rebalancing::Passive)
+        store.nest(nest).rebalancing(flock_actix::nests::Rebalancing::Passive)
     })
     .await;
     assert_eq!(room(web, 7).send(Add(1)).await, Ok(6));
@@ -195,7 +197,8 @@ async fn a_nest_that_waits_for_a_rebalance_stores_checkpoints_if_no_other_nest_c
     let vaults = |nest: Builder| nest.species::<Vault>().label("ssd");
     let flock = TestFlock::with(1, move |nest| vaults(nest).zone("a")).await;
     let vault = flock.nest(0).start::<Vault>("vault", ()).await.expect("it starts");
-    let passive = |nest| vaults(nest).zone("b").rebalancing(flock_actix::Rebalancing::Passive);
+    let passive =
+        |nest| vaults(nest).zone("b").rebalancing(flock_actix::nests::Rebalancing::Passive);
     let far = join(&flock, "far", passive).await;
     flock
         .eventually(PATIENCE, || async {

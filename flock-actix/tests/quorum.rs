@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use crate::common::*;
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::nests::{Policy, StartError};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Event, Flock, Policy, RequestError, StartError};
+use flock_actix::watching::Event;
 
 /// Starts nests that run birds only while a majority of the flock is up.
 async fn majority_of(nests: usize) -> TestFlock {
@@ -15,7 +19,7 @@ async fn majority_of(nests: usize) -> TestFlock {
     TestFlock::with(nests, describe).await
 }
 
-async fn quorum_lost(events: &mut flock_actix::Events) {
+async fn quorum_lost(events: &mut flock_actix::watching::Events) {
     until(events, |event| (*event == Event::QuorumLost).then_some(())).await;
 }
 

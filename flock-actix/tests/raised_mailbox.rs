@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::OnDemand;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Hatching, OnDemand, bird};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

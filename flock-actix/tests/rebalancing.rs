@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::common::*;
+use flock_actix::Flock;
+use flock_actix::nests::{Change, NestState, Plan, PlanError, Rebalancing};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Change, Event, Flock, NestState, Plan, PlanError, Rebalancing, RequestError};
+use flock_actix::watching::Event;
 
 /// The number of moved birds for each (source nest, destination nest).
 type Moved = BTreeMap<(String, String), usize>;

@@ -4,7 +4,8 @@ use actix::prelude::*;
 use flock_actix::birds::{Bird, Hatching};
 use flock_actix::in_memory::{FenceHandle, Migrate};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, Event, Flock, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Builder, Flock, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, start_on, until};
@@ -103,7 +104,7 @@ fn build(pool: &'static str) -> impl Fn(Builder) -> Builder + Send + Sync {
     move |nest| nest.species::<Desk>().species::<Pair>().data(Pool(pool))
 }
 
-async fn visit<B: Bird + flock_actix::Hears<Visit>>(nest: &Flock, name: &str) -> String {
+async fn visit<B: Bird + flock_actix::birds::Hears<Visit>>(nest: &Flock, name: &str) -> String {
     nest.bird::<B>(name).unwrap().send(Visit).deadline(PATIENCE).await.unwrap()
 }
 

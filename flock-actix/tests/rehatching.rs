@@ -6,8 +6,9 @@ use std::time::Duration;
 use actix::prelude::*;
 use flock_actix::birds::{Bird, Hatching};
 use flock_actix::in_memory::{Loss, Migrate};
+use flock_actix::nests::Policy;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, Flock, Policy, bird};
+use flock_actix::{Builder, Flock, bird};
 use tokio::time::sleep;
 
 use crate::common::waiting::wait_until;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
 use flock_actix::testing::TestClock;
 use flock_actix::turmoil;
-use flock_actix::{Event, Flock};
+use flock_actix::watching::Event;
 
 use crate::common::{HOUR, PATIENCE, seed, until};
 use crate::mailer::{Office, mailers, remind};

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use flock_actix::birds::HatchWhy;
+use flock_actix::calls::{CallError, Chirp};
 use flock_actix::testing::TestClock;
 use flock_actix::turmoil;
-use flock_actix::{CallError, Chirp, Event, HatchWhy};
+use flock_actix::watching::Event;
 
 use crate::common::{HOUR, PATIENCE, until};
 use crate::mailer::{CUSTOMER, Mailer, Panic, chirp, mailers, remind};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use flock_actix::RequestError;
+use flock_actix::requests::RequestError;
 use flock_actix::turmoil;
 
 use crate::common::{Add, PATIENCE};

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::nests::StartError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Builder, Flock, Hatching, StartError, bird};
+use flock_actix::{Bird, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A bird with slow calls, which delay its nest's shutdown.
@@ -55,7 +56,7 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
     let leave = actix::spawn(async move { old.leave().await });
     let leaving = || async {
         let seen = flock.nest(0).nests().await;
-        seen.iter().any(|nest| nest.state == flock_actix::NestState::Leaving)
+        seen.iter().any(|nest| nest.state == flock_actix::nests::NestState::Leaving)
     };
     flock.eventually(PATIENCE, leaving).await;
     let successor = |seed: usize| {

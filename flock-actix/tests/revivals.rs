@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Flock};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::common::{HOUR, start_on};

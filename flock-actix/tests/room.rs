@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{Awake, Gone, KeepAwake, OnDemand};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::reminders::{Reminder, Reminders};
 use flock_actix::testing::TestFlock;
 use flock_actix::turmoil;
-use flock_actix::{
-    Awake, Bird, BirdRef, Builder, Flock, Gone, Hatching, KeepAwake, Migrate, OnDemand, Reminder,
-    Reminders, SnapshotError, bird,
-};
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Add, Retire, wait_until};

@@ -2,8 +2,9 @@
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Call, CallError, Cast, Hatching, bird};
+use flock_actix::{Bird, Call, Cast, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A message that panics when it is dropped, unless its field `sound` is `true`.

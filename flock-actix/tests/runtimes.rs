@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 use crate::common::*;
 use actix::prelude::*;
 use actix_rt::ArbiterHandle;
+use flock_actix::nests::NestState;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Call, Event, Flock, Hatching, NestState, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Call, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A program that uses the main functions of a flock.
@@ -187,7 +189,7 @@ async fn a_blocked_thread_delays_no_calls_that_other_threads_of_its_nest_make() 
 async fn call_all_from(
     thread: &ArbiterHandle,
     birds: Vec<BirdRef<Blocker>>,
-) -> Result<(), flock_actix::CallError> {
+) -> Result<(), flock_actix::calls::CallError> {
     let (tell, told) = tokio::sync::oneshot::channel();
     thread.spawn(async move {
         let mut outcome = Ok(());

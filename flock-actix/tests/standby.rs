@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crate::common::{PATIENCE, names, until};
 use actix::prelude::*;
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, BirdRef, Checkpoints, Event, Flock, Hatching, Migrate, SnapshotError, Standby, bird,
-};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -4,11 +4,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::Ending;
+use flock_actix::calls::CallError;
+use flock_actix::in_memory::{Migrate, SnapshotError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, BirdRef, CallError, Ending, Event, Hatch, Hatching, Migrate, SnapshotError, Stored, bird,
-    species,
-};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Hatch, Hatching, Stored, bird, species};
 use tokio::time::sleep;
 
 use crate::common::*;

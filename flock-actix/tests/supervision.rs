@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::birds::HatchWhy;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Event, HatchWhy, Hatching, RequestError, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::time::Instant;
 

@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Event, Flock, Hatching, RequestError, bird};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// A bird that blocks or stops threads on request, either directly or through an actix service.

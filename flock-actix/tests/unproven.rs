@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{BirdName, ById};
+use flock_actix::nests::ClusterKey;
 use flock_actix::store::Store;
 use flock_actix::testing::{MemoryStore, TestFlock};
-use flock_actix::{
-    Bird, BirdName, Builder, ById, ClusterKey, Flock, Hatching, Problem, Stored, bird,
-};
+use flock_actix::watching::Problem;
+use flock_actix::{Bird, Builder, Flock, Hatching, Stored, bird};
 use tokio::task::JoinSet;
 
 use crate::common::{Add, PATIENCE, lone, seed, up, wait_until};

@@ -159,7 +159,7 @@ impl Field {
         let (ty, span) = (&self.ty, at(&self.ty));
         match &self.source {
             Source::Type => {
-                quote_spanned!(span=> <#ty as ::flock_actix::FromHatching>::from_hatching(bird)?)
+                quote_spanned!(span=> <#ty as ::flock_actix::birds::FromHatching>::from_hatching(bird)?)
             }
             Source::Id | Source::Args => quote_spanned! {span=>
                 <#ty as ::flock_actix::__private::HoldsArgs<<Self as ::flock_actix::Bird>::Args>>

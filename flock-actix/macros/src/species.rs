@@ -116,7 +116,7 @@ impl Species {
                 options.prefix.as_ref().map_or(format!("{name}-"), |prefix| prefix.value());
             quote_spanned! {at(id)=>
                 const _: fn(::flock_actix::__private::CheckId<#id>) = |_| ();
-                impl ::flock_actix::ById for #bird {
+                impl ::flock_actix::birds::ById for #bird {
                     const PREFIX: &'static str = #prefix;
                 }
             }

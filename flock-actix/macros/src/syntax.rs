@@ -22,7 +22,7 @@ pub(crate) fn named(attributes: &[Attribute], name: &str) -> Vec<Attribute> {
     attributes.iter().filter(|attribute| attribute.path().is_ident(name)).cloned().collect()
 }
 
-/// `Due<u8>` for `flock_actix::Due<u8>`.
+/// `Due<u8>` for `flock_actix::reminders::Due<u8>`.
 pub(crate) fn last_segment(ty: &Type) -> Option<&PathSegment> {
     match ty {
         Type::Path(path) => path.path.segments.last(),

@@ -25,7 +25,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
             quote!(with_downgrade),
             Some(quote! {
                 const _: () = ::core::assert!(
-                    <#state as ::flock_actix::Versioned>::VERSION != 1,
+                    <#state as ::flock_actix::state::Versioned>::VERSION != 1,
                     "version 1 has no previous version; raise `VERSION`, or remove `downgrade`"
                 );
             }),
@@ -36,7 +36,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let registration = block.generics.params.is_empty().then(|| {
         quote! {
             const _: () = ::core::assert!(
-                <#state as ::flock_actix::Versioned>::VERSION > 0,
+                <#state as ::flock_actix::state::Versioned>::VERSION > 0,
                 "versions begin at 1, which a state also has without `Versioned`; raise `VERSION`"
             );
             #first_version
@@ -45,7 +45,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
             }
             ::flock_actix::__private::inventory::submit! {
                 ::flock_actix::__private::TypeVersion::of::<#state>(
-                    <#state as ::flock_actix::Versioned>::VERSION,
+                    <#state as ::flock_actix::state::Versioned>::VERSION,
                 )
             }
         }

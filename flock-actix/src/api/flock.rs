@@ -40,8 +40,8 @@ impl Flock {
 
     /// Returns a reference to the bird of this name. This method sends nothing and doesn't check
     /// whether the bird exists. A call to a missing bird starts it if the species implements
-    /// [`OnDemand`](crate::OnDemand), and otherwise fails with
-    /// [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
+    /// [`OnDemand`](crate::birds::OnDemand), and otherwise fails with
+    /// [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird).
     ///
     /// # Errors
     /// The text isn't a valid name: empty, longer than 255 bytes, or with control characters.
@@ -130,9 +130,9 @@ impl Flock {
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
     ///
-    /// Calls in the bird's mailbox fail with [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
+    /// Calls in the bird's mailbox fail with [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird).
     /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
-    /// [`CallError::Interrupted`](crate::CallError::Interrupted).
+    /// [`CallError::Interrupted`](crate::calls::CallError::Interrupted).
     ///
     /// A [durable](crate::Stored) bird loses its reminders, but its state stays in the store for the
     /// next bird of this name. [`delete`](Self::delete) erases it. A sleeping durable bird hatches

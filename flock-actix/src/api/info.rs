@@ -65,7 +65,7 @@ pub struct NestInfo {
     /// is 0 while the nest is still waiting to take its share.
     pub weight: u32,
     /// The nest's pending weight, which takes effect when the nest takes its share of the birds
-    /// (see [`Rebalancing`](crate::Rebalancing)). Once the nest has its share, this is 0.
+    /// (see [`Rebalancing`](crate::nests::Rebalancing)). Once the nest has its share, this is 0.
     pub due: u32,
     /// How many birds the nest owns.
     pub birds: usize,
@@ -97,8 +97,8 @@ pub struct Counters {
     /// they couldn't be encoded or decoded. Casts that are lost with a link or a process can't be counted.
     pub lost_casts: u64,
     /// Answers that couldn't be sent to other nests, because a buffer was full or no link was open.
-    /// The callers get [`CallError::Overloaded`](crate::CallError::Overloaded) or
-    /// [`CallError::OutcomeUnknown`](crate::CallError::OutcomeUnknown) instead. Answers to nests that
+    /// The callers get [`CallError::Overloaded`](crate::calls::CallError::Overloaded) or
+    /// [`CallError::OutcomeUnknown`](crate::calls::CallError::OutcomeUnknown) instead. Answers to nests that
     /// are no longer members don't count.
     pub lost_answers: u64,
     /// Calls made on this nest that are still waiting for an answer. While this nest
@@ -119,7 +119,7 @@ pub struct Counters {
     /// repair is needed when two replicas have received the same operations but still differ.
     pub repairs: u64,
     /// Checkpoints that this nest holds at the moment for birds on other nests (see
-    /// [`Standby`](crate::Standby)).
+    /// [`Standby`](crate::in_memory::Standby)).
     pub copies: u64,
     /// The total size in bytes of the checkpoints that this nest holds for birds on other nests.
     pub copy_bytes: u64,

@@ -19,7 +19,7 @@ pub enum Ended {
 /// # Shutting down
 impl Flock {
     /// Leaves the flock: hands all birds over to other nests, then shuts this nest down. Birds that
-    /// implement [`Migrate`](crate::Migrate) keep their state. Other handles to this nest stop
+    /// implement [`Migrate`](crate::in_memory::Migrate) keep their state. Other handles to this nest stop
     /// working afterwards.
     ///
     /// Birds can be called while the nest is leaving. A bird finishes the calls that it has begun,
@@ -29,15 +29,15 @@ impl Flock {
     /// The last nest of a flock has nowhere to send its birds, and neither does a
     /// [local](crate::Builder::local) nest. Their birds get the
     /// [drain timeout](crate::Builder::drain_timeout) to finish the calls in progress. They then
-    /// [save their state](crate::Bird::before_end) and end. Other calls fail with [`Leaving`](crate::CallError::Leaving).
+    /// [save their state](crate::Bird::before_end) and end. Other calls fail with [`Leaving`](crate::calls::CallError::Leaving).
     ///
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these
     /// birds. The calls that they were handling fail with
-    /// [`Interrupted`](crate::CallError::Interrupted).
+    /// [`Interrupted`](crate::calls::CallError::Interrupted).
     ///
     /// A bird that blocks its thread can't be ended. Calls to any bird on that thread fail with
-    /// [`OutcomeUnknown`](crate::CallError::OutcomeUnknown), and the thread runs until the process
+    /// [`OutcomeUnknown`](crate::calls::CallError::OutcomeUnknown), and the thread runs until the process
     /// ends. You should therefore exit the process after this call.
     ///
     /// Dropping this future doesn't stop the nest from leaving, as long as a handle to the nest

@@ -5,7 +5,8 @@ use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
 use crate::base::older;
 use crate::cluster::delivery::missing_labels::Need;
-use crate::{Bird, Flock, RequestError, Start, StartOrGet};
+use crate::requests::{RequestError, Start, StartOrGet};
+use crate::{Bird, Flock};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.
 pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Arguments, RequestError> {

@@ -35,7 +35,7 @@ impl Flock {
         tokio::time::timeout(within, enough).await.unwrap_or(Err(RequestError::TimedOut))
     }
 
-    /// Declares a nest dead for good, so that [`Policy::Majority`](crate::Policy::Majority) no
+    /// Declares a nest dead for good, so that [`Policy::Majority`](crate::nests::Policy::Majority) no
     /// longer counts it. This nest informs all nests that it can reach.
     ///
     /// Call this only if you *know* that the nest is dead. If it is merely unreachable, it keeps

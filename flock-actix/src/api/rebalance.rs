@@ -18,7 +18,7 @@ const NAMES_PER_STEP: usize = 4096;
 #[non_exhaustive]
 pub enum Change {
     /// A nest joins and takes its share of the birds. (With
-    /// [`Rebalancing::Passive`](crate::Rebalancing::Passive), a nest takes its share only after
+    /// [`Rebalancing::Passive`](crate::nests::Rebalancing::Passive), a nest takes its share only after
     /// [`Flock::rebalance`].)
     Join {
         /// The nest's name. It determines the nest's positions on the hash ring.
@@ -87,7 +87,7 @@ impl Change {
 impl Flock {
     /// Starts moving birds to the nests that are still waiting for their share. Returns the names
     /// of those nests, as far as this nest knows them. Doesn't wait for the moves to finish. See
-    /// [`Rebalancing`](crate::Rebalancing).
+    /// [`Rebalancing`](crate::nests::Rebalancing).
     ///
     /// The request spreads to every nest that is up and reachable, directly or through other nests.
     /// It keeps spreading even if this nest leaves right afterwards. A nest that comes up later

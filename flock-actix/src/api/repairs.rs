@@ -60,12 +60,12 @@ impl Flock {
     /// field's `Option` to `None`, or removes a key of a map, as in RFC 7396. To change an enum's variant that has fields, set the old
     /// variant to `null`. The JSON can have 64 KiB and 256 fields.
     ///
-    /// A running bird first finishes its calls in progress, as before a [move](crate::Ending::Move). Unlike a move, a
+    /// A running bird first finishes its calls in progress, as before a [move](crate::birds::Ending::Move). Unlike a move, a
     /// patch doesn't wait for jobs: an attempt that has reported progress is interrupted, and the others go on.
     ///
     /// Tables change in the same commit, which also keeps a copy of the old state with the `reason`. The bird then
     /// hatches again, and its followers get a new snapshot. No method runs, so claims, reminders, jobs and logs stay
-    /// as they are. It never creates a bird, and takes effect [once](crate::Outgoing::once) for each `key`.
+    /// as they are. It never creates a bird, and takes effect [once](crate::calls::Outgoing::once) for each `key`.
     ///
     /// # Errors
     /// - [`NotEncodable`](CallError::NotEncodable): the JSON or the reason is invalid, or the state can't be stored.

@@ -59,10 +59,10 @@ impl Flock {
     }
 
     /// [Deletes](Self::delete) a bird, also one that was deleted before, and erases the stored answers
-    /// of its [keyed calls](crate::Outgoing::once) and its rows in the [inbox](crate::inbox). Use it when a person asks to be forgotten.
+    /// of its [keyed calls](crate::calls::Outgoing::once) and its rows in the [inbox](crate::inbox). Use it when a person asks to be forgotten.
     ///
     /// The keys still prevent a second effect: a repeat fails with
-    /// [`CallError::Erased`](crate::CallError::Erased). So they and the bird's name stay in the store
+    /// [`CallError::Erased`](crate::calls::CallError::Erased). So they and the bird's name stay in the store
     /// until they expire. Backups and the database's own files may keep more.
     ///
     /// A sleeping bird is woken first, so that the nests can refuse the calls and transactions that began
@@ -127,7 +127,7 @@ impl Flock {
     }
 
     /// Reads the state of a bird from the store, as it was last committed. The bird isn't woken, and
-    /// no nest needs to run its species. An older state is [upgraded](crate::Versioned) in memory only.
+    /// no nest needs to run its species. An older state is [upgraded](crate::state::Versioned) in memory only.
     ///
     /// Returns `None` if the bird has never stored a state, or was deleted. A stopped bird has its state.
     ///

@@ -80,7 +80,7 @@ impl<E: TopicEvent> BirdRef<Topic<E>> {
     }
 
     /// [Follows](Self::follow) the topic. Its snapshot is `()`, so each
-    /// [`Start`](crate::Follow::Start) after the first only says that events may have been missed.
+    /// [`Start`](crate::feeds::Follow::Start) after the first only says that events may have been missed.
     pub fn subscribe(&self) -> FollowRequest<Topic<E>, Chirp> {
         self.follow(Chirp)
     }

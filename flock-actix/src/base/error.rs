@@ -276,8 +276,8 @@ pub enum RequestError {
     /// The bird already has 64 reminders. Nothing changed.
     #[error("a bird can have at most {max} reminders; cancel some, or keep the deadlines in its state and set one reminder for the earliest", max = flock_proto::MAX_REMINDERS)]
     TooManyReminders,
-    /// The species doesn't accept the message [`Reminder`](crate::Reminder), or
-    /// [`Due`](crate::Due) with this type of value. Nothing was sent.
+    /// The species doesn't accept the message [`Reminder`](crate::reminders::Reminder), or
+    /// [`Due`](crate::reminders::Due) with this type of value. Nothing was sent.
     #[error(
         "the bird can't receive reminders of this type; give it a method that takes `Reminder` (for a value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
@@ -299,15 +299,15 @@ pub enum RequestError {
     #[error("the deadline passed; the request may still take effect")]
     TimedOut,
     /// The bird isn't running, because another bird in the same `start_many` failed to start. This
-    /// bird's start was [undone](crate::StartMany::or_roll_back) or never attempted.
+    /// bird's start was [undone](crate::requests::StartMany::or_roll_back) or never attempted.
     #[error("rolled back, because another start failed")]
     RolledBack,
     /// The deadline passed, so the request to start the bird was
-    /// [rolled back](crate::StartMany::or_roll_back). The bird isn't running and won't start later.
+    /// [rolled back](crate::requests::StartMany::or_roll_back). The bird isn't running and won't start later.
     #[error("the deadline passed, and the start was rolled back")]
     Withdrawn,
     /// This bird may still be running, because it couldn't be
-    /// [rolled back](crate::StartMany::or_roll_back). The rollback was attempted because another
+    /// [rolled back](crate::requests::StartMany::or_roll_back). The rollback was attempted because another
     /// bird in the same `start_many` failed to start.
     #[error("the bird was started and couldn't be rolled back; it may still run")]
     NotRolledBack(#[source] Box<Self>),
@@ -318,7 +318,7 @@ pub enum RequestError {
     #[error("the bird isn't grounded")]
     NotGrounded,
     /// The nest that owns the name lacks the quorum required by the flock's
-    /// [policy](crate::Policy). Nothing changed.
+    /// [policy](crate::nests::Policy). Nothing changed.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
     NoQuorum,
     /// No nest of this name is known. Nothing changed.
@@ -382,7 +382,7 @@ pub enum RequestError {
     /// The request was made within a transaction, which couldn't undo it. Nothing has changed.
     #[error(transparent)]
     Transaction(TransactionRefusal),
-    /// [`Feed::expect`](crate::Feed::expect) was refused for this reason. Nothing changed.
+    /// [`Feed::expect`](crate::feeds::Feed::expect) was refused for this reason. Nothing changed.
     #[error("the bird can't expect this user: {}", Shown(.0))]
     BadExpectation(String),
 }
@@ -437,7 +437,7 @@ pub enum CallError {
     /// down. The bird hasn't handled the call.
     ///
     /// The bird's nest keeps trying to hatch it. However, if the first hatch of an
-    /// [on-demand](crate::OnDemand) bird fails, the nest doesn't try again until the next call.
+    /// [on-demand](crate::birds::OnDemand) bird fails, the nest doesn't try again until the next call.
     ///
     /// Callers that run an older Flock version get [`TimedOut`](Self::TimedOut) instead.
     #[error("the bird could not hatch: {}", Shown(reason))]
@@ -490,7 +490,7 @@ pub enum CallError {
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
     /// The bird doesn't exist, and the call couldn't start it. Starting birds
-    /// [on demand](crate::OnDemand) is disabled while any nest runs an older Flock version. Nothing
+    /// [on demand](crate::birds::OnDemand) is disabled while any nest runs an older Flock version. Nothing
     /// was handled.
     #[error(
         "a call can't start a bird while a nest runs an older version of Flock; upgrade all nests, or use `start_or_get`"
@@ -510,7 +510,7 @@ pub enum CallError {
     )]
     UnknownSpecies,
     /// The nest that owns the name lacks the quorum required by the flock's
-    /// [policy](crate::Policy). Nothing was handled.
+    /// [policy](crate::nests::Policy). Nothing was handled.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
     NoQuorum,
     /// The store of a [durable](crate::Stored) bird fails, or another instance has changed the
@@ -523,7 +523,7 @@ pub enum CallError {
         /// The store's error, or why it has refused the change.
         reason: String,
     },
-    /// The bird has already handled another message with this [key](crate::Outgoing::once). This
+    /// The bird has already handled another message with this [key](crate::calls::Outgoing::once). This
     /// message wasn't handled. It may be the same request as a build with other fields has written it,
     /// so a new key could repeat its effect.
     #[error(
@@ -531,21 +531,21 @@ pub enum CallError {
          has already run, and a new key would repeat its effect; only a new request needs a new key"
     )]
     KeyReused,
-    /// The handler of a call with this [key](crate::Outgoing::once) has taken several turns, and was
+    /// The handler of a call with this [key](crate::calls::Outgoing::once) has taken several turns, and was
     /// interrupted before its answer was stored. Some or all of its turns have taken effect. It never
     /// runs again for this key.
     #[error(
         "the call with this key was interrupted after it had begun, and isn't run again; check the bird's state"
     )]
     Unfinished,
-    /// The bird has handled a call with this [key](crate::Outgoing::once), and has since been
+    /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and has since been
     /// [erased](crate::Flock::erase) together with the answer. This call wasn't handled.
     ///
     /// An older Flock version returns [`KeyReused`](Self::KeyReused) or [`TimedOut`](Self::TimedOut)
     /// instead.
     #[error("a call with this key was handled before, and its answer was erased with the bird")]
     Erased,
-    /// The bird has handled a call with this [key](crate::Outgoing::once), and an operator has since put
+    /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and an operator has since put
     /// back values from before that call. So its effect may be gone. This call wasn't handled.
     ///
     /// Flock 0.1.3 returns [`Erased`](Self::Erased) instead.
@@ -556,13 +556,13 @@ pub enum CallError {
         "a call with this key was handled before, but a restore of the bird may have undone it"
     )]
     Discarded,
-    /// The [key](crate::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
+    /// The [key](crate::calls::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
     #[error("a key has 1 to 255 bytes")]
     BadKey,
     /// A [transaction](crate::transactions), or a call within one, is refused. Nothing has changed.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),
-    /// The method of a [keyed call](crate::Outgoing::once) or in a [transaction](crate::transactions) has returned an
+    /// The method of a [keyed call](crate::calls::Outgoing::once) or in a [transaction](crate::transactions) has returned an
     /// `Err` whose cause may be temporary. Nothing has changed, and the key is unused. Flock doesn't repeat the call,
     /// because the cause can last for hours. Repeat it later, with the same key.
     ///
@@ -662,7 +662,7 @@ pub enum OutboxError {
     /// The message can't be encoded and read back, or has more than 64 KiB.
     #[error("the message can't be stored: {}", Shown(.0))]
     NotEncodable(String),
-    /// The sender doesn't accept [`Undelivered`](crate::Undelivered) with this type of message.
+    /// The sender doesn't accept [`Undelivered`](crate::state::Undelivered) with this type of message.
     #[error(
         "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
@@ -678,13 +678,13 @@ pub enum OutboxError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointError {
-    /// The species has no checkpoints: its [`STANDBY`](crate::Migrate::STANDBY) is `OFF`.
+    /// The species has no checkpoints: its [`STANDBY`](crate::in_memory::Migrate::STANDBY) is `OFF`.
     #[error("the species has no checkpoints; `Migrate::STANDBY` turns them on")]
     Off,
     /// No other nest can hold the checkpoint. Only nests that can own birds hold checkpoints.
     #[error("no other nest of the flock can own birds, so none can hold the checkpoint")]
     NoOtherNest,
-    /// The checkpoint must go to [another zone](crate::Standby::spread), but no other zone has a
+    /// The checkpoint must go to [another zone](crate::in_memory::Standby::spread), but no other zone has a
     /// nest.
     #[error(
         "no nest is in another zone; set `Builder::zone` on all nests, with at least two zones"
@@ -749,8 +749,8 @@ pub(crate) fn advice(error: &io::Error) -> &'static str {
 mod tests {
     use std::error::Error;
 
-    use crate::PlanError;
     use crate::base::error::*;
+    use crate::nests::PlanError;
 
     fn refused() -> io::Error {
         io::Error::from_raw_os_error(13)
@@ -772,9 +772,9 @@ mod tests {
             Box::new(RequestError::NotRolledBack(Box::new(RequestError::TimedOut))),
             Box::new(PlanError::BadName(name())),
             #[cfg(feature = "noise")]
-            Box::new(crate::KeyError::File { path: "flock.key".into(), source: refused() }),
+            Box::new(crate::nests::KeyError::File { path: "flock.key".into(), source: refused() }),
             #[cfg(feature = "tls")]
-            Box::new(crate::TlsError::File { path: "nest.pem".into(), source: refused() }),
+            Box::new(crate::nests::TlsError::File { path: "nest.pem".into(), source: refused() }),
         ];
         for error in errors {
             let (text, source) = (error.to_string(), error.source().map(ToString::to_string));

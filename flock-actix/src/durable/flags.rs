@@ -28,13 +28,13 @@ use crate::durable::flags::subject::Subject;
 /// views still do.
 pub(crate) const MAX_KNOWN: usize = 1000;
 
-/// Why a bird is in [`Problem::BirdsFlagged`](crate::Problem::BirdsFlagged).
+/// Why a bird is in [`Problem::BirdsFlagged`](crate::watching::Problem::BirdsFlagged).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Flag {
     /// A restore has overwritten changes whose calls were answered. The flag stays until `flockctl unflag`.
     LostChanges,
-    /// [`downgrade`](crate::Versioned::downgrade) doesn't give back the value that was upgraded. The flag
+    /// [`downgrade`](crate::state::Versioned::downgrade) doesn't give back the value that was upgraded. The flag
     /// stays until `flockctl unflag`.
     LossyUpgrade,
     /// A value doesn't fit the previous version, so the previous build can't run the bird. The flag goes

@@ -105,7 +105,7 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 /// # Crashes
 ///
 /// A panic in the bird's code ends only the bird's current instance. The call that panicked fails
-/// with [`CallError::Crashed`](crate::CallError::Crashed). Calls that wait in the mailbox are handled
+/// with [`CallError::Crashed`](crate::calls::CallError::Crashed). Calls that wait in the mailbox are handled
 /// by the next instance, and other birds on the thread aren't affected. After a panic, actix's
 /// hooks (`stopping`, `stopped`) don't run.
 ///
@@ -126,7 +126,7 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 ///
 /// Before a move, a leave or a stop, the bird has [`drain_timeout`](crate::Builder::drain_timeout) for the
 /// messages to its `Addr` and those of `ctx.notify`. The nest reports the rest as
-/// [`Event::CallsInterrupted`](crate::Event::CallsInterrupted). Flock waits for their `AtomicResponse`s. It waits
+/// [`Event::CallsInterrupted`](crate::watching::Event::CallsInterrupted). Flock waits for their `AtomicResponse`s. It waits
 /// for their other futures only if the bird is [`scoped`](crate::bird!#scoped-actors), and otherwise warns.
 ///
 /// `ctx.address()` ends with the instance, and the nest warns if others still hold it at a move. A
@@ -213,11 +213,11 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     ///
     /// A state or an entry keeps any other stored field that its type lacks, so that a newer build finds it after
     /// a rollback. Such a field counts towards the limits. It stays at its path, even if you assign a whole new
-    /// state. If that is the state's default, the nest reports [`Problem::FieldKeptInReset`](crate::Problem::FieldKeptInReset).
-    /// [`StoredMap::clear`](crate::StoredMap::clear) removes such fields with their entries, and keeps no copy.
+    /// state. If that is the state's default, the nest reports [`Problem::FieldKeptInReset`](crate::watching::Problem::FieldKeptInReset).
+    /// [`StoredMap::clear`](crate::state::StoredMap::clear) removes such fields with their entries, and keeps no copy.
     ///
     /// In the following cases, Flock can't tell where to put the field back. The commit then keeps a copy of the old
-    /// value, and the nest reports [`Problem::FieldDropped`](crate::Problem::FieldDropped), unless the field is nil
+    /// value, and the nest reports [`Problem::FieldDropped`](crate::watching::Problem::FieldDropped), unless the field is nil
     /// or an empty collection:
     ///
     /// - Its holder is gone: an `Option` that becomes `None`, a removed entry or element, or another variant.
@@ -225,8 +225,8 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     ///   value, as when one bid replaces another.
     /// - It is a variant that `#[serde(other)]` takes.
     /// - It is in an element of a list, a set or a tuple, and that element changes or has an equal.
-    /// - [`StoredMap::insert`](crate::StoredMap::insert) replaces its entry, or the value is
-    ///   [upgraded](crate::Versioned).
+    /// - [`StoredMap::insert`](crate::state::StoredMap::insert) replaces its entry, or the value is
+    ///   [upgraded](crate::state::Versioned).
     /// - Its enum has serde's `tag`, and gets another variant. Or its struct has `untagged` or `flatten`, and is
     ///   written with other fields than before.
     /// - The value begins to need the extended format, as `Some(None)` does.
@@ -241,7 +241,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// [`#[species]`](macro@crate::species) sets this to `true` unless its block has the constant.
     ///
     /// A refused state, entry or argument keeps the bird from hatching, and stays in the store. A refused
-    /// message or answer fails with [`NotDecodable`](crate::CallError::NotDecodable). Reminders, outbox
+    /// message or answer fails with [`NotDecodable`](crate::calls::CallError::NotDecodable). Reminders, outbox
     /// messages and jobs are tried again, also if a job's checkpoint is refused. A refused row of a view fails
     /// its query. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts the refusal.
     const REFUSES_RENAMES: bool = false;
@@ -258,14 +258,14 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// # Errors
     /// The first hatch of a new bird isn't retried. If it returns an error, panics or takes longer
     /// than 30 s, the start request fails with
-    /// [`RequestError::HatchFailed`](crate::RequestError::HatchFailed), and the name is free again.
+    /// [`RequestError::HatchFailed`](crate::requests::RequestError::HatchFailed), and the name is free again.
     /// Only on a nest that is leaving does the bird move instead, and try its first hatch again.
     /// In a later hatch:
     ///
     /// - After an error, or after 30 s, `hatch` is called again, without a limit on the number of
     ///   attempts. The first delay is 50 ms. Each further delay is twice as long, up to about 10 s.
     ///   Calls wait meanwhile; a call whose deadline passes fails with
-    ///   [`CallError::NotHatched`](crate::CallError::NotHatched).
+    ///   [`CallError::NotHatched`](crate::calls::CallError::NotHatched).
     /// - The error [`Gone`] ends the bird for good.
     /// - A panic counts as a crash of the bird.
     fn hatch(args: Self::Args, bird: &Hatching) -> impl Future<Output = anyhow::Result<Self>>;
@@ -297,7 +297,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// # Errors
     /// If saving fails or takes longer than [`drain_timeout`](crate::Builder::drain_timeout), an idle
     /// bird keeps running, as with [`before_idle_end`](Self::before_idle_end). Any other bird ends
-    /// nevertheless, and the nest reports [`Event::EndedUnsaved`](crate::Event::EndedUnsaved).
+    /// nevertheless, and the nest reports [`Event::EndedUnsaved`](crate::watching::Event::EndedUnsaved).
     fn before_end(&mut self, why: Ending) -> actix::ResponseFuture<anyhow::Result<()>> {
         let _ = why;
         Box::pin(std::future::ready(Ok(())))
@@ -452,7 +452,7 @@ pub enum Never {}
 /// Each such hatch is an item of [`Flock::losses`](crate::Flock::losses).
 ///
 /// `bird!(Purchase as "purchase" formerly "order", durable { Pay });` renames a species. Its first name
-/// stays its wire name, so keep `formerly` and the [prefix](crate::ById::PREFIX) for good.
+/// stays its wire name, so keep `formerly` and the [prefix](crate::birds::ById::PREFIX) for good.
 ///
 /// `Credit as "Credit" alias "Deposit"` also accepts the message under its former wire name, which
 /// stored messages, reminders and keys may have. Older nests don't know the new one.
@@ -587,7 +587,7 @@ macro_rules! bird {
         const FENCED: bool = true;
     };
     (@marker durable $b:ty) => {
-        impl $crate::Durable for $b {}
+        impl $crate::state::Durable for $b {}
     };
     (@marker $other:ident $b:ty) => {};
     ($b:ty $(, $option:ident)* { $($rest:tt)* }) => {
@@ -616,7 +616,7 @@ macro_rules! bird {
             const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
             const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
             const TRY_CHIRP: fn(&$crate::__private::actix::Addr<Self>) -> bool =
-                |address| address.try_send($crate::Chirp).is_ok();
+                |address| address.try_send($crate::calls::Chirp).is_ok();
             const DEMAND: ::core::option::Option<$crate::__private::Demand> =
                 $crate::bird!(@probe $b, DEMAND);
             const NEEDS: $crate::store::Capabilities = $crate::bird!(@probe $b, NEEDS);
@@ -625,24 +625,24 @@ macro_rules! bird {
             const HAS_PLAIN_FIELDS: bool = $crate::bird!(@probe $b, HAS_PLAIN_FIELDS);
             const MAY_HAVE_CELLS: bool = $crate::bird!(@probe $b, MAY_HAVE_CELLS);
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
-                $crate::__private::MessageHandler::new::<$crate::Chirp>(),
+                $crate::__private::MessageHandler::new::<$crate::calls::Chirp>(),
                 $($crate::__private::MessageHandler::new::<$m>(),)*
                 $($($($crate::__private::MessageHandler::new::<$m>().named($alias),)*)?)*
                 $($methods)*
             ];
         }
         $($crate::bird!(@marker $option $b);)*
-        impl $crate::Hears<$crate::Chirp> for $b {
+        impl $crate::birds::Hears<$crate::calls::Chirp> for $b {
             const NAME: &'static str = "flock.chirp";
             const ID: $crate::__private::MessageId =
                 $crate::__private::MessageId::of("flock.chirp");
             const ANSWERS_AT_ONCE: bool = true;
         }
-        impl $crate::__private::actix::Handler<$crate::Chirp> for $b {
+        impl $crate::__private::actix::Handler<$crate::calls::Chirp> for $b {
             type Result = ();
-            fn handle(&mut self, _: $crate::Chirp, _: &mut $crate::__private::actix::Context<Self>) {}
+            fn handle(&mut self, _: $crate::calls::Chirp, _: &mut $crate::__private::actix::Context<Self>) {}
         }
-        impl $crate::Hears<$crate::__private::Never> for $b {
+        impl $crate::birds::Hears<$crate::__private::Never> for $b {
             const NAME: &'static str = "flock.never";
             const ID: $crate::__private::MessageId =
                 $crate::__private::MessageId::of("flock.never");
@@ -655,10 +655,10 @@ macro_rules! bird {
         }
         $(
             // With this bound, a message that can't be sent gets the error of `Wire`, and not several of serde's.
-            impl $crate::Hears<$m> for $b where for<'wire> $m: $crate::Wire {
+            impl $crate::birds::Hears<$m> for $b where for<'wire> $m: $crate::birds::Wire {
                 const NAME: &'static str = $crate::bird!(@name $m, $($name)?);
                 const ID: $crate::__private::MessageId =
-                    $crate::__private::MessageId::of(<$b as $crate::Hears<$m>>::NAME);
+                    $crate::__private::MessageId::of(<$b as $crate::birds::Hears<$m>>::NAME);
                 const HANDLER_MAY_FAIL: bool =
                     $crate::bird!(@probe <$m as $crate::__private::actix::Message>::Result, IS_RESULT);
                 const ANSWERS_AT_ONCE: bool = $crate::bird!(@probe ($b, $m), ANSWERS_AT_ONCE);

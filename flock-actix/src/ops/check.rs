@@ -32,7 +32,7 @@ use crate::store::{StoreError, StoreErrorKind, StoreSource};
 /// A check that hasn't begun. Await it on a tokio runtime.
 ///
 /// It decodes each stored state, entry, item, argument, reminder, job and outbox message, and runs their
-/// [upgrades](crate::Versioned) and downgrades in memory. It compares each changed view with its stored
+/// [upgrades](crate::state::Versioned) and downgrades in memory. It compares each changed view with its stored
 /// rows. It hatches no bird, so it learns the types of states and maps from `#[derive(Hatch)]`. For a species
 /// without that, name them with [`state`](Self::state), [`map`](Self::map) and [`log`](Self::log).
 ///

@@ -54,14 +54,14 @@ pub struct Advanced {
 }
 
 impl TestFlock {
-    /// Moves the [clock](crate::Clock) of all nests forward by `span`. Stops at each time at which a
+    /// Moves the [clock](crate::birds::Clock) of all nests forward by `span`. Stops at each time at which a
     /// reminder, a job or an outbox message is due, and waits for all that this causes. The clock stands still
     /// meanwhile, and runs on afterwards. With `Duration::ZERO`, it only waits.
     ///
     /// It waits for each attempt at a job. To pass time during one, use
     /// [`advance_while_hanging`](Self::advance_while_hanging).
     ///
-    /// If birds can [expect users](crate::Feed::expect), it first waits until they know who is there. After a
+    /// If birds can [expect users](crate::feeds::Feed::expect), it first waits until they know who is there. After a
     /// follower has ended, that takes a second of real time.
     ///
     /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire by

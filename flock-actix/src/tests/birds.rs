@@ -12,13 +12,14 @@ use tokio::task::yield_now;
 
 use crate::base::runtime::lock;
 use crate::bird;
+use crate::birds::{Gone, HatchWhy};
 use crate::cluster::delivery::species::SpeciesTable;
 use crate::engine::bird::{Bird, Hatching};
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::supervision::bird_supervisor::{Launchers, species};
+use crate::in_memory::FenceHandle;
 use crate::tests::nested_calls::Runner;
 use crate::tests::rehatching::Cache;
-use crate::{FenceHandle, Gone, HatchWhy};
 
 pub(super) fn all_species() -> (SpeciesTable, Launchers) {
     fn add<B: Bird>((table, launchers): &mut (SpeciesTable, Launchers)) {

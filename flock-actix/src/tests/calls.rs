@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use flock_proto::Input;
 
-use crate::Chirp;
 use crate::base::codec;
 use crate::base::error::CallError;
+use crate::calls::Chirp;
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::calls::router::{Call, Cast};
 use crate::engine::flock::router::Router;

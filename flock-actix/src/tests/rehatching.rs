@@ -10,9 +10,10 @@ use crate::base::codec::{self, Format};
 use crate::bird;
 use crate::cluster::delivery::commands::Command;
 use crate::cluster::delivery::orders::HatchOrder;
+use crate::in_memory::{Migrate, SnapshotError};
 use crate::tests::birds::signal;
 use crate::tests::fake::*;
-use crate::{Bird, Hatching, Migrate, SnapshotError};
+use crate::{Bird, Hatching};
 
 /// Knows why it hatched, and with which fencing token.
 pub(super) struct Cache(String);

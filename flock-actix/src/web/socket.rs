@@ -91,7 +91,7 @@ pub struct Socket<B> {
 impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// Turns the follower into a WebSocket for this user. Needs the feature `actix-ws` or `axum-ws`.
     ///
-    /// Take the user from the session. The socket gets that user's [private events](crate::Feed::publish_to),
+    /// Take the user from the session. The socket gets that user's [private events](crate::feeds::Feed::publish_to),
     /// and its commands and signals carry that name, which has 1 to 200 bytes.
     ///
     /// A client ends if a later connection has another user. So the name must be the same for each connection:
@@ -167,7 +167,7 @@ impl<B: Publishes> Socket<B> {
     }
 
     /// Sends only the events for which `is_wanted` returns true. If you call this twice, an event must pass both
-    /// filters. For private events, use [`publish_to`](crate::Feed::publish_to), which holds for every follower.
+    /// filters. For private events, use [`publish_to`](crate::feeds::Feed::publish_to), which holds for every follower.
     pub fn only_events(mut self, is_wanted: impl Fn(&B::Event) -> bool + Send + 'static) -> Self {
         self.config.types.filter_events::<B, _>(is_wanted);
         self

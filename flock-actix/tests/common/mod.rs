@@ -15,8 +15,10 @@ use std::task::{Context as TaskContext, Poll, Waker};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::in_memory::FenceHandle;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Builder, Event, Events, FenceHandle, Flock, Hatching, bird};
+use flock_actix::watching::{Event, Events};
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use self::log::Log;

@@ -4,12 +4,15 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
 use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys,
     Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
-use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
+use flock_actix::watching::{Event, Events};
+use flock_actix::{BirdRef, Builder, Flock};
 use tokio::sync::Notify;
 
 use crate::birds::{Do, List, Step, Vault};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{ById, Gone};
+use flock_actix::reminders::{Due, Reminder, Reminders, Retry, Schedule};
 use flock_actix::turmoil;
-use flock_actix::{
-    Bird, ById, Due, Gone, Hatching, Reminder, Reminders, Retry, Schedule, Stored, bird,
-};
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 

@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use actix::ResponseFuture;
-use flock_actix::{Awake, Flock, Hatching, Problem, Stored, StoredMap, species};
+use flock_actix::birds::Awake;
+use flock_actix::state::StoredMap;
+use flock_actix::watching::Problem;
+use flock_actix::{Flock, Hatching, Stored, species};
 use futures_util::future::join_all;
 
 use crate::bench::*;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{Awake, KeepAwake};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobFailure, JobPolicy};
-use flock_actix::{
-    Awake, BirdRef, Builder, Due, Hatch, KeepAwake, MethodError, NestName, Stored, species,
-};
+use flock_actix::nests::NestName;
+use flock_actix::reminders::Due;
+use flock_actix::{BirdRef, Builder, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, Diary, HOUR, PATIENCE, eventually};

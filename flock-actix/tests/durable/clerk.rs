@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, BirdRef, ById, CallError, Flock, Gone, Hatching, OutboxError, Stored, StoredMap,
-    Undelivered, bird,
-};
+use flock_actix::birds::{ById, Gone};
+use flock_actix::calls::CallError;
+use flock_actix::state::{OutboxError, StoredMap, Undelivered};
+use flock_actix::{Bird, BirdRef, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Diary, PATIENCE, eventually};
@@ -106,7 +106,7 @@ impl Clerk {
                     self.book.write().numbers.push(number);
                 }
                 Op::Send(to, steps) => self.book.send(&clerk(to), Note(steps))?,
-                Op::SendChirp(to) => self.book.send(&clerk(to), flock_actix::Chirp)?,
+                Op::SendChirp(to) => self.book.send(&clerk(to), flock_actix::calls::Chirp)?,
                 Op::Put(key, value) => drop(self.files.insert(key, value)),
                 Op::Fill(numbers, length) => {
                     numbers

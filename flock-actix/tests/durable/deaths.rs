@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job, JobPolicy};
+use flock_actix::reminders::Due;
 use flock_actix::testing::{TestClock, TestFlock};
-use flock_actix::{Due, Flock, Hatch, Hatching, MethodError, Stored, species};
+use flock_actix::{Flock, Hatch, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

@@ -3,9 +3,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use flock_actix::requests::RequestError;
 use flock_actix::store::Status;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Event, RequestError};
+use flock_actix::watching::Event;
 use harness::TempDir;
 
 use crate::bench::*;

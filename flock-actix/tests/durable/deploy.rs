@@ -1,7 +1,8 @@
 //! A rolling deploy that makes a species durable keeps the states of its birds.
 
 use actix::prelude::*;
-use flock_actix::{Bird, Flock, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::{Bird, Flock, Hatching, bird};
 
 use crate::bench::*;
 use crate::birds::{Deposit, Vault};

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Ending, Event, Hatching, Reminder, Stored, bird};
+use flock_actix::birds::{ById, Ending};
+use flock_actix::reminders::Reminder;
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::*;

@@ -1,10 +1,10 @@
 //! States that other builds have written.
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, ById, CallError, Durable, Flock, FromHatching, Hatching, OldState, Stored, Versioned,
-    bird, versioned,
-};
+use flock_actix::birds::{ById, FromHatching};
+use flock_actix::calls::CallError;
+use flock_actix::state::{Durable, OldState, Versioned, versioned};
+use flock_actix::{Bird, Flock, Hatching, Stored, bird};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -81,7 +81,7 @@ build!(Upgraded, Strict, |bird| bird.state_with(2, |old| match old {
 /// Runs a build on the store for one call.
 async fn score<B>(store: &Valve) -> Result<String, CallError>
 where
-    B: ById<Args = u8> + flock_actix::Hears<Score>,
+    B: ById<Args = u8> + flock_actix::birds::Hears<Score>,
 {
     let nest = Flock::builder("test").store(store.clone()).species::<B>().local().await.unwrap();
     let score = nest.by_id::<B>(1).unwrap().send(Score).deadline(PATIENCE).await;
@@ -125,7 +125,10 @@ async fn a_store_without_copies_upgrades_with_a_warning_and_refuses_an_erasure()
 
     let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
     let erased = nest.erase("player-1").await;
-    assert!(matches!(erased, Err(flock_actix::RequestError::StoreLacks(_))), "{erased:?}");
+    assert!(
+        matches!(erased, Err(flock_actix::requests::RequestError::StoreLacks(_))),
+        "{erased:?}"
+    );
     assert_eq!(store.row("player-1").await.unwrap().status, flock_actix::store::Status::Live);
 }
 
@@ -166,7 +169,7 @@ build!(Wrapped, Box<Tenfold>, |bird| bird.state());
 
 #[simulated::test]
 async fn the_version_of_a_type_holds_however_a_bird_asks_for_its_state() {
-    async fn upgrades<B: ById<Args = u8> + flock_actix::Hears<Score>>() {
+    async fn upgrades<B: ById<Args = u8> + flock_actix::birds::Hears<Score>>() {
         let store = Valve::default();
         score::<First>(&store).await.unwrap();
         assert_eq!(score::<B>(&store).await.unwrap(), "Tenfold { points: 11 }");

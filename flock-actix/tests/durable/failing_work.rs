@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flock_actix::reminders::Reminder;
+use flock_actix::state::Undelivered;
 use flock_actix::store::{Bytes, Status};
-use flock_actix::{
-    Builder, Flock, Hatch, Hatching, MethodError, Problem, Reminder, Stored, Undelivered, species,
-};
+use flock_actix::watching::Problem;
+use flock_actix::{Builder, Flock, Hatch, Hatching, MethodError, Stored, species};
 
 use crate::bench::{Bench, HOUR, eventually};
 use crate::buyer::{Act, Buyer, Kind, Op, job};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
+use flock_actix::feeds::Follow;
 use flock_actix::store::{Receipt, Row, Store, Write};
-use flock_actix::{CallError, Follow};
 use futures_util::future::join_all;
 use harness::Postgres;
 

@@ -28,5 +28,5 @@ async fn a_fresh_read_fails_while_the_store_cannot_confirm_it() {
     push(&list, 1).await.unwrap();
     bench.store.memory.set_away(true);
     let answer = list.send(Do(vec![])).fresh().deadline(PATIENCE).await;
-    assert!(matches!(answer, Err(flock_actix::CallError::NotStored { .. })), "{answer:?}");
+    assert!(matches!(answer, Err(flock_actix::calls::CallError::NotStored { .. })), "{answer:?}");
 }

@@ -3,7 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use flock_actix::{Call, CallError};
+use flock_actix::Call;
+use flock_actix::calls::CallError;
 
 use crate::bench::*;
 use crate::birds::Step::*;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flock_actix::{BirdRef, CallError, Chirp, DurableCall};
+use flock_actix::BirdRef;
+use flock_actix::calls::{CallError, Chirp, DurableCall};
 
 use crate::bench::*;
 use crate::birds::Step::*;

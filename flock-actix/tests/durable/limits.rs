@@ -1,6 +1,6 @@
 //! Birds that come near their limits, or outgrow them.
 
-use flock_actix::Event;
+use flock_actix::watching::Event;
 
 use crate::bench::*;
 use crate::birds::Step::*;

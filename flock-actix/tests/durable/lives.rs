@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Flock};
 
 use crate::bench::*;
 use crate::birds::Step::*;

@@ -1,7 +1,8 @@
 //! Hand-written handlers beside the methods of their bird.
 
 use actix::prelude::*;
-use flock_actix::{CallError, Hatch, Stored, species};
+use flock_actix::calls::CallError;
+use flock_actix::{Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 

@@ -1,7 +1,8 @@
 //! The map beside a bird's state.
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
 use flock_actix::store::Store as _;
-use flock_actix::{BirdName, CallError};
 
 use crate::bench::*;
 use crate::clerk::Op::*;

@@ -4,8 +4,9 @@ use std::fs;
 use std::io::Write as _;
 use std::process::Command;
 
+use flock_actix::Builder;
 use flock_actix::prelude::*;
-use flock_actix::{Builder, Problem};
+use flock_actix::watching::Problem;
 use futures_util::{StreamExt as _, stream};
 use harness::TempDir;
 use serde::{Deserialize, Serialize};

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use actix::prelude::*;
+use flock_actix::birds::{ById, Gone, Hears};
+use flock_actix::calls::CallError;
+use flock_actix::reminders::{Due, Reminder, Retry};
+use flock_actix::state::{StoredMap, Undelivered};
 use flock_actix::testing::TestClock;
-use flock_actix::{
-    Bird, BirdRef, Builder, ById, CallError, Due, Flock, Gone, Hatch, Hatching, Hears, Reminder,
-    Retry, Stored, StoredMap, Undelivered, bird, species,
-};
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatch, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::*;
@@ -44,7 +45,7 @@ struct Before(Stored<u64>, StoredMap<String, u64>, Flock);
 
 bird!(Before as "pad", durable {
     Prepare, Note, AddUp, Times, Notes, Reminder, Undelivered<Note>,
-    flock_actix::Due<(std::string::String, Vec<Option<[u8; 2]>>)>,
+    flock_actix::reminders::Due<(std::string::String, Vec<Option<[u8; 2]>>)>,
 });
 
 impl Actor for Before {
@@ -138,7 +139,10 @@ impl After {
         count(&mut self.1, reminder.name);
     }
 
-    fn due(&mut self, due: flock_actix::Due<(std::string::String, Vec<Option<[u8; 2]>>)>) {
+    fn due(
+        &mut self,
+        due: flock_actix::reminders::Due<(std::string::String, Vec<Option<[u8; 2]>>)>,
+    ) {
         count(&mut self.1, due.value.0);
     }
 

@@ -3,12 +3,19 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{BirdName, Ending, Gone, NameError};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Follow, Publishes};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::reminders::{Due, Reminder, Reminders, Retry};
+use flock_actix::requests::RequestError;
+use flock_actix::state::{StoredMap, Undelivered};
 use flock_actix::store::Capabilities;
 use flock_actix::turmoil;
+use flock_actix::watching::Event;
 use flock_actix::{
-    Bird, BirdName, BirdRef, Call, CallError, Cast, Due, Ending, Event, Feed, Flock, Follow, Gone,
-    Hatch, Hatching, MethodError, Migrate, NameError, Publishes, Reminder, Reminders, RequestError,
-    Retry, SnapshotError, Stored, StoredMap, Undelivered, from_flock_errors, species,
+    Bird, BirdRef, Call, Cast, Flock, Hatch, Hatching, MethodError, Stored, from_flock_errors,
+    species,
 };
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,10 @@
 //! Several maps in one bird, and stores that don't support them.
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::Chirp;
+use flock_actix::state::StoredMap;
 use flock_actix::store::Store;
-use flock_actix::{BirdName, Chirp, Flock, Hatching, StoredMap, species};
+use flock_actix::{Flock, Hatching, species};
 
 use crate::bench::{Bench, Valve};
 use crate::order::Op::*;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::requests::{Cause, RequestError};
 use flock_actix::store::Status;
-use flock_actix::{CallError, Cause, Flock, RequestError};
 
 use crate::bench::*;
 use crate::birds::Step::*;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    BirdRef, Builder, Due, Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap,
-    Undelivered, species,
-};
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::reminders::Due;
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, Diary, PATIENCE, eventually};

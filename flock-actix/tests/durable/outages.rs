@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::nests::StartError;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Event, Flock, Problem, RequestError, StartError};
+use flock_actix::watching::{Event, Problem};
 
 use crate::bench::*;
 use crate::birds::Step::*;

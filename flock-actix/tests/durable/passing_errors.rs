@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
+use flock_actix::from_flock_errors;
 use flock_actix::jobs::{Ask, Done};
 use flock_actix::prelude::*;
-use flock_actix::reminders::{Cron, Schedule};
+use flock_actix::reminders::{Cron, Reminder, Schedule};
 use flock_actix::state::Undelivered;
 use flock_actix::store::{NestRow, Store as _};
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
 use flock_actix::web::HttpError;
-use flock_actix::{CallError, Reminder, from_flock_errors};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 

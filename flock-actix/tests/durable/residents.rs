@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flock_actix::reminders::Cron;
+use flock_actix::reminders::{Cron, Reminder};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Hatch, Hatching, Reminder, Stored, species};
+use flock_actix::{Hatch, Hatching, Stored, species};
 
 use crate::timers::DAY;
 

@@ -3,11 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
-use flock_actix::watching::Bottleneck;
-use flock_actix::{
-    BirdRef, Call, CallError, Flock, Hatching, MethodError, Problem, Stored, species,
-};
+use flock_actix::watching::{Bottleneck, Problem};
+use flock_actix::{BirdRef, Call, Flock, Hatching, MethodError, Stored, species};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};

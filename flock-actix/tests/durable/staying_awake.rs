@@ -12,11 +12,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{Awake, ById, Ending, KeepAwake};
+use flock_actix::reminders::Reminder;
 use flock_actix::store::{Store as _, Write};
 use flock_actix::testing::TestClock;
-use flock_actix::{
-    Awake, Bird, Builder, ById, Ending, Flock, Hatching, KeepAwake, Reminder, Stored, bird,
-};
+use flock_actix::{Bird, Builder, Flock, Hatching, Stored, bird};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

@@ -5,11 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::reminders::{Reminder, Schedule};
+use flock_actix::state::StoredMap;
 use flock_actix::turmoil;
-use flock_actix::{
-    Bird, BirdRef, ById, CallError, Feed, Hatching, Publishes, Reminder, Schedule, Stored,
-    StoredMap, bird,
-};
+use flock_actix::{Bird, BirdRef, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Diary, HOUR, PATIENCE};

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
 use flock_actix::turmoil::is_simulated;
-use flock_actix::{BirdRef, Builder, CallError};
+use flock_actix::{BirdRef, Builder};
 
 use crate::bench::{HOUR, PATIENCE, SOON, eventually};
 use crate::timers::{Act, DAY, FRAGILE, Log, Rooster, Timer};

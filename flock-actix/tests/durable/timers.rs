@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, ById, Clock, Due, Flock, Hatch, Hatching, Reminder, Retry, Schedule, Stored, Undelivered,
-    bird,
-};
+use flock_actix::birds::{ById, Clock};
+use flock_actix::reminders::{Due, Reminder, Retry, Schedule};
+use flock_actix::state::Undelivered;
+use flock_actix::{Bird, Flock, Hatch, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const DAY: Duration = Duration::from_secs(24 * 3600);

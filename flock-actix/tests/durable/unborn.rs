@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::BirdRef;
+use flock_actix::calls::CallError;
 use flock_actix::store::{Status, Store};
-use flock_actix::{BirdRef, CallError};
 
 use crate::bench::{Bench, PATIENCE, eventually, push};
 use crate::birds::{Do, List, Step};

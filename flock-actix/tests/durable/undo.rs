@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use flock_actix::{CallError, Flock, Follow, Hatch, MethodError, Problem, species};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::Follow;
+use flock_actix::watching::Problem;
+use flock_actix::{Flock, Hatch, MethodError, species};
 
 use crate::bench::{Bench, Commits, HOUR, PATIENCE, eventually, is_held, until_told};
 use crate::order::Op::*;

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use actix::{ActorContext, AsyncContext, Context};
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, CallError, Hatch, MethodError, Stored, species};
+use flock_actix::{BirdRef, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -130,8 +131,8 @@ async fn a_wait_for_a_result_goes_on_at_ok_none_and_ends_with_a_value_or_an_erro
 /// Compiles with the bounds that `until_some` had in version 0.1.4.
 fn _wait<B, M, T>(call: flock_actix::calls::Outgoing<B, M>) -> flock_actix::calls::UntilSome<T>
 where
-    B: flock_actix::Hears<M> + flock_actix::Durable,
-    M: flock_actix::Wire + actix::Message<Result = Option<T>>,
+    B: flock_actix::birds::Hears<M> + flock_actix::state::Durable,
+    M: flock_actix::birds::Wire + actix::Message<Result = Option<T>>,
     T: Send + 'static,
     Option<T>: Serialize + serde::de::DeserializeOwned,
 {

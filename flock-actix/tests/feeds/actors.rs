@@ -1,8 +1,9 @@
 //! Followers that are actors or birds.
 
 use actix::prelude::*;
+use flock_actix::feeds::{Follow, Forwarding};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Follow, Forwarding, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 
 use crate::bench::{bird_on, eventually};
 use crate::birds::{Add, AddAnd, Board, Count, Counted, Look};

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::birds::ById;
+use flock_actix::feeds::{Follow, FollowError, Following};
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, ById, Flock, Follow, FollowError, Following};
+use flock_actix::{BirdRef, Flock};
 
 use crate::birds::{Board, Counted, Ledger, words};
 pub(crate) use crate::waiting::eventually;

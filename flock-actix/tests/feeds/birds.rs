@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, ById, Feed, Hatching, Migrate, PresenceChange, Publishes, SnapshotError, Stored, bird,
-};
+use flock_actix::birds::ById;
+use flock_actix::feeds::{Feed, PresenceChange, Publishes};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use actix_web::dev::ServiceResponse;
 use actix_web::{App, HttpServer, test as http, web};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Follow, FollowError, Publishes};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
 use flock_actix::views::ViewError;
 use flock_actix::web::{HttpError, HttpResult, IdempotencyKey, Sse};
-use flock_actix::{
-    BirdRef, CallError, Feed, Flock, Follow, FollowError, Hatch, MethodError, Publishes,
-    RequestError, Stored, species,
-};
+use flock_actix::{BirdRef, Flock, Hatch, MethodError, Stored, species};
 use futures_util::StreamExt;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;

@@ -1,6 +1,6 @@
 //! The events of a durable bird go out only after their commit.
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, AddAnd, Count, Ledger};

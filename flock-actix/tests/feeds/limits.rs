@@ -1,10 +1,11 @@
 //! Slow followers delay nobody, and whatever is too much is refused with its own error.
 
 use actix::prelude::*;
+use flock_actix::calls::{CallError, Chirp};
+use flock_actix::feeds::{Feed, Follow, FollowError, Publishes};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, CallError, Chirp, Feed, Follow, FollowError, Hatching, Publishes, RequestError, bird,
-};
+use flock_actix::{Bird, Hatching, bird};
 
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, AddAnd, Ballast, Board, Count, Ledger, Look, Pause};

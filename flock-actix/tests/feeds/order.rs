@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flock_actix::calls::Chirp;
+use flock_actix::feeds::Follow;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Chirp, Follow};
 
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, Board, Count, CountLate, Look};

@@ -1,7 +1,9 @@
 //! Callers whose build disagrees with the bird's, or that send nonsense, are refused.
 
 use actix::prelude::*;
-use flock_actix::{Bird, CallError, FollowError, Hatching, Publishes, bird};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{FollowError, Publishes};
+use flock_actix::{Bird, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{bird_on, flock, next, soon};
@@ -64,7 +66,7 @@ async fn what_the_bird_cannot_read_is_refused_and_its_followers_go_on() {
     let (nest, name) = (flock.nest(1), board[1].name().as_str());
     let other = nest.bird::<OtherBoard>(name).unwrap();
     assert_eq!(soon(other.follow(Unheard)).await.unwrap_err(), CallError::NotHeard.into());
-    let present = soon(other.follow(flock_actix::Chirp).present_as("ada", 7)).await;
+    let present = soon(other.follow(flock_actix::calls::Chirp).present_as("ada", 7)).await;
     assert!(matches!(present, Err(FollowError::BadPresence(why)) if why.contains("not decodable")));
     assert!(matches!(other.send(Nonsense("x".into())).await, Err(CallError::NotDecodable(_))));
     let server = nest.bird::<PullServer>(name).unwrap();

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::{ById, Hears, Wire};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Follow, FollowError, Publishes};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    Bird, ById, CallError, Feed, Follow, FollowError, Hatching, Hears, Publishes, Stored, Wire,
-    bird,
-};
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{bird_on, catch_up, soon};

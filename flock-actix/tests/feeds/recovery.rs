@@ -1,7 +1,10 @@
 //! Followers get a new snapshot by themselves, unless their bird was stopped.
 
+use flock_actix::BirdRef;
+use flock_actix::birds::{ById, Hears};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::Publishes;
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, ById, CallError, Hears, Publishes};
 
 use crate::bench::{Follower, bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, AddAnd, Board, Count, Counted, Ledger};

@@ -7,8 +7,10 @@ mod old_nests;
 
 use std::time::Duration;
 
+use flock_actix::BirdRef;
+use flock_actix::birds::{ById, Hears};
+use flock_actix::feeds::{Follow, FollowError, Following, Publishes};
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, ById, Follow, FollowError, Following, Hears, Publishes};
 use tokio::time::{sleep, timeout};
 
 use crate::bench::{bird_on, soon};

@@ -1,7 +1,8 @@
 //! Publishing and subscribing by name.
 
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Follow, FollowError, Topic, TopicEvent};
 use flock_actix::testing::TestFlock;
-use flock_actix::{CallError, Follow, FollowError, Topic, TopicEvent};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::soon;

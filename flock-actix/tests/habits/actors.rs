@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, Ending, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::birds::Ending;
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::{Bird, Hatching, bird};
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;

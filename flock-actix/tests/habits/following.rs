@@ -3,9 +3,11 @@
 use std::collections::HashSet;
 
 use actix::prelude::*;
+use flock_actix::BirdRef;
+use flock_actix::calls::CallError;
+use flock_actix::in_memory::Migrate;
 use flock_actix::prelude::*;
 use flock_actix::testing::TestFlock;
-use flock_actix::{BirdRef, CallError, Migrate};
 use serde::{Deserialize, Serialize};
 
 use super::trial::{name_on_first, start_on_first};

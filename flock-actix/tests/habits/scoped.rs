@@ -105,7 +105,7 @@ async fn leave_with_endless_futures(birds: usize, describe: fn(Builder) -> Build
     assert!(matches!(&warnings[..], [once] if once.contains("will_end")), "{warnings:#?}");
 }
 
-#[derive(Clone, Hatch, serde::Serialize, serde::Deserialize, flock_actix::Migrate)]
+#[derive(Clone, Hatch, serde::Serialize, serde::Deserialize, flock_actix::in_memory::Migrate)]
 struct Poll(#[hatch(default)] u32);
 
 #[species("poll", id = u64, in_memory, migrates, scoped)]

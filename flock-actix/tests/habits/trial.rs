@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::Hears;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Builder, Hears};
+use flock_actix::{Bird, BirdRef, Builder};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::actors::*;

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flock_actix::{ClusterKey, Flock, Settings};
+use flock_actix::Flock;
+use flock_actix::nests::{ClusterKey, Settings};
 use harness::TempDir;
 use serde::Deserialize;
 use serde_json::{Value, json};

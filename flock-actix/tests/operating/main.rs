@@ -20,4 +20,4 @@ mod unused_variables;
 #[path = "../views/wallets.rs"]
 mod wallets;
 
-use flock_actix::Tls;
+use flock_actix::nests::Tls;

@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
-use flock_actix::{ClusterKey, Flock, Settings, StartError};
+use flock_actix::Flock;
+use flock_actix::nests::{ClusterKey, Settings, StartError};
 use harness::TempDir;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -1,7 +1,8 @@
 //! The warning about variables that a program doesn't apply.
 
+use flock_actix::Builder;
+use flock_actix::nests::Settings;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, Settings};
 use harness::TempDir;
 
 use crate::common::{Warnings, lone};

@@ -1,7 +1,8 @@
 //! Users who search other schemas, can't see all rows, or lack a permission.
 
+use flock_actix::Flock;
 use flock_actix::store::StoreErrorKind::Misconfigured;
-use flock_actix::{Flock, Problem};
+use flock_actix::watching::Problem;
 use harness::Postgres;
 
 use crate::helpers::{

@@ -1,9 +1,10 @@
 //! A nest without views commits the writes of birds that have views.
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::store::Write;
 use flock_actix::store::views::Kept;
 use flock_actix::transactions::{Transact, TransactionRefusal};
-use flock_actix::{CallError, Flock};
 use harness::{PATIENCE, Postgres};
 
 use crate::helpers::{FLOCK, name, open, postgres, until};

@@ -1,6 +1,7 @@
 //! Migrations of which a store has only a part.
 
-use flock_actix::{Flock, RequestError};
+use flock_actix::Flock;
+use flock_actix::requests::RequestError;
 use harness::{PATIENCE, Postgres};
 
 use crate::helpers::{FLOCK, assert_refused, needs_attention, open, postgres, until};

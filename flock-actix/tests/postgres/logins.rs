@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::nests::Settings;
 use flock_actix::store::StoreErrorKind::{Misconfigured, Unavailable};
 use flock_actix::store::{Store, StoreSource};
-use flock_actix::{Flock, Settings};
 use harness::{Postgres, TempDir};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;

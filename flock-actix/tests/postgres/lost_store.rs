@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
+use flock_actix::reminders::{Reminder, Schedule};
 use flock_actix::testing::TestFlock;
-use flock_actix::{
-    BirdName, CallError, Event, Flock, Hatching, Problem, Reminder, Schedule, Stored, species,
-};
+use flock_actix::watching::{Event, Problem};
+use flock_actix::{Flock, Hatching, Stored, species};
 use futures_util::future::join_all;
 use harness::Postgres;
 

@@ -33,5 +33,5 @@ mod urls;
 #[path = "../common/waiting.rs"]
 mod waiting;
 
-use flock_actix::Tls;
+use flock_actix::nests::Tls;
 use harness::PATIENCE;

@@ -3,7 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use flock_actix::{CallError, Flock, Problem};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::watching::Problem;
 use futures_util::future::join_all;
 use harness::{PATIENCE, TempDir};
 

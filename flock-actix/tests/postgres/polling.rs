@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, Flock, Hatching, Reminder, bird};
+use flock_actix::reminders::Reminder;
+use flock_actix::{Bird, Flock, Hatching, bird};
 
 use crate::helpers::{FLOCK, postgres, until};
 use crate::shelf::with_view;

@@ -1,7 +1,9 @@
 //! A bird whose state and map have any size.
 
+use flock_actix::calls::CallError;
+use flock_actix::state::StoredMap;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{BirdRef, Builder, CallError, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, species};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use actix::prelude::*;
-use flock_actix::birds::{Bird, Hatching};
+use flock_actix::birds::{Bird, Hatching, Wire};
 use flock_actix::groups::{BirdGroups, GroupError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Flock, Wire, bird};
+use flock_actix::{Flock, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::*;

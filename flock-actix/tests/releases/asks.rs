@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::deploys::Deploys;

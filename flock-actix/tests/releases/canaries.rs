@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::calls::CallError;
 use flock_actix::feeds::Follow;
+use flock_actix::in_memory::{Migrate, SnapshotError};
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{
-    Bird, BirdRef, Builder, CallError, Flock, Hatching, Migrate, Problem, SnapshotError, bird,
-};
+use flock_actix::watching::Problem;
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, bird};
 
 use crate::deploys::{assert_not_hatched, has_problem};
 use crate::lots::new::{Bid, Lot, LotCalls as _, Note, Place, Shipping};

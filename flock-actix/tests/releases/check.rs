@@ -4,12 +4,11 @@ use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use flock_actix::birds::BirdName;
 use flock_actix::check::{Report, Verdict};
+use flock_actix::state::{OldState, StoredMap, Versioned, versioned};
 use flock_actix::store::Row;
-use flock_actix::{
-    Bird, BirdName, Flock, Hatch, Hatching, OldState, Stored, StoredMap, Versioned, species,
-    versioned,
-};
+use flock_actix::{Bird, Flock, Hatch, Hatching, Stored, species};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 

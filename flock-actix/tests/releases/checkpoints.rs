@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use flock_actix::check::Report;
 use flock_actix::jobs::{Attempt, AttemptError, CheckpointType, Done, Job, JobPolicy};
-use flock_actix::{Bird, Flock, Hatch, OldState, Stored, Versioned, species, versioned};
+use flock_actix::state::{OldState, Versioned, versioned};
+use flock_actix::{Bird, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::deploys::{Deploys, IsFirstBuild, has_problem, new_key};

@@ -5,9 +5,11 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
 use flock_actix::store::{Row, Store as _};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdName, Builder, CallError, Flock};
+use flock_actix::{Bird, Builder, Flock};
 use harness::PATIENCE;
 
 /// The nests' data. It says whether their build is the flock's first.

@@ -3,10 +3,11 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::views::ViewError;
-use flock_actix::{
-    CallError, Flock, Hatch, OldState, Problem, Stored, Versioned, species, versioned,
-};
+use flock_actix::watching::Problem;
+use flock_actix::{Flock, Hatch, Stored, species};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 
@@ -106,7 +107,7 @@ async fn a_rename_that_is_allowed_leaves_the_old_field_in_the_store() {
 
 /// A wallet that has never stored a state, but an entry.
 #[derive(Hatch)]
-struct Pots(#[hatch(map = "pots")] flock_actix::StoredMap<String, first::Sum>);
+struct Pots(#[hatch(map = "pots")] flock_actix::state::StoredMap<String, first::Sum>);
 
 #[species("wallet", id = u32)]
 impl Pots {

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use flock_actix::logs::StoredLog;
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::watching::Flag;
-use flock_actix::{
-    Bird, BirdRef, Flock, Hatch, Hatching, OldState, Stored, Versioned, species, versioned,
-};
+use flock_actix::{Bird, BirdRef, Flock, Hatch, Hatching, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flock_actix::{Bird, Flock, Hatch, OldState, Stored, StoredMap, Versioned, species, versioned};
+use flock_actix::state::{OldState, StoredMap, Versioned, versioned};
+use flock_actix::{Bird, Flock, Hatch, Stored, species};
 use flock_browser::{JSON, fetch};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
+use flock_actix::calls::CallError;
 use flock_actix::store::Store;
 use flock_actix::transactions::Transact;
-use flock_actix::{Bird, ById, CallError, Hatch, Hatching, Stored, bird, species};
+use flock_actix::{Bird, Hatch, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -121,7 +121,7 @@ build!(new, note: [note], title: [title], [Courier],
     }
 
     pub(crate) fn plan(&mut self, wait: std::time::Duration, bid: Bid) {
-        let schedule = flock_actix::Schedule::after(wait);
+        let schedule = flock_actix::reminders::Schedule::after(wait);
         self.state.remind_with("bid", schedule, &bid).unwrap();
     }
 

@@ -5,10 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::calls::CallError;
 use flock_actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact;
-use flock_actix::{Bird, Builder, CallError, Event};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, Builder};
 use tokio::time::sleep;
 
 use crate::deploys::has_problem;
@@ -169,7 +171,7 @@ struct Fleeting;
 
 flock_actix::bird!(Fleeting as "cart", durable { Add });
 
-impl flock_actix::ById for Fleeting {
+impl flock_actix::birds::ById for Fleeting {
     const PREFIX: &str = "cart-";
 }
 

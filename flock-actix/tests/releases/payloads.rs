@@ -4,9 +4,10 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use actix::Actor;
+use flock_actix::feeds::Follow;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact;
-use flock_actix::{BirdRef, Builder, Flock, Follow};
+use flock_actix::{BirdRef, Builder, Flock};
 
 use crate::additions::new::ShelfCalls as _;
 use crate::additions::old::ShelfCalls as _;

@@ -3,12 +3,11 @@
 use std::collections::HashSet;
 use std::process::ExitCode;
 
+use flock_actix::calls::CallError;
 use flock_actix::check::{Report, Verdict};
-use flock_actix::watching::Flag;
-use flock_actix::{
-    Bird, CallError, Flock, Hatch, OldState, Problem, Stored, StoredMap, Versioned, species,
-    versioned,
-};
+use flock_actix::state::{OldState, StoredMap, Versioned, versioned};
+use flock_actix::watching::{Flag, Problem};
+use flock_actix::{Bird, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

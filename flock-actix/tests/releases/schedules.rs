@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use flock_actix::birds::Clock;
 use flock_actix::check::Verdict;
-use flock_actix::reminders::Cron;
+use flock_actix::nests::StartError;
+use flock_actix::reminders::{Cron, Reminder};
 use flock_actix::testing::MemoryStore;
-use flock_actix::{
-    Bird, Builder, Clock, Flock, Hatch, Hatching, Reminder, StartError, Stored, species,
-};
+use flock_actix::{Bird, Builder, Flock, Hatch, Hatching, Stored, species};
 
 use crate::deploys::{Deploys, has_problem, new_key};
 use crate::fields::assert_says;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::nests::StartError;
+use flock_actix::reminders::Reminder;
 use flock_actix::testing::TestClock;
-use flock_actix::{Bird, Flock, Hatch, Reminder, StartError, Stored, species};
+use flock_actix::{Bird, Flock, Hatch, Stored, species};
 use harness::PATIENCE;
 
 use crate::deploys::has_problem;

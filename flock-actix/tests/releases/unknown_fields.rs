@@ -1,7 +1,8 @@
 //! After a rollback, the old build keeps the stored fields that it doesn't know.
 
+use flock_actix::birds::ById;
 use flock_actix::check::Verdict;
-use flock_actix::{BirdRef, ById, Flock};
+use flock_actix::{BirdRef, Flock};
 use serde_json::json;
 
 use crate::check::{assert_finds, check};

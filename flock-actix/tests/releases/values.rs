@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::reminders::Due;
+use flock_actix::state::{OldState, StoredMap, Versioned, versioned};
 use flock_actix::store::Store;
-use flock_actix::{
-    Bird, BirdName, CallError, Due, Flock, Hatch, Hatching, OldState, Stored, StoredMap, Versioned,
-    species, versioned,
-};
+use flock_actix::{Bird, Flock, Hatch, Hatching, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::deploys::{Deploys, assert_not_hatched, has_problem, new_key};

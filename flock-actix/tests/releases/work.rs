@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
-use flock_actix::{Bird, Due, Flock, Hatch, MethodError, Stored, Undelivered, species};
+use flock_actix::reminders::Due;
+use flock_actix::state::Undelivered;
+use flock_actix::{Bird, Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::deploys::{Deploys, IsFirstBuild, has_problem, new_key};

@@ -5,9 +5,10 @@ use std::io;
 use axum::Router;
 use axum::routing::get;
 use axum::serve::Listener;
+use flock_actix::BirdRef;
+use flock_actix::birds::ById as _;
 use flock_actix::testing::TestFlock;
 use flock_actix::web::{AxumUpgrade, Socket};
-use flock_actix::{BirdRef, ById as _};
 use tokio::io::{DuplexStream, duplex};
 
 use crate::client::{Client, start};

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message};
+use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Feed, Hatching, Publishes, bird};
+use flock_actix::{Bird, Hatching, bird};
 use flock_browser::{Browser, fetch, is_installed, poll};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

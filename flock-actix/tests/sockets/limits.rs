@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flock_actix::feeds::{Topic, TopicEvent};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Topic, TopicEvent};
 use futures_util::SinkExt as _;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};

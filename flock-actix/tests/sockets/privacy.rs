@@ -1,6 +1,6 @@
 //! Private events reach only their user, and a revoked user gets nothing more.
 
-use flock_actix::{Follow, FollowError};
+use flock_actix::feeds::{Follow, FollowError};
 use futures_util::StreamExt as _;
 use serde_json::json;
 

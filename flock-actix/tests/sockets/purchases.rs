@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
 use flock_actix::web::{Command, HttpError};
-use flock_actix::{CallError, RequestError};
 use serde_json::json;
 
 use crate::bench::{Bench, open};

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, BirdRef, ById, CallError, Event, Flock, Gone, Hatching, Stored, StoredMap, Undelivered,
-    bird,
-};
+use flock_actix::birds::{ById, Gone};
+use flock_actix::calls::CallError;
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::watching::Event;
+use flock_actix::{Bird, BirdRef, Flock, Hatching, Stored, bird};
 use harness::{PATIENCE, TempDir};
 use serde::{Deserialize, Serialize};
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use data_encoding::BASE64;
+use flock_actix::state::StoredMap;
 use flock_actix::store::Bytes;
-use flock_actix::{BirdRef, Flock, Hatch, MethodError, Stored, StoredMap, species};
+use flock_actix::{BirdRef, Flock, Hatch, MethodError, Stored, species};
 use harness::{PATIENCE, TempDir};
 use serde::{Deserialize, Serialize};
 

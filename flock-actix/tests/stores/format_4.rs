@@ -7,7 +7,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job, JobPolicy};
-use flock_actix::{BirdRef, Cron, Flock, Hatch, MethodError, Reminder, Stored, species};
+use flock_actix::reminders::{Cron, Reminder};
+use flock_actix::{BirdRef, Flock, Hatch, MethodError, Stored, species};
 use harness::{PATIENCE, TempDir};
 use serde::{Deserialize, Serialize};
 

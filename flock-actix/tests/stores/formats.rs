@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
+use flock_actix::calls::CallError;
+use flock_actix::reminders::{Due, Reminder, Retry, Schedule};
+use flock_actix::requests::RequestError;
 use flock_actix::store::Status;
 use flock_actix::testing::TestClock;
-use flock_actix::{
-    Bird, BirdRef, ById, CallError, Due, Flock, Hatching, Reminder, RequestError, Retry, Schedule,
-    Stored, bird,
-};
+use flock_actix::{Bird, BirdRef, Flock, Hatching, Stored, bird};
 use harness::{PATIENCE, TempDir};
 use serde::{Deserialize, Serialize};
 

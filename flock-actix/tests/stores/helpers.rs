@@ -5,11 +5,12 @@ use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use flock_actix::Flock;
 use flock_actix::store::{
     Bytes, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write,
 };
 use flock_actix::testing::TestClock;
-use flock_actix::{Flock, Problem};
+use flock_actix::watching::Problem;
 use flock_proto::BirdName;
 use harness::Postgres;
 

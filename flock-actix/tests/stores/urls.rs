@@ -119,7 +119,7 @@ async fn what_a_file_of_settings_leaves_in_a_path_makes_no_new_store() {
     ] {
         let path = dir.path().join(name);
         let url = format!("sqlite:{}", path.display());
-        let refusal = flock_actix::Settings::from_vars([("FLOCK_STORE", &url)]).unwrap_err();
+        let refusal = flock_actix::nests::Settings::from_vars([("FLOCK_STORE", &url)]).unwrap_err();
         assert!(refusal.to_string().contains(words), "{refusal}");
         // Version 0.1.2 made such files, and they hold birds.
         std::fs::write(path, include_bytes!("fixtures/format-2.sqlite")).unwrap();

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use flock_actix::check::{ViewReport, ViewVerdict};
+use flock_actix::nests::StartError;
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::views::{View, ViewRow, view};
-use flock_actix::{
-    Bird, Flock, Hatch, OldState, StartError, Stored, Versioned, species, versioned,
-};
+use flock_actix::{Bird, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::site::{Site, filled, missing, until_reported};

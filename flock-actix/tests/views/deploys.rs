@@ -4,8 +4,10 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use flock_actix::birds::BirdName;
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::views::{ViewError, ViewRow, view};
-use flock_actix::{BirdName, Hatch, OldState, Stored, Versioned, species, versioned};
+use flock_actix::{Hatch, Stored, species};
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};

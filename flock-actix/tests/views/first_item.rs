@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::birds::BirdName;
 use flock_actix::store::inbox::InboxStore;
 use flock_actix::store::views::*;
 use flock_actix::store::{
     Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture,
     WakeUp, Write,
 };
-use flock_actix::{BirdName, Flock};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::PATIENCE;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::inbox::{Pick, RowId};
 use flock_actix::store::{Bytes, Row, Status, Store, Write};
 use futures_util::future::join_all;

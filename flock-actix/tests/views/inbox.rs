@@ -1,6 +1,7 @@
 //! The rows of the inbox: their order, their failures, and their end. Also keyed calls with a request id.
 
-use flock_actix::{CallError, Flock};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use harness::PATIENCE;
 
 use crate::postgres::hold;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use flock_actix::{CallError, Flock, Hatch, Stored, species};
+use flock_actix::calls::CallError;
+use flock_actix::{Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::inbox::INSERT;

@@ -1,9 +1,12 @@
 //! Logs: turns, pages, trimming, deletions, views and releases.
 
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
 use flock_actix::check::Verdict;
 use flock_actix::logs::{LogError, LogReader, StoredLog};
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::store::LOG_KEYS;
-use flock_actix::{BirdName, CallError, Flock, Hatch, OldState, Versioned, species, versioned};
+use flock_actix::{Flock, Hatch, species};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 

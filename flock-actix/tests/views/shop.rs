@@ -1,8 +1,10 @@
 //! Orders with a state and two maps, and a view of each.
 
+use flock_actix::birds::BirdName;
+use flock_actix::state::StoredMap;
 use flock_actix::store::{StoreSource, Write};
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{BirdName, BirdRef, Builder, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, species};
 use futures_util::future::try_join_all;
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};

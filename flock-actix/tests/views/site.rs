@@ -8,7 +8,8 @@ use std::path::Path;
 use std::process::Command;
 
 use flock_actix::views::{View, ViewError};
-use flock_actix::{Builder, Flock, Problem};
+use flock_actix::watching::Problem;
+use flock_actix::{Builder, Flock};
 use harness::{PATIENCE, TempDir};
 use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::types::Value;

@@ -1,8 +1,11 @@
 //! What turns, stops and deletions do to rows.
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::nests::StartError;
 use flock_actix::testing::TestFlock;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{CallError, Flock, Problem, StartError};
+use flock_actix::watching::Problem;
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};

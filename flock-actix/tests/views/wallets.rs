@@ -1,8 +1,9 @@
 //! Wallets with a log, a view of it, and methods for the inbox.
 
 use flock_actix::logs::{LogReader, StoredLog};
+use flock_actix::state::StoredMap;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, species};
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 

@@ -45,7 +45,7 @@ macro_rules! build {
             }
 
             #[view("readings", of = Meter)]
-            fn readings(_: flock_actix::BirdName, state: &State) -> Reading {
+            fn readings(_: flock_actix::birds::BirdName, state: &State) -> Reading {
                 Reading { count: state.count }
             }
 
@@ -85,7 +85,7 @@ macro_rules! rewritten {
             pub(super) struct Reading { #[key] count: $count }
 
             #[view("readings", of = narrow::Meter $(, $($options)*)?)]
-            fn readings(_: flock_actix::BirdName, state: &narrow::State) -> Reading {
+            fn readings(_: flock_actix::birds::BirdName, state: &narrow::State) -> Reading {
                 Reading { count: state.count.into() }
             }
 

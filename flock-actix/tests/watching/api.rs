@@ -4,8 +4,9 @@ use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
 use actix_web::{App, HttpResponse, HttpServer, middleware::NormalizePath, test, web};
+use flock_actix::Flock;
+use flock_actix::nests::{Rebalancing, StartError};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Flock, Rebalancing, StartError};
 use serde_json::{Value, json};
 
 use crate::birds::{Clerk, Plan, Room};

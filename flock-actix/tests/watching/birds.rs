@@ -3,7 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Hatching, Reminder, Reminders, Stored, bird};
+use flock_actix::birds::ById;
+use flock_actix::reminders::{Reminder, Reminders};
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Add, Ponder};

@@ -2,7 +2,8 @@
 
 use std::net::{TcpListener, TcpStream};
 
-use flock_actix::{Flock, Problem};
+use flock_actix::Flock;
+use flock_actix::watching::Problem;
 
 use crate::client::{api, fetch, poll, url};
 use crate::common::{Add, Counter, Ponder, lone, seed, start_on};

@@ -1,8 +1,9 @@
 //! Every tab of the page while a job's result, a row of the inbox and a view fail at once.
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::state::StoredMap;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Flock, Hatch, MethodError, Stored, StoredMap, species};
+use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use flock_actix::Flock;
-use flock_actix::prometheus_client::{encoding::text::encode, registry::Registry};
 use flock_actix::testing::{MemoryStore, TestFlock};
+use flock_actix::watching::prometheus_client::{encoding::text::encode, registry::Registry};
 
 use crate::birds::Room;
 use crate::client::{fetch, is_available, poll, url};

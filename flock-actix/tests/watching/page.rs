@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use flock_actix::Flock;
+use flock_actix::feeds::{Topic, TopicEvent};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Flock, Topic, TopicEvent};
 use flock_browser::Browser;
 use serde_json::json;
 

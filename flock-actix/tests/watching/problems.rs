@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use flock_actix::store::{Store, Write};
 use flock_actix::testing::{MemoryStore, TestFlock};
-use flock_actix::{BirdName, CallError, Events, Flock, RequestError};
+use flock_actix::watching::Events;
 use serde_json::json;
 
 use crate::birds::{ChangedRoom, Clerk, Nap, Render, Room, UNLUCKY};

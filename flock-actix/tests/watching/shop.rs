@@ -1,7 +1,9 @@
 //! Durable species with all that the live page can show of them.
 
 use actix::prelude::*;
-use flock_actix::{Bird, Builder, ById, Flock, Hatching, Stored, StoredMap, Undelivered, bird};
+use flock_actix::birds::ById;
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{Bird, Builder, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::Boom;

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::jobs::Done;
+use flock_actix::reminders::Reminder;
 use flock_actix::testing::MemoryStore;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{Bird, Flock, Hatch, Hatching, Reminder, Stored, bird, species};
+use flock_actix::{Bird, Flock, Hatch, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
 
 use crate::client::{is_installed, poll};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{CallError, Flock};
 
 use crate::client::{api, is_installed, poll};
 use crate::fixtures::{start_browser, watched};

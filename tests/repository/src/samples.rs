@@ -139,7 +139,7 @@ fn doc_comments(code: &str) -> String {
 #[test]
 fn no_page_or_example_teaches_a_hidden_alias() {
     let mixed =
-        "use flock_actix::{ById, calls::{Chirp, Reply}, Bird, versioned}; flock_actix::Gone";
+        "use flock_actix::{ById, calls::{Chirp, Reply}, Bird, versioned}; flock_actix::birds::Gone";
     assert_eq!(hidden_aliases(mixed), ["ById", "versioned", "Gone"]);
 
     let mut texts = Vec::new();

@@ -53,7 +53,7 @@ fn declare_and_define(method: &Method, species: &Species) -> (TokenStream, Token
     };
     let signature = quote_spanned! {span=>
         #(#cfgs)*
-        fn #ident(&self, #(#parameters),*) -> ::flock_actix::Outgoing<#bird, #message>
+        fn #ident(&self, #(#parameters),*) -> ::flock_actix::calls::Outgoing<#bird, #message>
     };
     (
         quote!(#(#docs)* #signature;),

@@ -54,7 +54,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 #body
             }
 
-            impl ::flock_actix::Hears<#message> for #bird {
+            impl ::flock_actix::birds::Hears<#message> for #bird {
                 const NAME: &'static str = #name;
                 const ID: #private::MessageId = #private::MessageId::of(#name);
                 const METHOD: ::core::option::Option<#private::Method<Self, #message>> =

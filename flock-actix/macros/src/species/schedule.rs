@@ -98,7 +98,7 @@ pub(super) fn start_on_demand(methods: &[Method], species: &Species) -> Option<T
     let Schedule { expression, .. } = methods.iter().find_map(|method| method.schedule.as_ref())?;
     let bird = &species.ty;
     Some(quote_spanned! {at(expression)=>
-        impl ::flock_actix::OnDemand for #bird {
+        impl ::flock_actix::birds::OnDemand for #bird {
             fn args(name: &str) -> ::core::option::Option<()> {
                 (name == <Self as ::flock_actix::__private::SpeciesInfo>::SPECIES).then_some(())
             }

@@ -34,9 +34,9 @@ impl Builder {
     /// Default: [`Policy::Available`], which lets each side run them.
     ///
     /// On a side that isn't allowed to run birds, requests to start or stop a bird fail with
-    /// [`RequestError::NoQuorum`](crate::RequestError::NoQuorum). Once
+    /// [`RequestError::NoQuorum`](crate::requests::RequestError::NoQuorum). Once
     /// [`stable_after`](Self::stable_after) has elapsed, the birds on that side stop, and calls
-    /// fail with [`CallError::NoQuorum`](crate::CallError::NoQuorum). The other side waits for
+    /// fail with [`CallError::NoQuorum`](crate::calls::CallError::NoQuorum). The other side waits for
     /// `stable_after` plus eight seconds, and then hatches these birds.
     ///
     /// The policy counts unreachable nests as members, too. A nest stops counting once it has

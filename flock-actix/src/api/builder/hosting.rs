@@ -9,23 +9,24 @@ use crate::cluster::memory::{self, DURABLE_IDLE_TIME};
 use crate::durable::reminders::declared;
 use crate::durable::unique_values::bird::{self as claim, ClaimBird};
 use crate::engine::supervision::bird_supervisor::species;
-use crate::{Bird, Builder, StartError};
+use crate::nests::StartError;
+use crate::{Bird, Builder};
 
 /// # Idle birds
 impl Builder {
     /// Sets the idle timeout of this species. A bird ends once it has been idle for `time`. It is
     /// idle while it receives no messages and has no replies pending. The timeout may fire up to
     /// 25% late. Default: 60 s for a [durable](crate::Stored) species whose birds start
-    /// [on demand](crate::OnDemand), and never for all others. For a durable species,
+    /// [on demand](crate::birds::OnDemand), and never for all others. For a durable species,
     /// `Duration::MAX` means never. See also [`stay_awake`](Self::stay_awake).
     ///
-    /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
+    /// The next call or [reminder](crate::reminders::Reminders) hatches the bird again. Its state is lost,
     /// unless it is durable or [`Bird::before_end`] saves it.
     ///
     /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the
     /// items of its streams, timers and spawned futures don't keep a bird awake. Call
-    /// [`Awake::touch`](crate::Awake::touch) in their handlers, or hold a guard from
-    /// [`Awake::keep`](crate::Awake::keep).
+    /// [`Awake::touch`](crate::birds::Awake::touch) in their handlers, or hold a guard from
+    /// [`Awake::keep`](crate::birds::Awake::keep).
     ///
     /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
     /// checkpoint restarts right away. A bird without one hatches only when it is next needed.
@@ -93,7 +94,7 @@ impl Builder {
     }
 
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
-    /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
+    /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::requests::Request::on).
     ///
     /// Labels are compared exactly. The nest's health names one that birds have needed in the last
     /// minute and that no nest has, for up to 64 combinations of species and labels.
@@ -103,7 +104,7 @@ impl Builder {
     }
 
     /// Sets this nest's failure domain, such as its rack or availability zone: see
-    /// [`Standby::spread`](crate::Standby::spread).
+    /// [`Standby::spread`](crate::in_memory::Standby::spread).
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.chosen.zone = Some(zone.into());
         self
@@ -167,7 +168,7 @@ impl Builder {
     }
 
     /// Sets how long a bird has to finish its in-flight calls before it stops or moves. Calls that
-    /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). A bird
+    /// take longer fail with [`CallError::Interrupted`](crate::calls::CallError::Interrupted). A bird
     /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
     /// time. Default: 5 s.
     ///

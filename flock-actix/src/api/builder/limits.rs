@@ -30,7 +30,7 @@ impl Builder {
     ///
     /// The budget counts estimates, which miss spare capacity and plain fields. So on Linux the nest also measures
     /// its process. When that holds three quarters of what it may use, the nest lowers the budget until the process
-    /// stops growing, and reports [`ShortOfMemory`](crate::Problem::ShortOfMemory).
+    /// stops growing, and reports [`ShortOfMemory`](crate::watching::Problem::ShortOfMemory).
     pub const fn memory_bytes(mut self, budget: usize) -> Self {
         self.chosen.memory_bytes = Some(budget);
         self
@@ -67,7 +67,7 @@ impl Builder {
     }
 
     /// Sets the size limit for the encoded state of a bird. A larger state of a bird that
-    /// [migrates](crate::Migrate) is lost when it moves, which the nest [reports beforehand](crate::Migrate::peek_snapshot).
+    /// [migrates](crate::in_memory::Migrate) is lost when it moves, which the nest [reports beforehand](crate::in_memory::Migrate::peek_snapshot).
     /// A [durable](crate::Stored) bird undoes the
     /// change that makes its state larger. Default: 1 MiB. The upper limit is 4 MiB.
     pub const fn snapshot_bytes(mut self, most: usize) -> Self {
@@ -77,7 +77,7 @@ impl Builder {
 
     /// Limits the total size of messages from other nests in one bird's mailbox. Default: 64 MiB.
     ///
-    /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::CallError::Overloaded),
+    /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::calls::CallError::Overloaded),
     /// but an empty mailbox accepts a message of any size. A second limit, 16 times this value,
     /// applies to all mailboxes of the nest together.
     ///
@@ -88,8 +88,8 @@ impl Builder {
     }
 
     /// Limits the memory for checkpoints that this nest holds for birds on other nests (see
-    /// [`Standby`](crate::Standby)). Beyond the limit, new checkpoints fail with
-    /// [`CheckpointError::Full`](crate::CheckpointError::Full). Default: 256 MiB.
+    /// [`Standby`](crate::in_memory::Standby)). Beyond the limit, new checkpoints fail with
+    /// [`CheckpointError::Full`](crate::in_memory::CheckpointError::Full). Default: 256 MiB.
     pub const fn standby_bytes(mut self, most: usize) -> Self {
         self.chosen.standby_bytes = Some(most);
         self

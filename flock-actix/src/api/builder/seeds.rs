@@ -56,7 +56,7 @@ impl Builder {
         self
     }
 
-    /// Sets whether this nest reports [ready](crate::Health::ready) while it is the flock's only
+    /// Sets whether this nest reports [ready](crate::watching::Health::ready) while it is the flock's only
     /// member. The setting matters only if the seed list contains other nests. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
         self.chosen.ready_when_alone = Some(ready);

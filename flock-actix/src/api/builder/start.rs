@@ -58,7 +58,7 @@ impl Builder {
     ///
     /// If no seed answers within [`form_after`](Self::form_after), the nest founds a flock, because
     /// the first nest of a deployment has no other nest to join. It logs a warning
-    /// ([`Event::Alone`](crate::Event::Alone)) and keeps dialling the seeds. If two flocks find
+    /// ([`Event::Alone`](crate::watching::Event::Alone)) and keeps dialling the seeds. If two flocks find
     /// each other later, they merge.
     ///
     /// A nest without seeds founds a flock immediately. But if it has a fixed port, it first

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flock_proto::NestName;
 
+use crate::Builder;
 use crate::base::runtime::threads::Executors;
 use crate::cluster::delivery::species::Species;
 use crate::cluster::directory::{Directory, row_id};
@@ -14,12 +15,12 @@ use crate::durable::jobs::pauses;
 use crate::durable::storage::work_pause::WorkPause;
 use crate::durable::unique_values::bird::ClaimBird;
 use crate::durable::views::widening;
+use crate::nests::StartError;
 use crate::ops::check::Check;
 use crate::ops::check::reader::{Build, Reader};
 use crate::ops::monitor::health::Problem;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
-use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is unavailable. A database that starts together with the
 /// service needs a few seconds.
@@ -46,7 +47,7 @@ impl Builder {
         self
     }
 
-    /// Sets how long the birds on this nest remember the [key](crate::Outgoing::once) and the answer
+    /// Sets how long the birds on this nest remember the [key](crate::calls::Outgoing::once) and the answer
     /// of a call. A call that is repeated later takes effect again, so choose much more than the time
     /// for which your clients retry. Default: 24 h. The upper limit is 100 years.
     pub fn keep_keys_for(mut self, time: Duration) -> Self {
@@ -54,7 +55,7 @@ impl Builder {
         self
     }
 
-    /// Sets how long the store keeps a copy of the values that an [upgrade](crate::Versioned), a dropped
+    /// Sets how long the store keeps a copy of the values that an [upgrade](crate::state::Versioned), a dropped
     /// field or a restore overwrites on this nest. `flockctl restore` and `flockctl undo-upgrade` put
     /// them back. A deletion removes a bird's copies. Default: 14 days. The upper limit is 100 years.
     pub fn keep_copies_for(mut self, time: Duration) -> Self {
@@ -64,7 +65,7 @@ impl Builder {
 
     /// Sets how long the birds on this nest try to deliver a message in their
     /// [outbox](crate::Stored::send), if the receiver is grounded, full, can't hatch or can't be reached.
-    /// The message then returns as [`Undelivered`](crate::Undelivered). Default: 1 h. The upper limit
+    /// The message then returns as [`Undelivered`](crate::state::Undelivered). Default: 1 h. The upper limit
     /// is 7 days.
     pub fn deliver_within(mut self, time: Duration) -> Self {
         self.chosen.deliver_within = Some(time);

@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use flock_proto::NestName;
 
+use crate::Builder;
 use crate::api::builder::store::with_retries;
 use crate::base::runtime::threads::Executors;
 use crate::durable::views::continuation::{Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::{OwnView, View, ViewLocation};
 use crate::durable::views::maintenance::OwnViews;
 use crate::durable::views::widening;
+use crate::nests::StartError;
 use crate::store::Store;
-use crate::{Builder, StartError};
 
 const MAX_VIEWS_OF_SPECIES: usize = 32;
 

@@ -2,7 +2,7 @@
 //!
 //! The plain format is used wherever it can represent the value, even if all nests read the
 //! extended one. This keeps the values readable after a rollback to version 0.1.0. It also lets
-//! programs parse the bytes of a [`SnapshotError`](crate::SnapshotError) as ordinary MessagePack.
+//! programs parse the bytes of a [`SnapshotError`](crate::in_memory::SnapshotError) as ordinary MessagePack.
 
 use bytes::Bytes;
 use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};

@@ -15,7 +15,7 @@ use crate::base::codec::storable::encode_args;
 use crate::base::codec::walk::{Visitor, Walk, Walkable};
 use crate::base::runtime::panics::caught;
 
-/// A type that implements [`Versioned`](crate::Versioned).
+/// A type that implements [`Versioned`](crate::state::Versioned).
 #[derive(Debug)]
 pub struct TypeVersion {
     id: TypeId,

@@ -2,7 +2,7 @@
 
 use flock_proto::Shown;
 
-/// Why [`Cron::new`](crate::Cron::new) has refused a schedule. Needs the feature `cron`.
+/// Why [`Cron::new`](crate::reminders::Cron::new) has refused a schedule. Needs the feature `cron`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CronError {

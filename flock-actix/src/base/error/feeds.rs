@@ -20,13 +20,13 @@ pub enum FollowError {
     /// own message panics.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The bird's instance has no [`Feed`](crate::Feed).
+    /// The bird's instance has no [`Feed`](crate::feeds::Feed).
     #[error("the bird has no feed; call `bird.feed()` in `hatch`, and keep the result in the bird")]
     NoFeed,
     /// The bird's nest runs a version of Flock without feeds.
     #[error("the bird's nest runs an older version of Flock, which has no feeds; upgrade it")]
     OldNest,
-    /// The bird has reached its [`MAX_FOLLOWERS`](crate::Publishes::MAX_FOLLOWERS).
+    /// The bird has reached its [`MAX_FOLLOWERS`](crate::feeds::Publishes::MAX_FOLLOWERS).
     #[error("the bird has {most} followers, which is its `Publishes::MAX_FOLLOWERS`")]
     TooManyFollowers {
         /// The bird's limit.
@@ -35,15 +35,15 @@ pub enum FollowError {
     /// The names and values of those who are present would exceed 4 MiB.
     #[error("the bird's presence list is full; use smaller values, or follow without `present_as`")]
     TooManyPresent,
-    /// The name or the value in [`present_as`](crate::FollowRequest::present_as) is invalid.
+    /// The name or the value in [`present_as`](crate::feeds::FollowRequest::present_as) is invalid.
     #[error("the presence is invalid: {}", Shown(.0))]
     BadPresence(String),
-    /// The name in [`as_user`](crate::FollowRequest::as_user) is empty or too long.
+    /// The name in [`as_user`](crate::feeds::FollowRequest::as_user) is empty or too long.
     #[error("a user's name has 1 to 200 bytes")]
     BadUser,
     /// The snapshot method has returned an `Err`, and the follower uses
-    /// [`while_ok`](crate::FollowRequest::while_ok), or the species
-    /// [checks its followers](crate::Publishes::CHECKS_FOLLOWERS).
+    /// [`while_ok`](crate::feeds::FollowRequest::while_ok), or the species
+    /// [checks its followers](crate::feeds::Publishes::CHECKS_FOLLOWERS).
     #[error("the bird has refused the follower")]
     Refused,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// It holds the text of the error and of its sources, and is encoded as a `String` is. For errors that
 /// callers must tell apart, write an enum, and use [`from_flock_errors!`](crate::from_flock_errors).
 ///
-/// A keyed call doesn't store an error that [may be temporary](crate::CallError::TryLater), such as that of a full
+/// A keyed call doesn't store an error that [may be temporary](crate::calls::CallError::TryLater), such as that of a full
 /// outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]

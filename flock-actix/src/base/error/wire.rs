@@ -1,7 +1,7 @@
 //! The codes of [`CallError`] on the wire.
 
-use crate::CallError;
 use crate::base::older;
+use crate::calls::CallError;
 
 /// Tells `Discarded` from `Erased`. They share a code, because older nests would repeat a call after an
 /// unknown one.

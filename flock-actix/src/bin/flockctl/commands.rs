@@ -37,7 +37,7 @@ mod views;
 use std::hash::{BuildHasher as _, RandomState};
 
 use clap::CommandFactory;
-use flock_actix::ClusterKey;
+use flock_actix::nests::ClusterKey;
 use serde_json::json;
 
 use crate::arguments::{Arguments, Command, Jobs, Views};

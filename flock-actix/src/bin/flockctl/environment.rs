@@ -5,7 +5,7 @@ use std::env;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
-use flock_actix::Settings;
+use flock_actix::nests::Settings;
 use flock_actix::store::StoreSource;
 
 use crate::failure::{Code, Result};

@@ -45,7 +45,7 @@ pub(crate) struct EventHub {
 }
 
 /// Rate limits for the events that a peer could trigger arbitrarily often. Suppressed events are
-/// still counted in [`Counters`](crate::Counters).
+/// still counted in [`Counters`](crate::watching::Counters).
 #[derive(Debug, Default)]
 struct RateLimits {
     bad_frames: LogLimiter,

@@ -30,7 +30,7 @@ pub enum Loss {
     Move,
     /// The bird may have run twice, in a partition or a freeze. The states were merged, or one was dropped.
     Heal,
-    /// The bird has hatched anew, because its instance was [out of date](crate::HatchWhy::Superseded).
+    /// The bird has hatched anew, because its instance was [out of date](crate::birds::HatchWhy::Superseded).
     Superseded,
     /// The bird has crashed too often. Calls fail until [`Revived`](Self::Revived).
     Grounded,

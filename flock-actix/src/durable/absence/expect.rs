@@ -15,7 +15,7 @@ use crate::engine::feeds::publisher::Publisher;
 const SHORTEST: Duration = Duration::from_secs(5);
 
 impl<B: Publishes> Feed<B> {
-    /// Expects a user to be [present](crate::FollowRequest::present_as), until you call
+    /// Expects a user to be [present](crate::feeds::FollowRequest::present_as), until you call
     /// [`stop_expecting`](Self::stop_expecting) or the bird is stopped. This commits with the turn.
     ///
     /// Whenever the user has been away for `patience`, the bird gets [`Due<Absent>`](Absent). For a user who

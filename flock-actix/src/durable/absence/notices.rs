@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::delivery::reminders::due::Due;
 use crate::cluster::delivery::species::Species;
 
-/// A user whom the bird [expects](crate::Feed::expect) has been away for the given time. Write a method that
+/// A user whom the bird [expects](crate::feeds::Feed::expect) has been away for the given time. Write a method that
 /// takes `Due<Absent>`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

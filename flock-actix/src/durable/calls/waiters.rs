@@ -1,4 +1,4 @@
-//! The calls of [`until_some`](crate::Outgoing::until_some) whose method has no outcome yet. These calls are the
+//! The calls of [`until_some`](crate::calls::Outgoing::until_some) whose method has no outcome yet. These calls are the
 //! bird's waiters.
 //!
 //! The bird keeps them, and runs their methods again when it has changed. So a waiter costs nothing while the

@@ -41,7 +41,7 @@ const STILL_MOVING: &str = "a map is still moving into it, whose entries must co
 ///
 /// An encoded item has up to [`snapshot_bytes`](crate::Builder::snapshot_bytes). One turn can add 50,000
 /// items, or 16 MiB. A turn that exceeds a limit is undone, and its call fails with
-/// [`CallError::NotEncodable`](crate::CallError::NotEncodable).
+/// [`CallError::NotEncodable`](crate::calls::CallError::NotEncodable).
 pub struct StoredLog<T> {
     id: LogId,
     space: KeySpace,
@@ -56,7 +56,7 @@ impl Hatching {
     /// the items, so it must never change.
     ///
     /// Items are never rewritten, so `T` must go on reading all that it has ever stored. A new field
-    /// only needs `#[serde(default)]`. For other changes, make `T` [`Versioned`](crate::Versioned).
+    /// only needs `#[serde(default)]`. For other changes, make `T` [`Versioned`](crate::state::Versioned).
     ///
     /// A bird's first append fails while a nest of version 0.1.3 or older uses the store.
     ///

@@ -66,7 +66,7 @@ impl<T> Stored<T> {
     /// Like [`send`](Self::send), for a message that never gives up, and so needs no handler for
     /// [`Undelivered`]. It is tried until it arrives, also while its receiver doesn't exist, panics or
     /// returns an error. Later messages to that receiver wait behind it. After 30 s the nest reports
-    /// [`Problem::OutboxStalled`](crate::Problem::OutboxStalled).
+    /// [`Problem::OutboxStalled`](crate::watching::Problem::OutboxStalled).
     ///
     /// After 15 days the receiver may no longer know whether the message has arrived. It is then *parked*
     /// until an operator [decides](crate::Flock::resume_outbox), so it never takes effect twice.

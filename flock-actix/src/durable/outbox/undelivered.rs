@@ -19,7 +19,7 @@ use crate::durable::outbox::stored::EncodedUndelivered;
 /// | the receiver | the message comes back |
 /// |---|---|
 /// | doesn't exist, or has another species | at once |
-/// | returns an `Err` that [may pass](crate::CallError::TryLater), as when its own outbox is full | after an hour (`Builder::deliver_within`) |
+/// | returns an `Err` that [may pass](crate::calls::CallError::TryLater), as when its own outbox is full | after an hour (`Builder::deliver_within`) |
 /// | returns any other `Err` from its method, or makes a change that can't be encoded or exceeds a limit | at once |
 /// | panics in its method | after three panics in a row |
 /// | can't be reached, can't hatch, doesn't accept this type of message, or is grounded after too many crashes | after an hour (`Builder::deliver_within`) |

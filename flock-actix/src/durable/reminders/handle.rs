@@ -26,7 +26,7 @@ use crate::engine::flock::Flock;
 /// [`Hatching::reminders`], and store it in the bird.
 ///
 /// When a reminder fires, the bird receives the message [`Reminder`], on whichever nest it runs. A
-/// reminder [with a value](Remind::with) arrives as [`Due`](crate::Due) instead. Delivery is at
+/// reminder [with a value](Remind::with) arrives as [`Due`](crate::reminders::Due) instead. Delivery is at
 /// least once, and wakes a sleeping (passivated) bird. A bird's reminders are deleted when it is
 /// stopped or stops itself.
 ///
@@ -197,7 +197,7 @@ impl Remind {
     }
 
     /// Gives the reminder a value of at most 4 KiB, once encoded. The bird then receives
-    /// [`Due<T>`](crate::Due) instead of [`Reminder`], and its handler can return an error to be
+    /// [`Due<T>`](crate::reminders::Due) instead of [`Reminder`], and its handler can return an error to be
     /// tried again.
     pub fn with<T: Serialize + DeserializeOwned + 'static>(self, value: &T) -> Self {
         let encoded = self.reminders.species().and_then(|species| encode_value(species, value));

@@ -23,7 +23,7 @@ impl<T> Stored<T> {
     /// The reminder commits with this turn, and doesn't fire before that. A firing is removed in the
     /// commit of its handler's changes, so they take effect once. A handler that awaits should
     /// therefore change the state only after its last await: see
-    /// [`Event::ReminderCutOff`](crate::Event::ReminderCutOff).
+    /// [`Event::ReminderCutOff`](crate::watching::Event::ReminderCutOff).
     ///
     /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
     /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
@@ -49,7 +49,7 @@ impl<T> Stored<T> {
         self.set_reminder(name, when.times(), None)
     }
 
-    /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::Due) with this value.
+    /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::reminders::Due) with this value.
     /// Its handler can return an error, and is then tried again.
     ///
     /// # Errors

@@ -98,7 +98,7 @@ pub struct Stored<T> {
 
 impl Hatching {
     /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
-    /// bird. The state has version 1, unless `T` is [`Versioned`](crate::Versioned).
+    /// bird. The state has version 1, unless `T` is [`Versioned`](crate::state::Versioned).
     ///
     /// Fields are stored by name, so a new field only needs `#[serde(default)]`. A field that `T` lacks stays
     /// in the store, unless it is in [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). For other changes of `T`, raise its version.
@@ -132,14 +132,14 @@ impl Hatching {
 
     /// Like [`state`](Self::state), for a state with this `version`. If the store has no such state,
     /// `make` makes it: from `None` for a new bird, or from the state of a lower version. Version 0 is
-    /// the [snapshot](crate::Migrate) of a bird that has moved here while its species became durable.
+    /// the [snapshot](crate::in_memory::Migrate) of a bird that has moved here while its species became durable.
     ///
-    /// If `T` is [`Versioned`](crate::Versioned), `version` must be its version. The type then upgrades
+    /// If `T` is [`Versioned`](crate::state::Versioned), `version` must be its version. The type then upgrades
     /// itself, and `make` is called only for a new bird.
     ///
-    /// An upgraded state is committed at once, unless it can be [downgraded](crate::Versioned::downgrade). The state
+    /// An upgraded state is committed at once, unless it can be [downgraded](crate::state::Versioned::downgrade). The state
     /// of a new bird on demand is committed only with its first change, so `make(None)` should depend only on the
-    /// bird's arguments. It may return [`Gone`](crate::Gone) to refuse the name.
+    /// bird's arguments. It may return [`Gone`](crate::birds::Gone) to refuse the name.
     ///
     /// # Errors
     /// Those of `make`, and those of [`state`](Self::state). A state of a higher version is

@@ -35,7 +35,7 @@ const SHOWN_KEY_BYTES: usize = 120;
 /// All maps of a bird together have up to 500,000 entries and 64 MiB. An encoded key has up to 512
 /// bytes, and a value up to [`snapshot_bytes`](crate::Builder::snapshot_bytes). One turn can change
 /// 50,000 entries, or 16 MiB. A turn that exceeds a limit is undone, and its call fails with
-/// [`CallError::NotEncodable`](crate::CallError::NotEncodable).
+/// [`CallError::NotEncodable`](crate::calls::CallError::NotEncodable).
 pub struct StoredMap<K, V> {
     map: Rc<RefCell<Entries<K, V>>>,
     id: MapId,
@@ -46,12 +46,12 @@ impl Hatching {
     /// Returns the unnamed map of a durable bird as it was last committed. It is empty for a new bird.
     ///
     /// Fields of `V` are stored by name, so a new field only needs `#[serde(default)]`. For other
-    /// changes, make `V` [`Versioned`](crate::Versioned). The encoding of `K` must never change.
+    /// changes, make `V` [`Versioned`](crate::state::Versioned). The encoding of `K` must never change.
     ///
     /// # Errors
     /// An entry doesn't have these types, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES)
     /// field. The map stays untouched, and calls fail with
-    /// [`NotHatched`](crate::CallError::NotHatched). It is also an error to call this twice in one
+    /// [`NotHatched`](crate::calls::CallError::NotHatched). It is also an error to call this twice in one
     /// `hatch`, or for a species that isn't durable.
     pub fn map<K, V>(&self) -> anyhow::Result<StoredMap<K, V>>
     where

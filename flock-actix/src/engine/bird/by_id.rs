@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use flock_proto::NameError;
 
-use crate::{Bird, OnDemand};
+use crate::Bird;
+use crate::birds::OnDemand;
 
 /// Gives a species one bird for each id. The first call starts the bird, as with [`OnDemand`].
 ///

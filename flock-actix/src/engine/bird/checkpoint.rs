@@ -12,7 +12,7 @@ use crate::cluster::delivery::checkpoint_requests::CheckpointRequests;
 
 /// Determines when another nest receives a copy of a bird's state (a checkpoint). If the process
 /// that runs the bird dies, the bird resumes from the last checkpoint. Set it with
-/// [`Migrate::STANDBY`](crate::Migrate::STANDBY).
+/// [`Migrate::STANDBY`](crate::in_memory::Migrate::STANDBY).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standby {
     when: When,

@@ -54,14 +54,14 @@ pub trait Publishes: Bird {
     /// What the birds publish. Use an enum for several kinds of event.
     type Event: Serialize + DeserializeOwned + Send + Sync + 'static;
 
-    /// The value with which a follower is [present](crate::FollowRequest::present_as), or `()`.
+    /// The value with which a follower is [present](crate::feeds::FollowRequest::present_as), or `()`.
     type Presence: Serialize + DeserializeOwned + Send + Sync + 'static;
 
     /// How many followers a bird may have on all nests together.
     const MAX_FOLLOWERS: usize = 1_000_000;
 
     /// Whether an `Err` as the snapshot refuses every follower, also one without
-    /// [`while_ok`](crate::FollowRequest::while_ok) and one on a nest of an older version.
+    /// [`while_ok`](crate::feeds::FollowRequest::while_ok) and one on a nest of an older version.
     /// [`Feed::recheck_followers`] needs this.
     const CHECKS_FOLLOWERS: bool = false;
 }
@@ -159,7 +159,7 @@ impl<V: Serialize + DeserializeOwned> PresenceChange<V> {
 }
 
 impl Hatching {
-    /// Returns the bird's feed. If the species [migrates](crate::Migrate), also call this in
+    /// Returns the bird's feed. If the species [migrates](crate::in_memory::Migrate), also call this in
     /// `restore`.
     ///
     /// # Errors
@@ -207,7 +207,7 @@ impl<B: Publishes> Feed<B> {
     }
 
     /// Like [`publish`](Self::publish), but only the followers of one user get the event: those that follow
-    /// [`as_user`](crate::FollowRequest::as_user), and that user's sockets. It keeps its order among the
+    /// [`as_user`](crate::feeds::FollowRequest::as_user), and that user's sockets. It keeps its order among the
     /// other events.
     pub fn publish_to(&self, user: &str, event: &B::Event) {
         // No follower has a longer name.
@@ -267,9 +267,9 @@ impl<B: Publishes> Feed<B> {
 
     /// Runs the snapshot method of each follower again. Call it when a permission is revoked.
     ///
-    /// A follower whose snapshot is an `Err` ends with [`Refused`](crate::FollowError::Refused). It gets
+    /// A follower whose snapshot is an `Err` ends with [`Refused`](crate::feeds::FollowError::Refused). It gets
     /// no event of this turn or a later one, and leaves the presence list at once. The others get a new
-    /// [`Start`](crate::Follow::Start) in place of this turn's events.
+    /// [`Start`](crate::feeds::Follow::Start) in place of this turn's events.
     ///
     /// For a [durable](crate::Stored) bird, this happens once the turn is committed, and not if it is
     /// undone.

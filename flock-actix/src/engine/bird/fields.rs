@@ -109,9 +109,9 @@ impl<T: FromHatching> FromFlock for T {
 pub enum Part {
     /// The [`Stored`](crate::Stored).
     State,
-    /// The [`StoredMap`](crate::StoredMap) without a name.
+    /// The [`StoredMap`](crate::state::StoredMap) without a name.
     UnnamedMap,
-    /// A [`StoredMap`](crate::StoredMap) with a name.
+    /// A [`StoredMap`](crate::state::StoredMap) with a name.
     NamedMap,
     /// A log.
     Log,

@@ -32,7 +32,7 @@ pub enum HatchWhy {
     Wake,
     /// The previous instance on this nest was out of date. Another instance has changed the state of
     /// this durable bird, or may have run while the species [`rehatches`](crate::bird!) or
-    /// [migrates](crate::Migrate::merge).
+    /// [migrates](crate::in_memory::Migrate::merge).
     Superseded,
 }
 
@@ -147,7 +147,7 @@ impl Hatching {
 
     /// Returns a handle that lets the bird request checkpoints: copies of its state on another
     /// nest. If this process dies, the bird resumes from the last checkpoint. The bird may keep the
-    /// handle. See [`Migrate::STANDBY`](crate::Migrate::STANDBY).
+    /// handle. See [`Migrate::STANDBY`](crate::in_memory::Migrate::STANDBY).
     pub fn checkpoints(&self) -> Checkpoints {
         let time_limit = self.entry.home.settings.call_deadline;
         Checkpoints { checkpoints: self.checkpoints.clone(), time_limit }

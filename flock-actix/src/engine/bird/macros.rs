@@ -21,7 +21,7 @@
 /// }
 /// ```
 ///
-/// This implements `Actor`, [`Bird`](crate::Bird) and [`ById`](crate::ById). It defines the message
+/// This implements `Actor`, [`Bird`](crate::Bird) and [`ById`](crate::birds::ById). It defines the message
 /// `CounterAddMessage { amount }` with its `Handler`, and the trait `CounterCalls`, which gives a
 /// [`BirdRef`](crate::BirdRef) the method `add`. The manual has a [guide].
 ///
@@ -29,8 +29,8 @@
 ///
 /// A method takes `&self` or `&mut self`, owned serde values, and optionally `&mut Context<Self>`. It
 /// returns any serde type. In a durable bird, `Err` undoes the turn: see also
-/// [`MethodError`](crate::MethodError). A method that takes [`Due<T>`](crate::Due),
-/// [`Reminder`](crate::Reminder), [`Undelivered<M>`](crate::Undelivered) or
+/// [`MethodError`](crate::MethodError). A method that takes [`Due<T>`](crate::reminders::Due),
+/// [`Reminder`](crate::reminders::Reminder), [`Undelivered<M>`](crate::state::Undelivered) or
 /// [`Done<J>`](crate::jobs::Done) handles that message.
 ///
 /// The block may also have the hooks of `Actor`, and the functions and constants of `Bird`. Without
@@ -56,7 +56,7 @@
 /// | `#[message(derive(…))]` | a method | further derives for that type |
 /// | `#[message(transparent)]` | a method | the only argument is sent without its name |
 /// | `#[message(inbox)]` | a method | rows of the [inbox](crate::inbox) and `flockctl call` may call it |
-/// | `#[message(not_compared(a, b))]` | a method | the repeat of a [keyed call](crate::Outgoing::once) may differ in these arguments, such as a request id |
+/// | `#[message(not_compared(a, b))]` | a method | the repeat of a [keyed call](crate::calls::Outgoing::once) may differ in these arguments, such as a request id |
 /// | `#[schedule("0 3 * * *", zone = "UTC")]` | a method | Flock calls it at these times, once for the whole flock. Needs the feature `cron`, and a species without an id. |
 /// | `#[serde(…)]` | an argument | as on a field, such as `default`, `rename` or `alias` |
 /// | `#[message]` | the only argument | it is an existing message, and keeps its name and bytes |
@@ -153,8 +153,8 @@ pub use flock_actix_macros::species;
 ///
 /// | field | value |
 /// |---|---|
-/// | without an attribute | from its [`FromHatching`](crate::FromHatching): the state, the map without a name, the feed, the `Flock` and other handles |
-/// | `#[hatch(map = "name")]` | the [`StoredMap`](crate::StoredMap) that is stored under this name |
+/// | without an attribute | from its [`FromHatching`](crate::birds::FromHatching): the state, the map without a name, the feed, the `Flock` and other handles |
+/// | `#[hatch(map = "name")]` | the [`StoredMap`](crate::state::StoredMap) that is stored under this name |
 /// | `#[hatch(log = "name")]` | the [`StoredLog`](crate::logs::StoredLog) that is stored under this name |
 /// | `#[hatch(id)]`, `#[hatch(args)]` | the bird's id or arguments |
 /// | `#[hatch(data)]` | a clone of the nest's [data](crate::Builder::data) of this type |
@@ -162,6 +162,6 @@ pub use flock_actix_macros::species;
 ///
 pub use flock_actix_macros::Hatch;
 
-/// Registers an impl of [`Versioned`](crate::Versioned), which doesn't compile without it.
+/// Registers an impl of [`Versioned`](crate::state::Versioned), which doesn't compile without it.
 ///
 pub use flock_actix_macros::versioned;

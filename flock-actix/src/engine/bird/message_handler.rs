@@ -54,14 +54,14 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const SHOWN_AS: &'static str = Self::SPECIES;
     /// Further names under which builds have stored its birds.
     const ALSO_STORED_AS: &'static [&'static str] = &[];
-    /// Set if the species implements [`ById`](crate::ById).
+    /// Set if the species implements [`ById`](crate::birds::ById).
     const ID_PREFIX: Option<&'static str> = None;
     /// The messages that the species accepts.
     const HANDLERS: &'static [MessageHandler<Self>];
     /// How the state is taken and restored when a bird moves; `None` if the species doesn't
     /// migrate.
     const MIGRATION: Option<Migration<Self>> = None;
-    /// Whether the species implements [`Migrate`](crate::Migrate). The nest uses this to warn about
+    /// Whether the species implements [`Migrate`](crate::in_memory::Migrate). The nest uses this to warn about
     /// a `Migrate` impl that has no effect because `bird!` lacks `migrates`.
     const IMPLEMENTS_MIGRATE: bool = false;
     /// True if each new fencing token of a bird must be greater than all earlier ones, even after a
@@ -87,7 +87,7 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const HAS_PLAIN_FIELDS: bool = true;
     /// Whether such a value may even change through `&self`.
     const MAY_HAVE_CELLS: bool = true;
-    /// Set if the species implements [`OnDemand`](crate::OnDemand).
+    /// Set if the species implements [`OnDemand`](crate::birds::OnDemand).
     const DEMAND: Option<super::Demand> = None;
     /// The idle time, unless the nest sets another.
     const IDLE_AFTER: Option<std::time::Duration> = None;

@@ -37,7 +37,7 @@ use crate::engine::bird::{Bird, Hatching, Standby};
 /// - Its species [`rehatches`](crate::bird!), and another instance may have run.
 /// - The snapshot can't be taken in time, exceeds
 ///   [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be restored.
-///   [`Event::StateLost`](crate::Event::StateLost) gives the reason.
+///   [`Event::StateLost`](crate::watching::Event::StateLost) gives the reason.
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -81,7 +81,7 @@ pub trait Migrate: Bird {
     /// fields with `#[serde(default)]`.
     ///
     /// A bird whose snapshot has a new field or variant goes to a build that reads it. If none is up, it is restored
-    /// without that field. [`Flock::losses`](crate::Flock::losses) and [`Event::StateLost`](crate::Event::StateLost)
+    /// without that field. [`Flock::losses`](crate::Flock::losses) and [`Event::StateLost`](crate::watching::Event::StateLost)
     /// tell of that, unless the field is in [`DROPPED_FIELDS`](Bird::DROPPED_FIELDS).
     type Snapshot: Serialize + DeserializeOwned;
 
@@ -91,7 +91,7 @@ pub trait Migrate: Bird {
     /// If the process that runs the bird dies, the bird resumes from the last checkpoint. Later
     /// changes are lost, even if callers were already answered. To prevent that, the bird can wait
     /// for a checkpoint before it answers:
-    /// [`Checkpoints::checkpoint`](crate::Checkpoints::checkpoint).
+    /// [`Checkpoints::checkpoint`](crate::in_memory::Checkpoints::checkpoint).
     ///
     /// Checkpoints aren't used after a panic. The state is then lost, and `hatch` builds the
     /// bird.
@@ -137,15 +137,15 @@ pub trait Migrate: Bird {
     /// Merges the state of another instance of this bird, which ran on the other side of a
     /// partition that has healed. It isn't called if the species [`rehatches`](crate::bird!).
     ///
-    /// It is called once for each such instance, before [`Event::Merged`](crate::Event::Merged).
+    /// It is called once for each such instance, before [`Event::Merged`](crate::watching::Event::Merged).
     /// Both instances may have started from the same state, so take care not to count that shared
     /// part twice. For example, two counters that both started at 10 can't simply be added.
     ///
     /// # Without this method
     /// If only one instance has changed its snapshot since they parted, that state survives. If both
     /// have, the instance on the name's owner keeps its state, and the nest warns with
-    /// [`Event::StateLost`](crate::Event::StateLost). If the other state wins, this instance ends as
-    /// [`Superseded`](crate::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
+    /// [`Event::StateLost`](crate::watching::Event::StateLost). If the other state wins, this instance ends as
+    /// [`Superseded`](crate::birds::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
     ///
     /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has
     ///   changed since its own `hatch` counts.

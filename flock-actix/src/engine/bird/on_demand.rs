@@ -6,7 +6,7 @@ use crate::engine::bird::Bird;
 /// Starts a bird automatically on the first call or cast to its name, without an explicit
 /// [start](crate::Flock::start).
 ///
-/// If a bird's name is a prefix and an id, implement [`ById`](crate::ById), which implements this
+/// If a bird's name is a prefix and an id, implement [`ById`](crate::birds::ById), which implements this
 /// trait for you. Implement `OnDemand` yourself for other names:
 ///
 /// ```
@@ -33,9 +33,9 @@ use crate::engine::bird::Bird;
 /// # }
 /// ```
 ///
-/// If [`hatch`](Bird::hatch) returns [`Gone`](crate::Gone), the calls fail with
-/// [`NoSuchBird`](crate::CallError::NoSuchBird). After any other error of the first hatch they fail
-/// with [`NotHatched`](crate::CallError::NotHatched). In both cases the name is free again.
+/// If [`hatch`](Bird::hatch) returns [`Gone`](crate::birds::Gone), the calls fail with
+/// [`NoSuchBird`](crate::calls::CallError::NoSuchBird). After any other error of the first hatch they fail
+/// with [`NotHatched`](crate::calls::CallError::NotHatched). In both cases the name is free again.
 ///
 /// To end birds that nobody calls, use [`Builder::idle_after`](crate::Builder::idle_after).
 pub trait OnDemand: Bird {

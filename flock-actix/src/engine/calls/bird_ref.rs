@@ -20,7 +20,7 @@ use crate::engine::calls::try_send::TrySend;
 /// can be part of a message, an answer, or a bird's arguments, and is serialized as the name alone.
 /// The receiver's copy is bound to the receiver's flock. If you deserialize a `BirdRef` yourself,
 /// it isn't bound to a flock, and its calls fail with
-/// [`CallError::Unbound`](crate::CallError::Unbound).
+/// [`CallError::Unbound`](crate::calls::CallError::Unbound).
 pub struct BirdRef<B>(TrySend<B>);
 
 impl<B> BirdRef<B> {
@@ -47,7 +47,7 @@ impl<B> BirdRef<B> {
     }
 
     /// Whether the reference is bound to a flock. Calls through an unbound reference fail with
-    /// [`CallError::Unbound`](crate::CallError::Unbound).
+    /// [`CallError::Unbound`](crate::calls::CallError::Unbound).
     pub fn is_bound(&self) -> bool {
         self.to.home().is_some()
     }

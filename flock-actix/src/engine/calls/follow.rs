@@ -23,7 +23,7 @@ use crate::engine::feeds::wire::{MAX_USER, Presence, check_presence_size, encode
 
 impl<B: Publishes> BirdRef<B> {
     /// Follows the bird, from any nest. The answer to `message` is the follower's *snapshot*. After
-    /// it come the events that the bird [publishes](crate::Feed::publish) once the message's handler
+    /// it come the events that the bird [publishes](crate::feeds::Feed::publish) once the message's handler
     /// has returned: in order, with no gap and no duplicate.
     ///
     /// After a crash, a move, a partition or a lag, Flock sends the message again, and the follower
@@ -31,7 +31,7 @@ impl<B: Publishes> BirdRef<B> {
     /// ends. The bird stays awake while it has followers.
     ///
     /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
-    /// actor. See [`Feed`](crate::Feed) for an example. A snapshot that is an `Err` refuses the
+    /// actor. See [`Feed`](crate::feeds::Feed) for an example. A snapshot that is an `Err` refuses the
     /// follower only with [`while_ok`](FollowRequest::while_ok), or if the species
     /// [checks its followers](Publishes::CHECKS_FOLLOWERS).
     ///
@@ -75,7 +75,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         Self { presence: Some((name.into(), value)), ..self }
     }
 
-    /// Lets the follower get the events that the bird [publishes to](crate::Feed::publish_to) this user.
+    /// Lets the follower get the events that the bird [publishes to](crate::feeds::Feed::publish_to) this user.
     /// The name has 1 to 200 bytes. Take it from the session, and never from what the client says.
     ///
     /// A name in [`present_as`](Self::present_as) doesn't count, because people often choose that themselves.
@@ -89,7 +89,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// [present](Self::present_as).
     ///
     /// The method runs whenever the follower needs a snapshot. A bird that revokes a permission calls
-    /// [`Feed::recheck_followers`](crate::Feed::recheck_followers).
+    /// [`Feed::recheck_followers`](crate::feeds::Feed::recheck_followers).
     ///
     /// # Errors
     /// The outer `Result` has the errors of [`follow`](BirdRef::follow). The inner one has the method's

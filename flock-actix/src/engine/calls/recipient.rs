@@ -127,7 +127,7 @@ impl<M: Wire> BirdRecipient<M> {
     /// Sends a message to the bird and waits for the answer, as [`BirdRef::send`] does.
     ///
     /// # Errors
-    /// Each [`CallError`](crate::CallError) says whether the bird may have handled the call.
+    /// Each [`CallError`](crate::calls::CallError) says whether the bird may have handled the call.
     pub fn send(&self, message: M) -> RecipientRequest<M> {
         RecipientRequest { call: Deferred::Unsent(Some((self.clone(), message))), deadline: None }
     }

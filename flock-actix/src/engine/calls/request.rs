@@ -64,7 +64,7 @@ impl<B> BirdRef<B> {
     /// ```
     ///
     /// # Errors
-    /// Each [`CallError`](crate::CallError) says whether the bird may have handled the call.
+    /// Each [`CallError`](crate::calls::CallError) says whether the bird may have handled the call.
     pub fn send<M: Wire>(&self, message: M) -> Outgoing<B, M>
     where
         B: Hears<M>,

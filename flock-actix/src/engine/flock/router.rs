@@ -10,7 +10,7 @@ use actix::{Actor, Context};
 /// while you send that the `Serialize` or `Drop` of a message takes.
 ///
 /// A call through the router has the limits of [`BirdRef::send`](crate::BirdRef::send). It also
-/// fails with [`CallError::Overloaded`](crate::CallError::Overloaded) if the routers in this
+/// fails with [`CallError::Overloaded`](crate::calls::CallError::Overloaded) if the routers in this
 /// process already have a million messages queued.
 #[derive(Debug, Default)]
 pub struct Router(());

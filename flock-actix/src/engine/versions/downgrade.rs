@@ -1,5 +1,5 @@
 //! Stores values in their type's previous version, so that the previous build can read them.
-//! [`Versioned::downgrade`](crate::Versioned::downgrade) has the rules.
+//! [`Versioned::downgrade`](crate::state::Versioned::downgrade) has the rules.
 
 use bytes::Bytes;
 use serde::Serialize;

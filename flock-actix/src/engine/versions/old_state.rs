@@ -13,7 +13,7 @@ use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
 use crate::cluster::delivery::payloads::DecodeAs;
 use crate::engine::versions::state::State;
 
-/// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::Versioned).
+/// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::state::Versioned).
 pub struct OldState {
     version: u32,
     value: Bytes,

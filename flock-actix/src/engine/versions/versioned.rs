@@ -17,7 +17,7 @@ use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
 use crate::engine::versions::OldState;
 use crate::engine::versions::state::State;
 
-/// The version of a [state](crate::Stored), of a [map](crate::StoredMap)'s values or of a bird's
+/// The version of a [state](crate::Stored), of a [map](crate::state::StoredMap)'s values or of a bird's
 /// arguments, and how to upgrade older ones. A type without this trait has version 1.
 ///
 /// ```
@@ -60,7 +60,7 @@ pub trait Versioned: Registered + Sized + 'static {
     const VERSION: u32;
 
     /// Makes the state from one of any lower [version](OldState::version). Version 0 is the
-    /// [snapshot](crate::Migrate) of a bird whose species has become durable.
+    /// [snapshot](crate::in_memory::Migrate) of a bird whose species has become durable.
     ///
     /// This may run many times for one value, and should give the same result each time. The
     /// [check](crate::check::Verdict::Varying) tests that.
@@ -95,7 +95,7 @@ pub trait Versioned: Registered + Sized + 'static {
 /// Implemented by `#[versioned]`, so that nobody can forget the attribute.
 #[diagnostic::on_unimplemented(
     message = "Flock wouldn't find the version of `{Self}`",
-    label = "put `#[flock_actix::versioned]` on this `impl`"
+    label = "put `#[flock_actix::state::versioned]` on this `impl`"
 )]
 pub trait Registered {}
 

@@ -85,7 +85,7 @@ pub enum Verdict {
     DroppedAsDeclared,
     /// It would upgrade the value.
     Upgraded,
-    /// After an upgrade, [`downgrade`](crate::Versioned::downgrade) gives another value back, or none.
+    /// After an upgrade, [`downgrade`](crate::state::Versioned::downgrade) gives another value back, or none.
     Irreversible,
     /// The previous build can't read the value, or won't once this build has stored it.
     Stranded,

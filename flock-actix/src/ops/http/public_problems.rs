@@ -3,7 +3,7 @@
 
 use flock_proto::Shown;
 
-use crate::Problem;
+use crate::watching::Problem;
 
 /// One line, with its line break.
 pub(super) fn without_names(problem: &Problem) -> String {

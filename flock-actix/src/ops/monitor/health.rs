@@ -71,7 +71,7 @@ pub enum Problem {
     /// These former members aren't responding. They may still be running behind a network
     /// partition.
     CutOff(Vec<NestName>),
-    /// Too few nests are up for the flock's [policy](crate::Policy).
+    /// Too few nests are up for the flock's [policy](crate::nests::Policy).
     NoQuorum,
     /// The flock has birds of a species that this nest doesn't know. If the hash ring assigns such
     /// a bird to this nest, the bird doesn't run. Normally another nest would take the bird, but
@@ -425,14 +425,14 @@ pub enum Problem {
         bird: BirdName,
         /// How many of this nest's transactions wait for it.
         waiting: usize,
-        /// Whether transactions are refused with [`CallError::Busy`](crate::CallError::Busy).
+        /// Whether transactions are refused with [`CallError::Busy`](crate::calls::CallError::Busy).
         is_shedding: bool,
     },
     /// The nest has started on a store that `flockctl store pause` has paused. It answers calls, but runs no
     /// job or reminder, delivers no outbox message or row of the inbox, and wakes no bird by itself. So
-    /// the erasure of a bird with messages or claims ends with [`MessagesLeft`](crate::RequestError::MessagesLeft).
+    /// the erasure of a bird with messages or claims ends with [`MessagesLeft`](crate::requests::RequestError::MessagesLeft).
     WorkPaused,
-    /// A bird that [migrates](crate::Migrate) has a snapshot of at least 80 % of
+    /// A bird that [migrates](crate::in_memory::Migrate) has a snapshot of at least 80 % of
     /// [`snapshot_bytes`](crate::Builder::snapshot_bytes). Beyond that limit, a move loses its state.
     #[non_exhaustive]
     SnapshotNearLimit {
@@ -440,7 +440,7 @@ pub enum Problem {
         species: &'static str,
         /// The bird with the largest snapshot.
         bird: BirdName,
-        /// Its size when it was [last measured](crate::Migrate::peek_snapshot).
+        /// Its size when it was [last measured](crate::in_memory::Migrate::peek_snapshot).
         bytes: usize,
         /// The limit.
         most: usize,

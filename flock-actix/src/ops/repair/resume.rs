@@ -20,7 +20,7 @@ impl Flock {
     ///
     /// Use it for messages that [never give up](crate::Stored::deliver): to drop one that its receiver
     /// will never take, or to release those that are parked. For parked ones, you vouch that this message
-    /// and the later ones haven't arrived. [`Problem::OutboxStalled`](crate::Problem::OutboxStalled) has
+    /// and the later ones haven't arrived. [`Problem::OutboxStalled`](crate::watching::Problem::OutboxStalled) has
     /// the number of the oldest. That number drops nothing, and the next number drops only that message.
     ///
     /// The sender needn't run, and notices within 30 s. Repeating the request is safe.

@@ -34,7 +34,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 pub struct Command<B, C> {
     /// The followed bird.
     pub bird: BirdRef<B>,
-    /// The name that your handler has given to [`socket`](crate::FollowRequest::socket).
+    /// The name that your handler has given to [`socket`](crate::feeds::FollowRequest::socket).
     pub user: String,
     /// What the client has sent.
     pub body: C,

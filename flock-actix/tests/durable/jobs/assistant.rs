@@ -3,7 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobFailure, JobPolicy};
-use flock_actix::{BirdRef, Due, Hatch, MethodError, Stored, species};
+use flock_actix::reminders::Due;
+use flock_actix::{BirdRef, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, Diary, HOUR, PATIENCE};

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
+use flock_actix::birds::Clock;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
+use flock_actix::reminders::Reminder;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Clock, Hatch, MethodError, Reminder, Stored, species};
+use flock_actix::{Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Diary, HOUR, SOON};

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, FailureKind, Job};
+use flock_actix::nests::StartError;
 use flock_actix::turmoil::is_simulated;
-use flock_actix::{Flock, Hatch, StartError, Stored, species};
+use flock_actix::{Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job};
 use flock_actix::store::{NestRow, Store};
-use flock_actix::{CallError, Hatch, Stored, species};
+use flock_actix::{Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, HOUR, SOON, eventually, is_held, until_told};

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Follow, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy, JobProgress};
-use flock_actix::{
-    BirdRef, CallError, Feed, Follow, Hatch, MethodError, NestName, Publishes, Stored, species,
-};
+use flock_actix::nests::NestName;
+use flock_actix::{BirdRef, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{FailureKind, JobFailure};
 
 use crate::bench::{Bench, Commits, HOUR, eventually, is_held, until_told};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::requests::RequestError;
 use flock_actix::store::{Receipt, Store, Write};
 use flock_actix::testing::{TestClock, TestFlock};
-use flock_actix::{Problem, RequestError};
+use flock_actix::watching::Problem;
 
 use crate::bench::{Bench, HOUR, eventually};
 use crate::order::Op::*;

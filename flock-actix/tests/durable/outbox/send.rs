@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
 use flock_actix::store::Status;
 use flock_actix::testing::TestClock;
-use flock_actix::{CallError, Event};
+use flock_actix::watching::Event;
 
 use crate::bench::*;
 use crate::birds::{Deposit, Vault};

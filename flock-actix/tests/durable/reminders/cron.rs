@@ -2,9 +2,8 @@
 
 use std::time::SystemTime;
 
-use flock_actix::{
-    Cron, Hatch, Hatching, MethodError, Reminder, Stored, from_flock_errors, species,
-};
+use flock_actix::reminders::{Cron, Reminder};
+use flock_actix::{Hatch, Hatching, MethodError, Stored, from_flock_errors, species};
 use humantime::{format_rfc3339, parse_rfc3339};
 
 use crate::bench::{Bench, HOUR};

@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use actix::{ActorFutureExt as _, Context, Handler, ResponseActFuture, WrapFuture as _};
 use flock_actix::reminders::{Reminder, Schedule, When};
 use flock_actix::testing::TestClock;
-use flock_actix::{Event, Hatch, Stored, species};
+use flock_actix::watching::Event;
+use flock_actix::{Hatch, Stored, species};
 
 use crate::bench::*;
 use crate::birds::Step::*;

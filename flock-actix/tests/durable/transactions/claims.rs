@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use flock_actix::RequestError;
 use flock_actix::prelude::*;
+use flock_actix::requests::RequestError;
 use flock_actix::store::{Status, Store as _};
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::{Taken, Transact as _, Transaction, TransactionRefusal};

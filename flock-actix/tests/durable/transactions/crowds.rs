@@ -2,9 +2,9 @@
 
 use std::cell::Cell;
 
-use flock_actix::Problem;
 use flock_actix::prelude::*;
 use flock_actix::transactions::Transact as _;
+use flock_actix::watching::Problem;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::prelude::*;
 use flock_actix::store::Store as _;
 use flock_actix::transactions::Transact as _;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::{Store as _, Write};
 use flock_actix::testing::TestFlock;
 use tokio::time::sleep;

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Feed, Hatching, PresenceChange, Publishes, Stored, bird, species};
+use flock_actix::birds::ById;
+use flock_actix::feeds::{Feed, PresenceChange, Publishes};
+use flock_actix::{Bird, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
 
 use crate::birds::words;

@@ -1,8 +1,10 @@
 //! The calls of a follower on a nest of version 0.1.2 or 0.1.3, made by hand.
 
 use actix::prelude::*;
+use flock_actix::birds::Hears;
+use flock_actix::calls::CallError;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, CallError, Hatching, Hears, bird};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

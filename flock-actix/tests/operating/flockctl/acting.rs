@@ -1,7 +1,7 @@
 //! The commands that change the flock.
 
+use flock_actix::nests::{Policy, Rebalancing};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Policy, Rebalancing};
 use serde_json::json;
 
 use crate::common::{PATIENCE, names, start_all};

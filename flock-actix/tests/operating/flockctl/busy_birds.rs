@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::Ending;
+use flock_actix::calls::CallError;
+use flock_actix::reminders::Reminder;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{BirdRef, Builder, CallError, Ending, Flock, Hatch, Reminder, Stored, species};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 

@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
+use flock_actix::reminders::Reminder;
+use flock_actix::state::StoredMap;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Builder, ById, Flock, Hatching, Reminder, Stored, StoredMap, bird};
+use flock_actix::{Bird, Builder, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Counter, PATIENCE, names, start_all};

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{CallError, RequestError};
 use futures_util::future::try_join_all;
 use harness::TempDir;
 use serde_json::Value;

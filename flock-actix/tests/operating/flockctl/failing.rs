@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::reminders::Due;
+use flock_actix::state::Undelivered;
 use flock_actix::testing::{TestClock, TestFlock};
-use flock_actix::{Bird, Due, Flock, Hatch, Hatching, MethodError, Stored, Undelivered, species};
+use flock_actix::{Bird, Flock, Hatch, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

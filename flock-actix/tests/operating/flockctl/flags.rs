@@ -1,6 +1,6 @@
 //! What a restore says of the changes that it discards: `flagged` and `unflag`.
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 use harness::TempDir;
 use serde_json::{Value, json};
 

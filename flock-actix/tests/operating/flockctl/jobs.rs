@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
+use flock_actix::reminders::Reminder;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Flock, Hatch, Reminder, Stored, species};
+use flock_actix::{Flock, Hatch, Stored, species};
 use harness::TempDir;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

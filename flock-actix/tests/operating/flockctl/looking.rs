@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::sync::mpsc;
 
 use actix_web::{App, HttpServer};
-use flock_actix::ClusterKey;
+use flock_actix::nests::ClusterKey;
 use flock_actix::testing::TestFlock;
 use serde_json::{Value, json};
 

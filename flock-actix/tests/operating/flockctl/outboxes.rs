@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::state::StoredMap;
 use flock_actix::testing::{TestClock, TestFlock};
-use flock_actix::{Flock, Hatch, MethodError, Stored, StoredMap, species};
+use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 
 use crate::flockctl::diary::operated;
 use crate::flockctl::program::Ctl;

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use flock_actix::calls::CallError;
+use flock_actix::feeds::Follow;
 use flock_actix::testing::MemoryStore;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{Bird, CallError, Flock, Follow, Hatching, Stored, species};
+use flock_actix::{Bird, Flock, Hatching, Stored, species};
 use flock_browser::{JSON, fetch};
 use harness::TempDir;
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use flock_actix::jobs::{Attempt, AttemptError, Job};
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{BirdRef, Builder, Flock, OldState, Versioned, versioned};
+use flock_actix::{BirdRef, Builder, Flock};
 use serde::{Deserialize, Serialize};
 
 use crate::fixtures::TOKEN;
@@ -62,10 +63,10 @@ impl Job for Mail {
 macro_rules! release {
     ($module:ident, $state:ident) => {
         pub(super) mod $module {
+            use flock_actix::feeds::{Feed, Publishes};
             use flock_actix::jobs::{Ask, Done};
-            use flock_actix::{
-                Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap, species,
-            };
+            use flock_actix::state::StoredMap;
+            use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 
             use super::{Coins, Mail, $state};
 

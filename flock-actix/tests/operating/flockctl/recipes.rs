@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use flock_actix::{CallError, Flock};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use harness::TempDir;
 
 use crate::fixtures::{TOKEN, repository_file};

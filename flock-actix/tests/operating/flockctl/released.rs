@@ -9,7 +9,7 @@ mod v0_1_5;
 mod v0_1_6;
 mod v0_1_7;
 
-use flock_actix::Policy;
+use flock_actix::nests::Policy;
 use flock_actix::testing::TestFlock;
 use harness::TempDir;
 

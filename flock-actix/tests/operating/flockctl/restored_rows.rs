@@ -5,8 +5,9 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use flock_actix::logs::StoredLog;
+use flock_actix::state::StoredMap;
 use flock_actix::views::{View, ViewRow, view};
-use flock_actix::{Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{Flock, Hatch, Stored, species};
 use futures_util::future::join_all;
 use harness::TempDir;
 use serde::{Deserialize, Serialize};

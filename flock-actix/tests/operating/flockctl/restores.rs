@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::birds::BirdName;
+use flock_actix::calls::CallError;
+use flock_actix::feeds::Follow;
 use flock_actix::store::{StoreSource, Write};
 use flock_actix::testing::MemoryStore;
-use flock_actix::{BirdName, CallError, Flock, Follow};
 use flock_browser::{JSON, fetch};
 use harness::TempDir;
 use serde_json::{Value, json};

@@ -3,8 +3,9 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use flock_actix::calls::CallError;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{CallError, Flock, Hatching, Stored, species};
+use flock_actix::{Flock, Hatching, Stored, species};
 use harness::TempDir;
 use serde_json::json;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::state::StoredMap;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{Flock, Hatch, Stored, species};
 use flock_browser::poll;
 use harness::TempDir;
 use serde_json::{Value, json};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::reminders::Due;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Due, Hatch, Stored, species};
+use flock_actix::{Hatch, Stored, species};
 
 use crate::flockctl::diary::operated;
 use crate::flockctl::program::{Ctl, row};

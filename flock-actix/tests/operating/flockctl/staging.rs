@@ -5,7 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Job};
-use flock_actix::{Builder, Flock, Hatching, Problem, Reminder, RequestError, Stored, species};
+use flock_actix::reminders::Reminder;
+use flock_actix::requests::RequestError;
+use flock_actix::watching::Problem;
+use flock_actix::{Builder, Flock, Hatching, Stored, species};
 use harness::{Postgres, TempDir};
 use serde::{Deserialize, Serialize};
 

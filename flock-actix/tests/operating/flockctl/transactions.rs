@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::transactions::Transact as _;
-use flock_actix::{CallError, Flock};
 use harness::TempDir;
 
 use crate::flockctl::program::{Ctl, row};

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flock_actix::{Bird, Flock, OldState, Versioned, versioned};
+use flock_actix::state::{OldState, Versioned, versioned};
+use flock_actix::{Bird, Flock};
 use harness::TempDir;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -44,7 +45,8 @@ macro_rules! release {
         mod $module {
             use std::collections::BTreeMap;
 
-            use flock_actix::{Hatch, Stored, StoredMap, species};
+            use flock_actix::state::StoredMap;
+            use flock_actix::{Hatch, Stored, species};
 
             #[derive(Hatch)]
             pub(super) struct Till {

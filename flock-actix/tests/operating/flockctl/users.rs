@@ -20,7 +20,9 @@ macro_rules! release {
     ($module:ident $(, #[$on_cents:meta])?) => {
         pub(super) mod $module {
             use flock_actix::views::Table;
-            use flock_actix::{Feed, Hatch, Publishes, Stored, StoredMap, species};
+            use flock_actix::feeds::{Feed, Publishes};
+            use flock_actix::state::StoredMap;
+            use flock_actix::{Hatch, Stored, species};
             use serde::{Deserialize, Serialize};
 
             use super::Address;

@@ -2,8 +2,9 @@
 
 use flock_actix::birds::Hatching;
 use flock_actix::logs::StoredLog;
+use flock_actix::state::StoredMap;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{Flock, Hatch, MethodError, Stored, StoredMap, species};
+use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use super::old_tables::OldTables;

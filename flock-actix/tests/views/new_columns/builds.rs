@@ -2,8 +2,9 @@
 //!
 //! All builds change `count` and `twice`, mostly without a change of `tens`. So these could go stale.
 
+use flock_actix::state::StoredMap;
 use flock_actix::views::{Table, View, ViewRow, view};
-use flock_actix::{Builder, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{Builder, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
+use flock_actix::birds::BirdName;
 use flock_actix::store::views::*;
 use flock_actix::store::{
     Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
-use flock_actix::{BirdName, Flock};
 
 use crate::new_columns::builds::{first, second, set};
 use crate::site::{filled, missing};

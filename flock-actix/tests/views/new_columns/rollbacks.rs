@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use flock_actix::check::ViewVerdict;
+use flock_actix::state::StoredMap;
 use flock_actix::views::{Table, View, ViewError, ViewRow, view};
-use flock_actix::{Builder, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::{Builder, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -1,9 +1,10 @@
 //! Tables through releases that change their lists, their names in Rust, or the state's version.
 
+use flock_actix::Bird;
 use flock_actix::check::{ViewReport, ViewVerdict};
 use flock_actix::prelude::*;
+use flock_actix::state::{OldState, Versioned, versioned};
 use flock_actix::views::{HasRow, Table};
-use flock_actix::{Bird, OldState, Versioned, versioned};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -1,4 +1,5 @@
-use flock_actix::{Hatch, Hatching, Stored, StoredMap, species};
+use flock_actix::state::StoredMap;
+use flock_actix::{Hatch, Hatching, Stored, species};
 
 type Prices = StoredMap<u64, u64>;
 

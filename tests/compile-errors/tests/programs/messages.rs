@@ -1,4 +1,6 @@
-use flock_actix::{Due, Hatch, Undelivered, species};
+use flock_actix::reminders::Due;
+use flock_actix::state::Undelivered;
+use flock_actix::{Hatch, species};
 
 type Deadline = Due<u8>;
 
@@ -28,7 +30,7 @@ impl Second {
         0
     }
 
-    fn tick(&mut self, _: flock_actix::Reminder) -> Result<(), String> {
+    fn tick(&mut self, _: flock_actix::reminders::Reminder) -> Result<(), String> {
         Ok(())
     }
 

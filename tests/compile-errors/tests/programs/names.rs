@@ -1,4 +1,5 @@
-use flock_actix::{Due, Hatch, species};
+use flock_actix::reminders::Due;
+use flock_actix::{Hatch, species};
 
 #[derive(Hatch)]
 struct User;

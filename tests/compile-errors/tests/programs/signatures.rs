@@ -1,4 +1,5 @@
-use flock_actix::{BirdRef, Due, Hatch, Stored, species};
+use flock_actix::reminders::Due;
+use flock_actix::{BirdRef, Hatch, Stored, species};
 
 #[derive(Hatch)]
 struct List(Stored<Vec<String>>);

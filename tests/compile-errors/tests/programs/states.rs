@@ -1,5 +1,6 @@
 use flock_actix::__private::anyhow;
-use flock_actix::{Hatch, OldState, Stored, Versioned, species};
+use flock_actix::state::{OldState, Versioned};
+use flock_actix::{Hatch, Stored, species};
 
 struct Profile;
 

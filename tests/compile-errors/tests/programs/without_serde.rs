@@ -1,4 +1,5 @@
-use flock_actix::{Hatch, RequestError, species};
+use flock_actix::requests::RequestError;
+use flock_actix::{Hatch, species};
 
 struct Card;
 

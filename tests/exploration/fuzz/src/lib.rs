@@ -10,7 +10,7 @@ mod room;
 pub use feed::Feed;
 pub use room::within;
 
-use flock_actix::ClusterKey;
+use flock_actix::nests::ClusterKey;
 
 /// The flock key that all fuzz targets use.
 ///

@@ -1,7 +1,8 @@
 //! Fuzz target: names of birds and nests, and keys in text form.
 #![no_main]
 
-use flock_actix::{BirdName, ClusterKey, NestName};
+use flock_actix::birds::BirdName;
+use flock_actix::nests::{ClusterKey, NestName};
 use flock_fuzz::within;
 use libfuzzer_sys::fuzz_target;
 

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flock_actix::testing::decoders::{encoded, encoded_plainly, payload};
-use flock_actix::{BirdName, Hlc};
+use flock_actix::birds::BirdName;
+use flock_actix::requests::Hlc;
 use flock_fuzz::{Feed, within};
 use libfuzzer_sys::fuzz_target;
 use serde::de::DeserializeOwned;

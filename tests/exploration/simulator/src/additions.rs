@@ -9,8 +9,9 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use flock_actix::turmoil::{Bug, plant};
-use flock_actix::{CallError, Flock};
 
 use crate::additions::builds::new::LotCalls as _;
 use crate::additions::builds::old::LotCalls as _;

@@ -13,7 +13,10 @@ pub(super) mod tenant;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, BirdRef, Feed, Hatching, Hears, PresenceChange, Publishes, Reply, bird};
+use flock_actix::birds::Hears;
+use flock_actix::calls::Reply;
+use flock_actix::feeds::{Feed, PresenceChange, Publishes};
+use flock_actix::{Bird, BirdRef, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use super::ledger;

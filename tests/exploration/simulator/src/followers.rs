@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use flock_actix::{BirdRef, Flock, Follow, Hears, Publishes};
+use flock_actix::birds::Hears;
+use flock_actix::feeds::{Follow, Publishes};
+use flock_actix::{BirdRef, Flock};
 use tokio::task::spawn_local;
 
 use super::birds::{Fussy, Handled, Peek, Steady, is_started_by_request};

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
 use anyhow::ensure;
-use flock_actix::{Bird, Checkpoints, Flock, Hatching, Migrate, SnapshotError, Standby, bird};
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

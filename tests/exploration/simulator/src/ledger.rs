@@ -25,7 +25,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 
-use flock_actix::{Fence, HatchWhy};
+use flock_actix::birds::HatchWhy;
+use flock_actix::in_memory::Fence;
 use flock_proto::Rng;
 
 use super::expected_state::{RequestKind, Requests, Times};

@@ -9,7 +9,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use flock_actix::{CallError, Flock, RequestError};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
+use flock_actix::requests::RequestError;
 use tokio::sync::oneshot::Receiver;
 
 use super::birds::tenant::{Rent, Tenant};

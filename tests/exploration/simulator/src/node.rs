@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use flock_actix::nests::{ClusterKey, StartError};
+use flock_actix::requests::RequestError;
 use flock_actix::testing::TestClock;
 use flock_actix::turmoil::Host;
-use flock_actix::{Builder, ClusterKey, Event, Flock, RequestError, StartError};
+use flock_actix::watching::Event;
+use flock_actix::{Builder, Flock};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_local};

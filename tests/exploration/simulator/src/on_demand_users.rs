@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flock_actix::{CallError, Flock};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use tokio::task::spawn_local;
 
 use super::birds::diary::{Diary, KeyedWrite, Line, TwoTurnWrite, Visit};

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use flock_actix::{Flock, Reply};
+use flock_actix::Flock;
+use flock_actix::calls::Reply;
 use flock_proto::Rng;
 use tokio::task::spawn_local;
 use turmoil::Sim;

@@ -23,7 +23,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use flock_actix::ClusterKey;
+use flock_actix::nests::ClusterKey;
 use flock_tests::protocol::{Command, Health, NestSeen, Orders, Paced, Raised};
 use flock_tests::{Nest, Nests};
 use serde::Serialize;

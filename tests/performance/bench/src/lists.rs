@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use anyhow::Result;
-use flock_actix::{Bird, Builder, ById, Flock, Hatching, Stored, StoredMap, bird};
+use flock_actix::birds::ById;
+use flock_actix::state::StoredMap;
+use flock_actix::{Bird, Builder, Flock, Hatching, Stored, bird};
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 

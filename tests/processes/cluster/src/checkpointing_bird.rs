@@ -2,7 +2,8 @@
 //! state.
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
-use flock_actix::{Bird, Checkpoints, Hatching, Migrate, SnapshotError, Standby};
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::{Bird, Hatching};
 use serde::{Deserialize, Serialize};
 
 /// Adds one to the count, and waits until another nest holds a checkpoint. Returns the new count or

@@ -7,7 +7,8 @@ use std::time::{Duration, SystemTime};
 use actix::{
     Actor, ActorFutureExt as _, Context, Handler, Message, MessageResult, WrapFuture as _,
 };
-use flock_actix::{Bird, Hatching, Migrate, SnapshotError};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::{Bird, Hatching};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flock_actix::{CallError, Flock};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;

@@ -9,13 +9,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
-use flock_actix::{
-    Builder, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry, Schedule,
-    Stored, StoredMap, Undelivered,
-};
+use flock_actix::birds::Gone;
+use flock_actix::feeds::{Feed, Follow, Following, Publishes};
+#[cfg(feature = "since-0-1-3")]
+use flock_actix::reminders::{Cron, Reminder};
+use flock_actix::reminders::{Due, Retry, Schedule};
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{Builder, Flock, Hatching, Stored};
 #[cfg(feature = "since-0-1-3")]
 use flock_actix::{
-    Cron, MethodError, Reminder,
+    MethodError,
     jobs::{Ask, Done},
 };
 use serde::{Deserialize, Serialize};
@@ -175,7 +178,7 @@ mod without_methods {
         type Context = Context<Self>;
     }
 
-    impl flock_actix::ById for JournalBird {
+    impl flock_actix::birds::ById for JournalBird {
         const PREFIX: &str = "journal-";
     }
 

@@ -1,7 +1,8 @@
 //! The view `counts` with a further column. This code runs in the nest under test.
 
+use flock_actix::birds::BirdName;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{BirdName, Builder, Flock};
+use flock_actix::{Builder, Flock};
 use serde::{Deserialize, Serialize};
 
 use crate::journal_bird::{JournalBird, State};

@@ -1,8 +1,9 @@
 //! Views of a `JournalBird`'s state and of its map, from version 0.1.3 on. This code runs in the nest
 //! under test.
 
+use flock_actix::birds::BirdName;
 use flock_actix::views::{View, ViewError, ViewRow, view};
-use flock_actix::{BirdName, Builder, Flock};
+use flock_actix::{Builder, Flock};
 use serde::{Deserialize, Serialize};
 
 use crate::journal_bird::{JournalBird, State};

@@ -1,6 +1,7 @@
 //! If the environment variable `FLOCK_KEY` is set, configures nests to use it as their key.
 
-use flock_actix::{Builder, ClusterKey, Flock, KeyError};
+use flock_actix::nests::{ClusterKey, KeyError};
+use flock_actix::{Builder, Flock};
 
 /// The environment variable that holds the flock key for tests and benches. If it is unset, nests
 /// run without a key.

@@ -4,13 +4,17 @@
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
+#[cfg(feature = "since-0-1-5")]
+use flock_actix::BirdRef;
+#[cfg(feature = "since-0-1-5")]
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::logs::{LogReader, StoredLog};
+use flock_actix::nests::NestName;
 #[cfg(feature = "since-0-1-5")]
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
-#[cfg(feature = "since-0-1-5")]
-use flock_actix::{BirdRef, CallError};
-use flock_actix::{Feed, Flock, Hatch, MethodError, NestName, Publishes, Stored, species};
+use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -10,7 +10,10 @@ use std::time::{Duration, Instant};
 
 use actix::{Actor, Context, Handler, Message};
 use anyhow::Context as _;
-use flock_actix::{Bird, Event, Events, Flock, Hatching, NestState, Outcomes};
+use flock_actix::nests::NestState;
+use flock_actix::requests::Outcomes;
+use flock_actix::watching::{Event, Events};
+use flock_actix::{Bird, Flock, Hatching};
 use flock_proto::Why;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -526,7 +529,7 @@ async fn nests(flock: &Flock) -> Vec<NestSeen> {
     seen.collect()
 }
 
-fn texts(names: impl IntoIterator<Item = flock_actix::BirdName>) -> Vec<String> {
+fn texts(names: impl IntoIterator<Item = flock_actix::birds::BirdName>) -> Vec<String> {
     names.into_iter().map(|name| name.to_string()).collect()
 }
 

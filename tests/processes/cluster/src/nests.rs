@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use flock_actix::ClusterKey;
+use flock_actix::nests::ClusterKey;
 
 use crate::latency_proxy::LatencyProxy;
 use crate::nest::Nest;

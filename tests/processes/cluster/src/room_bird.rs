@@ -6,7 +6,9 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use actix::{Actor, Context, Handler, Message, MessageResult, ResponseFuture};
-use flock_actix::{Bird, Builder, Flock, Hatching, OnDemand, Reminder, Reminders};
+use flock_actix::birds::OnDemand;
+use flock_actix::reminders::{Reminder, Reminders};
+use flock_actix::{Bird, Builder, Flock, Hatching};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -345,7 +345,7 @@ mod tests {
     fn a_tally_can_handle_the_sample_call() {
         use crate::counter_bird::{CounterBird, One};
         use flock_actix::__private::SpeciesInfo;
-        use flock_actix::Hears;
+        use flock_actix::birds::Hears;
 
         assert_eq!(rmp_serde::to_vec_named(&One).expect("a unit can be encoded"), ONE_BODY);
         assert_eq!(SpeciesId::of(<CounterBird as SpeciesInfo>::SPECIES), TALLY);

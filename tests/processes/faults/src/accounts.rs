@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Flock, Gone, Hatching, Stored, StoredMap, Undelivered, bird};
+use flock_actix::birds::{ById, Gone};
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{Bird, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{ACCOUNTS, Book, Transfer};

@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Feed, HatchWhy, Hatching, Publishes, Stored, bird};
+use flock_actix::birds::{ById, HatchWhy};
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::{Bird, Hatching, Stored, bird};
 use flock_workloads::list::{View, Whole};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

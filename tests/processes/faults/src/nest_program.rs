@@ -6,7 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use flock_actix::{Bird, BirdRef, Builder, CallError, Durable, Flock, Hears, NestState, Wire};
+use flock_actix::birds::{Hears, Wire};
+use flock_actix::calls::CallError;
+use flock_actix::nests::NestState;
+use flock_actix::state::Durable;
+use flock_actix::{Bird, BirdRef, Builder, Flock};
 use flock_workloads::buyers::{self, Buyer};
 use flock_workloads::clerks::{self, Clerk, ClerkCalls as _};
 use flock_workloads::errors::is_refusal;

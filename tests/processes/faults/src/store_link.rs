@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::views::ViewStore;
 use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview,

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use flock_actix::{
-    Builder, CallError, Clock, Due, Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap,
-    Undelivered, species,
-};
+use flock_actix::birds::Clock;
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::reminders::Due;
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::errors::is_refusal;

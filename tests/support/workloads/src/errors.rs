@@ -1,6 +1,6 @@
 //! Sorts the errors of calls by what their documentation promises.
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 
 /// Whether the error says that nothing has changed.
 pub const fn is_refusal(error: &CallError) -> bool {

@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use flock_actix::{BirdRef, Follow, Hears, Publishes};
+use flock_actix::BirdRef;
+use flock_actix::birds::Hears;
+use flock_actix::feeds::{Follow, Publishes};
 
 use crate::list::{Sighting, View, Whole};
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, CallError, Flock, Hatching, Stored, bird};
+use flock_actix::calls::CallError;
+use flock_actix::{Bird, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::queries::Tenants;

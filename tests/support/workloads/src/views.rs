@@ -1,7 +1,8 @@
 //! The views of clerks and tenants, and how a nest queries them.
 
+use flock_actix::birds::BirdName;
 use flock_actix::views::{View, ViewError, ViewRow, view};
-use flock_actix::{BirdName, Builder, Flock};
+use flock_actix::{Builder, Flock};
 use serde::{Deserialize, Serialize};
 
 use crate::clerks::{Clerk, State};

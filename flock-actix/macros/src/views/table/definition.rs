@@ -51,7 +51,7 @@ pub(super) fn shared(table: &Table<'_>) -> TokenStream {
         type __FlockKey = <#row as #private::tables::TableRow>::Key;
         type __FlockValue = <#row as #private::tables::TableRow>::Value;
 
-        fn __flock_row(name: &::flock_actix::BirdName, _key: &__FlockKey, value: &__FlockValue)
+        fn __flock_row(name: &::flock_actix::birds::BirdName, _key: &__FlockKey, value: &__FlockValue)
             -> ::core::result::Result<::core::option::Option<#row>, ::std::string::String>
         {
             let copy = |_item: &#item| {

@@ -6,9 +6,9 @@ use actix::Message;
 use flock_proto::wire::ReminderEntry;
 use serde::{Deserialize, Serialize};
 
-/// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Write a
+/// The message that a bird receives when one of its [reminders](crate::reminders::Reminders) is due. Write a
 /// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
-/// A reminder with a value arrives as [`Due`](crate::Due) instead.
+/// A reminder with a value arrives as [`Due`](crate::reminders::Due) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 #[non_exhaustive]

@@ -11,7 +11,7 @@ use crate::engine::bird::{Bird, OnDemand};
 use crate::store::views::is_same;
 
 /// A stored value that may contain the [table](crate::views::Table) `T`. Implement it for an enum or a
-/// wrapper, such as a [versioned](crate::Versioned) `struct State(Option<T>)`.
+/// wrapper, such as a [versioned](crate::state::Versioned) `struct State(Option<T>)`.
 #[diagnostic::on_unimplemented(
     message = "this species stores `{Self}` there, not `{T}`",
     label = "name the species that stores `{T}`",

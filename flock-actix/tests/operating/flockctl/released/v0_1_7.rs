@@ -4,7 +4,8 @@
 #[path = "../../../../../tests/compatibility/released-api/src/v0_1_7/stall.rs"]
 mod stall;
 
-use flock_actix::{Flock, Problem};
+use flock_actix::Flock;
+use flock_actix::watching::Problem;
 use harness::TempDir;
 use serde_json::{Value, json};
 

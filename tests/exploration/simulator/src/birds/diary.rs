@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, ById, Due, Feed, Flock, Hatching, Publishes, Retry, Stored, StoredMap, Undelivered, bird,
-};
+use flock_actix::birds::ById;
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::reminders::{Due, Retry};
+use flock_actix::state::{StoredMap, Undelivered};
+use flock_actix::{Bird, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use super::{Instance, Noted};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, ById, Checkpoints, Ending, Hatching, Migrate, Reminder, Reminders, SnapshotError,
-    Standby, bird,
-};
+use flock_actix::birds::{ById, Ending};
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::reminders::{Reminder, Reminders};
+use flock_actix::{Bird, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use super::{Instance, Noted};

@@ -1,7 +1,7 @@
 //! Logs calls and casts, and checks that each is handled at most once. Every call must also
 //! complete exactly once, on time, and with the right result.
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 
 use super::{Ledger, with};
 use crate::birds::Noted;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 
 use super::{Ledger, with};
 use crate::birds::diary::Line;

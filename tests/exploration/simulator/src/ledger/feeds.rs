@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use flock_actix::{CallError, Follow, FollowError, PresenceChange};
+use flock_actix::calls::CallError;
+use flock_actix::feeds::{Follow, FollowError, PresenceChange};
 use tokio::sync::oneshot;
 
 use super::{Ledger, with};

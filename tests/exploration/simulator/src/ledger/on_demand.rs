@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flock_actix::HatchWhy;
+use flock_actix::birds::HatchWhy;
 
 use super::with;
 

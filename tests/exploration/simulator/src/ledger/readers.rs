@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flock_actix::Follow;
+use flock_actix::feeds::Follow;
 use tokio::sync::oneshot;
 
 use super::{Ledger, with};

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::ById;
 use flock_actix::groups::BirdGroups;
-use flock_actix::{Bird, ById, Checkpoints, Hatching, Migrate, SnapshotError, Standby, bird};
+use flock_actix::in_memory::{Checkpoints, Migrate, SnapshotError, Standby};
+use flock_actix::{Bird, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::recipients::history::{ActorId, ProcessId, SenderId, history};

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use anyhow::ensure;
+use flock_actix::birds::ById;
 use flock_actix::groups::BirdGroups;
-use flock_actix::{Bird, ById, Flock, Hatching, bird};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::ledger;
@@ -58,7 +59,7 @@ impl Bird for Reader {
     type Args = u64;
 
     async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
-        use flock_actix::HatchWhy::{Move, NestLost, Start, Wake};
+        use flock_actix::birds::HatchWhy::{Move, NestLost, Start, Wake};
         history(|history| match (bird.why(), history.readers.members.contains(&id)) {
             (Move, true) => history.did.moved_members += 1,
             (NestLost, true) => history.did.lost_members += 1,

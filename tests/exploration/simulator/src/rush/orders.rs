@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
-use flock_actix::{Builder, CallError, Flock, Hatching, MethodError, Stored, species};
+use flock_actix::{Builder, Flock, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::ledger;

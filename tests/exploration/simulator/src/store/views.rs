@@ -1,6 +1,6 @@
 //! The operations on views. They travel to the store like all others.
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::StoreFuture;
 use flock_actix::store::views::{
     BirdFill, Declaration, EntriesFill, Filled, Found, Gap, ListedView, Progress, Read, ScanStep,

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
-use flock_actix::reminders::Cron;
-use flock_actix::{Clock, Flock, Hatch, MethodError, Reminder, Stored, species};
+use flock_actix::birds::Clock;
+use flock_actix::reminders::{Cron, Reminder};
+use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::scenario_runner::{ScenarioRunner, system_time};

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flock_actix::{CallError, MethodError};
+use flock_actix::MethodError;
+use flock_actix::calls::CallError;
 use flock_workloads::errors::is_refusal;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
-use flock_actix::{Due, Flock, Hatch, Hatching, MethodError, Stored, species};
+use flock_actix::reminders::Due;
+use flock_actix::{Flock, Hatch, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::ledger;

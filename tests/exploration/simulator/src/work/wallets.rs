@@ -10,10 +10,10 @@ macro_rules! birds {
         use std::collections::BTreeMap;
         use std::time::Duration;
 
+        use flock_actix::calls::CallError;
         use flock_actix::jobs::{Ask, Done};
-        use flock_actix::{
-            Builder, CallError, Flock, Hatch, MethodError, Stored, StoredMap, species,
-        };
+        use flock_actix::state::StoredMap;
+        use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
         use serde::{Deserialize, Serialize};
 
         use crate::work::builds::IDLE_AFTER;

@@ -7,7 +7,8 @@ use actix::prelude::*;
 use actix_web::error::{ErrorBadRequest, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, post, web};
 use anyhow::Context as _;
-use flock_actix::{Bird, ById, Flock, Hatching, Stored, bird};
+use flock_actix::birds::ById;
+use flock_actix::{Bird, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 #[derive(Message, Serialize, Deserialize)]

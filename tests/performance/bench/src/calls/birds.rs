@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use actix::{Actor as _, Addr, Recipient};
 use anyhow::Context as _;
-use flock_actix::{BirdRef, Call, CallError, Flock, Router};
+use flock_actix::calls::CallError;
+use flock_actix::{BirdRef, Call, Flock, Router};
 use tokio::sync::oneshot;
 
 use super::echo::{Echo, FLOCK, Ping, Pong, StartPlainActor};

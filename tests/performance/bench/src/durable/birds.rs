@@ -4,7 +4,10 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Hatching, Reminder, Stored, StoredMap, bird};
+use flock_actix::birds::ById;
+use flock_actix::reminders::Reminder;
+use flock_actix::state::StoredMap;
+use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::item::Item;

@@ -6,7 +6,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use flock_actix::{BirdRef, Builder, ById, Flock, Hears};
+use flock_actix::birds::{ById, Hears};
+use flock_actix::{BirdRef, Builder, Flock};
 use harness::Process;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Feed, Hatching, Publishes, bird};
+use flock_actix::birds::ById;
+use flock_actix::feeds::{Feed, Publishes};
+use flock_actix::{Bird, Hatching, bird};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use flock_actix::{Follow, Following};
+use flock_actix::feeds::{Follow, Following};
 use tokio::sync::{Notify, broadcast};
 
 use super::birds::{Event, Snapshot};

@@ -8,7 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use flock_actix::{BirdRef, Flock, Follow, NestState};
+use flock_actix::feeds::Follow;
+use flock_actix::nests::NestState;
+use flock_actix::{BirdRef, Flock};
 use flock_tests::heap;
 use futures_util::{StreamExt as _, TryStreamExt as _, future, stream};
 use serde::{Deserialize, Serialize};

@@ -200,7 +200,7 @@ fn stop_birds_during_their_moves() -> Result<(), String> {
         for gone in nests.raise_once(nest, &held, PATIENCE) {
             assert_eq!(
                 gone.told,
-                Err(flock_actix::CallError::NoSuchBird.to_string()),
+                Err(flock_actix::calls::CallError::NoSuchBird.to_string()),
                 "{}",
                 gone.name
             );

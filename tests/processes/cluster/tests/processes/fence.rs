@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::in_memory::FenceHandle;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, FenceHandle, Flock, Hatching, bird};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{
-    Bird, Chirp, Flock, Follow, FollowError, Hatching, Publishes, Topic, TopicEvent, bird,
-};
+use flock_actix::calls::Chirp;
+use flock_actix::feeds::{Follow, FollowError, Publishes, Topic, TopicEvent};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use flock_tests::{Build, Nests, Release, builder, names};
 use serde::{Deserialize, Serialize};
 

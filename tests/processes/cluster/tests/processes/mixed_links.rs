@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flock_actix::{BirdRef, CallError};
+use flock_actix::BirdRef;
+use flock_actix::calls::CallError;
 use flock_tests::counter_bird::{CounterBird, Late};
 use flock_tests::protocol::Orders;
 use flock_tests::{Build, Nests, Release, builder, names};

@@ -30,7 +30,7 @@ mod since_0_1_6;
 mod since_0_1_7;
 mod views;
 
-use flock_actix::FollowError;
+use flock_actix::feeds::FollowError;
 use flock_tests::eventually;
 use flock_tests::protocol::JournalCommand::{
     self, Delete, Follow, Read, Remind, Start, Stop, Write,

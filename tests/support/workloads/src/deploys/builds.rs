@@ -60,7 +60,8 @@ macro_rules! birds {
     ($scheduled:ident) => {
         use std::time::SystemTime;
 
-        use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, StoredMap, species};
+        use flock_actix::state::StoredMap;
+        use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
         use serde::{Deserialize, Serialize};
 
         use crate::deploys::books::{Check, Fault, Transfer};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{Builder, Feed, Flock, Hatch, Publishes, Stored, species};
+use flock_actix::{Builder, Flock, Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use super::history::{Contents, Effect};

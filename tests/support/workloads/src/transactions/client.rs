@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use flock_actix::calls::CallError;
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
-use flock_actix::{BirdRef, CallError, Flock};
+use flock_actix::{BirdRef, Flock};
 
 use super::birds::*;
 use super::history::{Action, Operation, Outcome, PURSES, Seen, Settled, TILL, Transfer};

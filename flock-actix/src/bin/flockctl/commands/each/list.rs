@@ -9,7 +9,7 @@ use std::io::{BufReader, Cursor, Read};
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use flock_actix::__private::exact_json;
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 
 use crate::commands::each::layout::{self, Layout, Style, Wanted};
 use crate::commands::each::rows::{MAX_ROW, Row, Rows};

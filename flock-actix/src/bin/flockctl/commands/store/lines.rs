@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::inbox::{InboxRow, RowId, Setback};
 use flock_actix::store::transfer::{Counts, Item, Piece, ViewGap, ViewRow, ViewVersion};
 use flock_actix::store::{Bytes, Row, Status};

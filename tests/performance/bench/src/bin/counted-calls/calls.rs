@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use anyhow::{Context as _, Result, bail};
-use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, Hears, bird};
+use flock_actix::birds::Hears;
+use flock_actix::{Bird, BirdRef, Builder, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// The calls in flight between two nests.

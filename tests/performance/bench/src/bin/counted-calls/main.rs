@@ -6,7 +6,8 @@ mod calls;
 
 use actix::prelude::*;
 use anyhow::{Context as _, Result, ensure};
-use flock_actix::{Bird, Flock, Hatching, Hears, Stored, bird, species};
+use flock_actix::birds::Hears;
+use flock_actix::{Bird, Flock, Hatching, Stored, bird, species};
 use serde_bytes::ByteBuf;
 
 use crate::calls::{Get, PATIENCE};

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use actix::{AsyncContext as _, Context};
 use anyhow::Result;
+use flock_actix::feeds::{Feed, Follow, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy, JobProgress};
-use flock_actix::{Builder, Feed, Flock, Follow, Hatch, MethodError, Publishes, Stored, species};
+use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 

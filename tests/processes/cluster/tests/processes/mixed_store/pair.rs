@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use flock_actix::BirdName;
+use flock_actix::birds::BirdName;
 use flock_actix::store::{Bytes, Row, StoreSource};
 use flock_tests::protocol::{Command, Journal, JournalCommand, Orders, Viewed};
 use flock_tests::{Build, Nests, Release, eventually};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::Duration;
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 use flock_tests::protocol::{Command, JournalCommand, Orders};
 use flock_tests::{Nests, Release, eventually};
 use harness::Postgres;

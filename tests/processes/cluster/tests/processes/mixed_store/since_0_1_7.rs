@@ -1,6 +1,6 @@
 //! Claims that birds own, `if_exists` and patches, which both nests know. Needs version 0.1.7 or later.
 
-use flock_actix::CallError;
+use flock_actix::calls::CallError;
 use flock_tests::protocol::JournalCommand::Patch;
 use flock_tests::protocol::MeterCommand::{Delete, Note, NoteIfExists, Own};
 
