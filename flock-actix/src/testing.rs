@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use flock_proto::{Features, NestState};
+use flock_proto::NestState;
 use tokio::time::Instant;
 
 use crate::api::builder::Builder;
@@ -86,14 +86,6 @@ impl Builder {
     /// Needs the feature `testing`.
     pub fn clock(mut self, clock: &TestClock) -> Self {
         self.settings.system_clock.error = clock.0.clone();
-        self
-    }
-
-    /// Makes the nest announce itself as flock 0.1.0, as during a rolling upgrade. While it is in
-    /// the flock, all nests only use features that 0.1.0 supports.
-    #[doc(hidden)]
-    pub const fn as_first_release(mut self) -> Self {
-        self.config.features = Features::NONE;
         self
     }
 

@@ -90,59 +90,6 @@ async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up()
 }
 
 #[simulated::test]
-async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_the_owner() {
-    let plain = lone("species").name("plain").as_first_release().join().await.expect("up");
-    let knows = Flock::builder("species").name("knows").seeds([seed(&plain)]).species::<Picky>();
-    let knows = knows.species::<Counter>().join().await.expect("up");
-    let (mut here, mut there) = (0, 0);
-    for name in names("picky", 24) {
-        match in_time(knows.start::<Picky>(&name, 1)).await {
-            Ok(_) => here += 1,
-            Err(RequestError::UnknownSpecies { nest }) => {
-                assert_eq!(nest.as_str(), "plain");
-                assert_eq!(knows.alive(&name).await, Ok(false), "nothing changed");
-                there += 1;
-            }
-            Err(other) => panic!("{other}"),
-        }
-    }
-    assert!(here > 0 && there > 0, "{here} {there}");
-    is_well(&plain).await;
-}
-
-#[simulated::test]
-async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_typed_error() {
-    let knows = lone("moved").name("knows").species::<Picky>().join().await.expect("up");
-    for name in names("picky", 24) {
-        knows.start::<Picky>(&name, 1).await.expect("it starts");
-    }
-    let plain = Flock::builder("moved")
-        .name("plain")
-        .as_first_release()
-        .seeds([seed(&knows)])
-        .species::<Counter>();
-    let mut events = plain.events();
-    let plain = in_time(plain.join()).await.expect("up");
-    until(&mut events, |e| matches!(e, Event::UnknownSpecies(_)).then_some(())).await;
-    let mut failed = 0;
-    for name in names("picky", 24) {
-        let bird: BirdRef<Picky> = knows.bird(&name).expect("a name");
-        match in_time(bird.send(Peck).at_once()).await {
-            Ok(()) => {}
-            Err(CallError::UnknownSpecies) => failed += 1,
-            Err(other) => panic!("{name}: {other}"),
-        }
-    }
-    assert!(failed > 0, "the new nest owns some of the names");
-    assert_eq!(plain.count().await, 24, "no name is lost");
-    plain.leave().await.expect("it leaves");
-    for name in names("picky", 24) {
-        let bird: BirdRef<Picky> = knows.bird(&name).expect("a name");
-        assert_eq!(bird.send(Peck).deadline(PATIENCE).await, Ok(()), "{name} runs again");
-    }
-}
-
-#[simulated::test]
 async fn args_that_do_not_decode_fail_the_start_with_the_reason() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Picky>()).await;
     for (i, name) in names("odd", 6).iter().enumerate() {

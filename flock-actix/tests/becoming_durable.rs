@@ -134,24 +134,3 @@ async fn a_non_durable_host_joins_during_the_deploy_and_is_refused_after_it() {
     }
     assert_eq!(is_durable(&caller, 1).await, Ok(true));
 }
-
-#[simulated::test]
-async fn a_nest_of_the_first_release_joins_only_without_a_weight() {
-    // The bird must stay awake, because nothing wakes it while a nest of the first release is up.
-    let new = durable("new", None, &MemoryStore::new()).idle_after::<Durable>(PATIENCE);
-    let new = up(new).await;
-    let first = |name| plain(name, Some(&new)).as_first_release();
-    let text = refusal(first("host")).await;
-    assert!(text.contains("give it weight 0"), "{text}");
-    new.start::<Durable>("room-1", 1).await.expect("it starts");
-    let caller = up(first("caller").weight(0)).await;
-    assert_eq!(is_durable(&caller, 1).await, Ok(true));
-}
-
-#[simulated::test]
-async fn a_durable_nest_does_not_join_non_durable_hosts_that_ignore_what_birds_need() {
-    let old = up(plain("old", None)).await;
-    let _first = up(bare("first", Some(&old)).as_first_release().weight(0)).await;
-    let text = refusal(durable("new", Some(&old), &MemoryStore::new())).await;
-    assert!(text.contains("replace the nests of version 0.1.0 first"), "{text}");
-}

@@ -200,35 +200,3 @@ async fn a_started_bird_sleeps_with_its_arguments() {
     let missing = lone("sleep").idle_after::<Room>(SOON).local().await;
     assert!(matches!(missing, Err(StartError::MissingSpecies("room"))));
 }
-
-#[simulated::test]
-async fn with_an_old_nest_a_first_call_says_what_is_unavailable() {
-    let (flock, store) = rooms(1, NEVER).await;
-    let (nest, mut events) = (flock.nest(0), flock.nest(0).events());
-    let old = store
-        .nest(Flock::builder("test"))
-        .as_first_release()
-        .seeds([seed(nest)])
-        .join()
-        .await
-        .expect("up");
-    until(&mut events, |event| matches!(event, Event::OldNest(_)).then_some(())).await;
-    flock
-        .eventually(PATIENCE, || async {
-            nest.nests()
-                .await
-                .iter()
-                .all(|member| member.state == flock_actix::nests::NestState::Up)
-        })
-        .await;
-    for id in 0..10 {
-        assert_eq!(room(nest, id).send(Add(1)).await, Err(CallError::OldNests));
-    }
-    assert_eq!(
-        nest.start::<Room>("room-1", 1).on("gpu").await,
-        Err(flock_actix::requests::RequestError::OldNests)
-    );
-    old.leave().await.expect("it leaves");
-    flock.agree().await;
-    assert_eq!(room(nest, 1).send(Add(1)).await, Ok(1));
-}

@@ -216,37 +216,3 @@ async fn arguments_and_states_arrive_unchanged_on_the_next_nest() {
         assert_eq!(state.as_ref(), Ok(value), "the state arrives unchanged");
     }
 }
-
-#[simulated::test]
-async fn values_that_the_first_release_would_change_are_refused_while_such_a_nest_is_in_the_flock()
-{
-    let nests = AtomicUsize::new(0);
-    let mut flock = TestFlock::with(2, move |nest| {
-        let nest = nest.species::<Mirror>();
-        if nests.fetch_add(1, Ordering::Relaxed) == 2 { nest.as_first_release() } else { nest }
-    })
-    .await;
-    let patch = Value::Patch(Some(None));
-    let bird = flock.nest(0).start::<Mirror>("robin", patch.clone()).await.expect("it starts");
-    assert_eq!(bird.send(Swap(patch.clone())).await.as_ref(), Ok(&patch));
-
-    let old = flock.start_nest("old").await;
-    flock.agree().await;
-    let refused = || async {
-        let end = bird.send(Swap(patch.clone())).deadline(PATIENCE).await;
-        matches!(end, Err(CallError::NotEncodable(why)) if why.contains("0.1.0"))
-    };
-    flock.eventually(PATIENCE, refused).await;
-    let start = flock.nest(0).start::<Mirror>("wren", patch.clone()).await;
-    assert!(matches!(start, Err(RequestError::NotEncodable(_))), "{start:?}");
-    let plain = Value::Patch(Some(Some(1)));
-    bird.send(Swap(plain.clone()))
-        .await
-        .expect("values that such nests can read are still accepted");
-    assert_eq!(bird.send(Swap(Value::Nothing)).await, Ok(plain));
-
-    flock.nest(old).leave().await.expect("it leaves");
-    let accepted = || async { bird.send(Swap(patch.clone())).await.is_ok() };
-    flock.eventually(PATIENCE, accepted).await;
-    assert_eq!(bird.send(Swap(Value::Nothing)).await, Ok(patch));
-}

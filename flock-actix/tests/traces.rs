@@ -205,21 +205,17 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     let log = || fs::read_to_string(WARNINGS).unwrap();
     assert!(log().lines().count() == 1 && log().contains("the program's own warning"), "{}", log());
 
-    // A nest that runs the first release of Flock doesn't announce tracing support in its
-    // handshake. Calls to that nest therefore carry no trace context, and the handler there begins
-    // a new trace.
+    // A move has a span, and a call's trace follows the bird to its new nest.
     nest.stop(far.name().as_str()).await.unwrap();
-    let old = lone("test").name("old").as_first_release().seeds([seed(nest)]);
-    let old = old.form_after(PATIENCE).join().await.unwrap();
+    let late = lone("test").name("late").seeds([seed(nest)]);
+    let late = late.form_after(PATIENCE).join().await.unwrap();
     nest.set_weight(0).await.unwrap();
     flock.nest(1).leave().await.unwrap();
-    wait_for("flock.move", "to", "old").await;
-    near.send(Add(1)).await.unwrap();
-    assert_eq!(wait_for("flock.handle", "nest", "old").await.parent_span_id, SpanId::INVALID);
-    assert_eq!(old.counters().await.unknown_frames, 0);
-    let log = log();
-    assert!(log.contains("old runs an older version"), "{log}");
+    wait_for("flock.move", "to", "late").await;
+    near.send(Add(1)).instrument(info_span!("moved")).await.unwrap();
+    assert_ne!(wait_for("flock.handle", "nest", "late").await.parent_span_id, SpanId::INVALID);
+    assert_eq!(late.counters().await.unknown_frames, 0);
     // The move of `near` has interrupted its endless cast.
-    let expected = ["the program's own warning", "old runs an older version", "(1 × Ponder)"];
+    let (log, expected) = (log(), ["the program's own warning", "(1 × Ponder)"]);
     assert!(log.lines().all(|line| expected.iter().any(|text| line.contains(text))), "{log}");
 }

@@ -42,7 +42,6 @@ use tokio::sync::{oneshot, watch};
 
 use crate::api::settings::Settings;
 use crate::base::error::StartError;
-use crate::base::older;
 use crate::base::runtime::clock::Clock;
 use crate::base::runtime::host::Host;
 use crate::base::runtime::sockets::Listener;
@@ -382,7 +381,6 @@ impl Builder {
             #[cfg(feature = "tls")]
             tls: self.chosen.tls,
             directory: self.directory,
-            reads_traces: !older::poses_as_0_1_0(&self.config),
             loopback_only,
             clock,
             max_skew,

@@ -272,9 +272,8 @@ impl Flock {
         &self,
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
     ) -> StartMany<B> {
-        let format = self.plane().members.format();
         let birds = NameList::new(birds.into_iter().map(|(name, args)| {
-            let args = downgrade::encode(B::SPECIES, format, &args);
+            let args = downgrade::encode(B::SPECIES, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))
         }));
         StartMany {

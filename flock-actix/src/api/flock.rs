@@ -100,7 +100,7 @@ impl Flock {
 
     fn start_one<B: Bird>(&self, name: &str, args: &B::Args, or_get: bool) -> StartOrGet<B> {
         let (flock, name) = (self.clone(), BirdName::new(name));
-        let args = downgrade::encode(B::SPECIES, self.plane().members.format(), args);
+        let args = downgrade::encode(B::SPECIES, args);
         Request::with_labels(move |within, labels| async move {
             let (name, args) =
                 (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);
@@ -159,9 +159,7 @@ impl Flock {
 
     /// Restarts a grounded bird.
     ///
-    /// Await the returned request. It resolves when the bird has hatched and can be called. (If the
-    /// nest that owns the name still runs flock 0.1.0, the request resolves without waiting for the
-    /// hatch.)
+    /// Await the returned request. It resolves when the bird has hatched and can be called.
     ///
     /// # Errors
     /// - [`NotGrounded`](RequestError::NotGrounded): the bird isn't grounded.
@@ -213,7 +211,6 @@ impl Flock {
             Answer::TimedOut => RequestError::TimedOut,
             Answer::Leaving => RequestError::Leaving,
             Answer::NoEligibleNest => RequestError::NoEligibleNest,
-            Answer::OldNests => RequestError::OldNests,
             Answer::NoOwner => RequestError::NoOwner,
             Answer::NoQuorum => RequestError::NoQuorum,
             Answer::NoSuchNest => RequestError::NoSuchNest,

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
-use crate::base::older;
 use crate::cluster::delivery::missing_labels::Need;
 use crate::requests::{RequestError, Start, StartOrGet};
 use crate::{Bird, Flock};
@@ -44,13 +43,9 @@ impl Flock {
     ///
     /// # Errors
     /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the species and the labels.
-    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without labels.
     /// - [`BadName`](RequestError::BadName), [`BadLabel`](RequestError::BadLabel).
     pub fn nest_for<B: Bird>(&self, name: &str, labels: &[&str]) -> Result<NestName, RequestError> {
         let (view, hash) = (self.plane().view(), BirdName::new(name)?.hash64());
-        if !labels.is_empty() && older::may_include_0_1_0(&view) {
-            return Err(RequestError::OldNests);
-        }
         let args =
             labelled(Bytes::new(), &labels.iter().map(|&label| label.into()).collect::<Vec<_>>())?;
         let runner = view.runner(hash, args.needs(SpeciesId::of(B::SPECIES)));

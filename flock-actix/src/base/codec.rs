@@ -48,7 +48,7 @@ pub(crate) use crate::base::codec::digest::defaults::MessageType;
 pub(crate) use crate::base::codec::digest::earlier::{ShortForm, digest_without, had_digest};
 pub(crate) use crate::base::codec::digest::{digest, field_digests};
 pub(crate) use crate::base::codec::floats::find_non_finite;
-pub(crate) use crate::base::codec::format::{Format, is_own_error, is_readable};
+pub(crate) use crate::base::codec::format::is_own_error;
 pub(crate) use crate::base::codec::loss::{Loss, Rename, SuspectPayload, decode_embedded};
 pub(crate) use crate::base::codec::merge::with_fields_of;
 pub(crate) use crate::base::codec::patch::{Merge, Probe, with_only_keys};
@@ -68,5 +68,7 @@ pub(crate) use crate::base::codec::versions::{
     refuse_version_of, refuse_versions, split_version, with_version,
 };
 pub(crate) use crate::base::codec::weight::weigh;
+#[cfg(any(test, all(feature = "testing", feature = "noise")))]
+pub(crate) use crate::base::codec::write::encode_plainly;
 pub(crate) use crate::base::codec::write::value::{DecodeOnly, Value, ValueSlot};
 pub(crate) use crate::base::codec::write::{Encoded, encode, encode_for, fingerprint};

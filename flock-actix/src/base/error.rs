@@ -489,13 +489,6 @@ pub enum CallError {
     /// Flock. Nothing was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
-    /// The bird doesn't exist, and the call couldn't start it. Starting birds
-    /// [on demand](crate::birds::OnDemand) is disabled while any nest runs an older Flock version. Nothing
-    /// was handled.
-    #[error(
-        "a call can't start a bird while a nest runs an older version of Flock; upgrade all nests, or use `start_or_get`"
-    )]
-    OldNests,
     /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
     /// all of its required labels. Nothing was handled. [`Flock::health`](crate::Flock::health) and
     /// the log name a missing label.
@@ -590,7 +583,6 @@ impl CallError {
     pub(crate) fn labels() -> impl Iterator<Item = &'static str> {
         let share_a_code = [
             Self::Busy,
-            Self::OldNests,
             Self::Discarded,
             Self::NotHatched { reason: String::new() },
             Self::TryLater { reason: String::new() },
@@ -633,7 +625,6 @@ impl CallError {
             Self::Unbound => "unbound",
             Self::UnknownSpecies => "unknown_species",
             Self::NoQuorum => "no_quorum",
-            Self::OldNests => "old_nests",
             Self::NoEligibleNest => "no_eligible_nest",
             Self::NotStored { .. } => "not_stored",
             Self::KeyReused => "key_reused",

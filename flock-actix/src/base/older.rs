@@ -5,12 +5,6 @@
 //!
 //! | release | rule | where |
 //! |---|---|---|
-//! | 0.1.0 | Calls start and wake no birds, so idle birds keep running. Labels are refused, and not checked. | the callers of [`may_include_0_1_0`] |
-//! | 0.1.0 | Payloads have the plain format, and a value that it would change is refused. | the callers of [`all_read_extended`], [`reads_extended`] and [`check_plain`] |
-//! | 0.1.0 | Arguments and states have the plain format whenever it can carry them, for a rollback. | `codec/storable.rs` |
-//! | 0.1.0 | A call that is already encoded in the extended format fails with `Overloaded`. | `Envelope::with_body` |
-//! | 0.1.0 | Some errors share a code. | [`NOT_HATCHED`] and [`OLD_NESTS`] in `error/wire.rs` |
-//! | 0.1.0 | A test can make a nest announce itself as this release. | the callers of [`poses_as_0_1_0`] |
 //! | 0.1.1 | The number of links to one peer is limited. | [`MAX_DIALLED_LINKS`], [`MAX_ACCEPTED_LINKS`] |
 //! | 0.1.1 | A nest answers `NotHeard` to a follower, a keyed call or a withdrawal, and relays the calls of a feed by name. | `feeds/follow_calls.rs`, `feeds/pull_server.rs`, `durable/outbox/attempts.rs` |
 //! | 0.1.1 | The HTTP API lacks newer routes, parameters and figures. | `documents`, `bin/flockctl/commands/status.rs`, `inspector/birds.rs`, `inspector/report.rs` |
@@ -30,17 +24,6 @@
 //!
 //! A rule also holds for the releases before its own.
 
-use flock_proto::wire::check_payload;
-use flock_proto::{Config, Features, NestId, View};
-
-/// `CallError::NotHatched` is sent with the code of `TimedOut`, and its reason as the text. Version
-/// 0.1.0 ignores the text, and so sees a timeout.
-pub(crate) const NOT_HATCHED: u8 = 7;
-
-/// `CallError::OldNests` is sent with the code of `NoSuchBird`. The caller's nest finds the cause
-/// in its own view.
-pub(crate) const OLD_NESTS: u8 = 1;
-
 /// The most data links that a nest dials to one peer. Versions 0.1.0 and 0.1.1 close links beyond
 /// 96, which include those that are closing or only check an address.
 pub(crate) const MAX_DIALLED_LINKS: usize = 90;
@@ -48,43 +31,3 @@ pub(crate) const MAX_DIALLED_LINKS: usize = 90;
 /// The most data links that a nest accepts from one peer. Versions 0.1.0 and 0.1.1 dial up to 257
 /// links to a peer with many workers.
 pub(crate) const MAX_ACCEPTED_LINKS: usize = 288;
-
-/// Why a value is refused that the plain format would change, although it can be decoded.
-pub(crate) const CHANGED_BY_PLAIN: &str =
-    "a nest of flock 0.1.0 is in the flock and would read a different value";
-
-/// Whether a member runs version 0.1.0, or hasn't announced its version yet.
-#[inline]
-pub(crate) fn may_include_0_1_0(view: &View) -> bool {
-    !view.has_profiles()
-}
-
-pub(crate) fn all_read_extended(view: &View) -> bool {
-    view.features().has(Features::PAYLOADS_2)
-}
-
-/// Whether this member can read payloads in the extended format. Every nest that announces a
-/// profile can.
-pub(crate) fn reads_extended(view: &View, member: NestId) -> bool {
-    view.member(member).is_some_and(|member| member.profile.is_some())
-}
-
-/// Checks that version 0.1.0 can decode a value that was written in the plain format.
-pub(crate) fn check_plain(bytes: &[u8], some_became_none: bool) -> Result<(), String> {
-    let checked = if some_became_none {
-        Err("`Some(None)` or `Some(())` would arrive as `None`")
-    } else {
-        check_payload(bytes)
-    };
-    checked.map_err(|why| {
-        format!(
-            "{why} while a nest of flock 0.1.0 is in the flock: replace that nest, then try again"
-        )
-    })
-}
-
-/// Whether a test has made this nest announce itself as version 0.1.0, which reads neither trace
-/// contexts nor the live page's queries.
-pub(crate) fn poses_as_0_1_0(config: &Config) -> bool {
-    config.features == Features::NONE
-}

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use actix::{MailboxError, Recipient};
 use bytes::Bytes;
 
-use crate::base::codec::{Format, Value};
+use crate::base::codec::Value;
 use crate::base::error::CallError;
 use crate::base::runtime::inline;
 use crate::base::runtime::panics::caught;
@@ -122,7 +122,7 @@ impl Drop for Unhandled {
 
 /// Encodes a message to a recipient or a group, or its answer.
 pub(crate) fn encode(plane: &Arc<DataPlane>, value: impl Value) -> Result<Bytes, CallError> {
-    let encoded = plane.encode("for a recipient", Format::Extended, &value);
+    let encoded = plane.encode("for a recipient", &value);
     let _ = caught(|| drop(value));
     Ok(Bytes::copy_from_slice(&encoded?.0))
 }

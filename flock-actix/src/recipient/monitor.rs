@@ -14,7 +14,7 @@ use actix::{Actor, ActorFuture, AsyncContext, Handler, Message, Recipient, Spawn
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::recipient::monitor::sweeper::Watch;
 
 /// Added to each pause for each listed recipient, so that the lists take at most a hundredth of the actor's time.
@@ -153,7 +153,7 @@ impl<A, R: Message<Result: Send> + Send, M: Serialize> Monitor<A, R, M> {
         let mut untold = Vec::new();
         for (to, message) in ended {
             // A message with a recipient in it can't be encoded here. All such messages count as equal.
-            let encoded = codec::encode(Format::Extended, &message).unwrap_or_default();
+            let encoded = codec::encode(&message).unwrap_or_default();
             if !told_before.get(&to).is_some_and(|told| told.contains(&encoded)) {
                 untold.push(message);
             }

@@ -5,7 +5,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 pub use crate::testing::link_decoders::{LIMITS, SealedLink, frames, knock, word};
 
 /// Decodes a message or a reply as if it came from another nest.
@@ -13,14 +13,14 @@ pub fn payload<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     codec::decode(bytes).ok()
 }
 
-/// Encodes a message or a reply in the current format.
+/// Encodes a message or a reply.
 pub fn encoded<T: Serialize>(value: &T) -> Option<Vec<u8>> {
-    codec::encode(Format::Extended, value).ok()
+    codec::encode(value).ok()
 }
 
-/// Encodes a message or a reply in the plain format, which is compatible with flock 0.1.0.
+/// Encodes a value in the plain format, which most stored values have.
 pub fn encoded_plainly<T: Serialize>(value: &T) -> Option<Vec<u8>> {
-    codec::encode(Format::Plain, value).ok()
+    codec::encode_plainly(value).ok()
 }
 
 /// Decodes a socket's message as if it came from a browser. Returns the id of a command, and its body or that of

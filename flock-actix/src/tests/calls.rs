@@ -144,7 +144,7 @@ async fn a_call_that_is_not_awaited_is_not_sent() {
 #[actix::test]
 async fn a_reference_is_bound_by_the_flock_that_decodes_it() {
     let (nest, wren) = lone_probe("bound").await;
-    let bytes = codec::encode(codec::Format::Plain, &wren).expect("encodable");
+    let bytes = codec::encode_plainly(&wren).expect("encodable");
     let stray: BirdRef<Probe> = rmp_serde::from_slice(&bytes).expect("decodable");
     assert_eq!(stray.name(), wren.name());
     assert_eq!(stray.send(Add(1)).await, Err(CallError::Unbound));

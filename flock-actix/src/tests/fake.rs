@@ -239,7 +239,7 @@ impl Plane {
             name: crate::tests::fake::name(name),
             fence: Fence(fence),
             species: SpeciesId::of(B::SPECIES),
-            args: Bytes::from(codec::encode(codec::Format::Plain, args).expect("encodable")),
+            args: Bytes::from(codec::encode_plainly(args).expect("encodable")),
             why: Why::Start,
             crashes: Vec::new(),
             snapshot: None,

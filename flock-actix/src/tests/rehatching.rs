@@ -6,7 +6,7 @@ use actix::prelude::*;
 use flock_proto::{BirdState, Fence, Time, Why};
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::bird;
 use crate::cluster::delivery::commands::Command;
 use crate::cluster::delivery::orders::HatchOrder;
@@ -104,7 +104,7 @@ async fn a_hatch_that_may_have_loaded_too_early_begins_anew() {
 #[actix::test]
 async fn a_snapshot_is_restored_only_if_no_other_instance_has_run() {
     let nest = alone();
-    let bytes = codec::encode(Format::Plain, &"elsewhere").unwrap().into();
+    let bytes = codec::encode_plainly(&"elsewhere").unwrap().into();
     let state = BirdState { bytes, history: Default::default() };
     let placeholder = BirdState { bytes: Default::default(), ..state.clone() };
     for (bird, snapshot, merges, origin) in [

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, Flock};
 use tokio::time::sleep;
 
 use crate::lots::{new, old};
@@ -32,12 +32,4 @@ async fn it_stays_off_for_a_canary_that_is_cut_off() {
     flock.deploy(0, |nest| nest.species::<new::Lot>()).await;
     flock.partition(&[0], &[1, 2]);
     assert_eq!(answers(&flock).await, [false; 3]);
-}
-
-#[simulated::test]
-async fn it_is_off_beside_an_older_version_of_flock() {
-    let mut flock = TestFlock::new(2).await;
-    assert_eq!(answers(&flock).await, [true, true]);
-    flock.deploy(1, Builder::as_first_release).await;
-    assert!(!answers(&flock).await[0]);
 }

@@ -95,11 +95,6 @@ async fn a_silent_nest_is_stale_and_an_old_nest_is_not_asked() {
     assert!(stale["figures"]["birds"]["running"].as_u64() > Some(0), "{stale}");
     assert_eq!(stale["figures"]["birds"], fresh["figures"]["birds"]);
     assert_eq!(api(nest, "birds")["total"], 100);
-    flock.heal();
-    let _old =
-        lone("test").name("old").as_first_release().seeds([seed(nest)]).join().await.unwrap();
-    let old = poll(|| api(nest, "nests")[2].clone(), |peer| peer["birds"].as_u64() > Some(0));
-    assert_eq!(old["stale_reason"], "was built without the feature `http`");
 }
 
 #[tokio::test]

@@ -81,17 +81,3 @@ async fn a_blocked_thread_is_reported_on_every_nest_while_it_lasts() {
     poll(|| nest.health().problems, Vec::is_empty);
     poll(|| value(nest, "flock_thread_lag_seconds_sum worker"), |lag| *lag >= 1.0);
 }
-
-#[tokio::test]
-async fn a_nest_that_lacks_a_species_says_so_while_it_takes_birds() {
-    let flock = flock_with(1, 30).await;
-    let nest = Flock::builder("test")
-        .as_first_release()
-        .seeds([seed(flock.nest(0))])
-        .join()
-        .await
-        .unwrap();
-    poll(|| nest.health().problems, |problems| *problems == [Problem::UnknownSpecies]);
-    nest.set_weight(0).await.unwrap();
-    poll(|| nest.health().problems, Vec::is_empty);
-}

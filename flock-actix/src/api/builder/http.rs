@@ -11,7 +11,6 @@ use crate::api::builder::Builder;
 use crate::api::settings::Settings;
 use crate::api::settings::secrets::Token;
 use crate::base::error::StartError;
-use crate::base::older;
 use crate::base::runtime::sockets::address::without_lookup;
 use crate::engine::flock::Flock;
 use crate::ops::http::access::Access;
@@ -64,7 +63,7 @@ impl Builder {
         if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
-        if !older::poses_as_0_1_0(&self.config) && !self.host.is_in_simulator() {
+        if !self.host.is_in_simulator() {
             self.config.features = self.config.features.and(Features::QUERIES);
         }
         let listener = address

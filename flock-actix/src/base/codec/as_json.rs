@@ -190,10 +190,10 @@ mod tests {
     use serde_json::json;
 
     use crate::base::codec::as_json::*;
-    use crate::base::codec::{Format, encode};
+    use crate::base::codec::encode;
 
     fn shown(value: impl Serialize) -> Value {
-        of(&encode(Format::Extended, &value).unwrap(), usize::MAX).unwrap()
+        of(&encode(&value).unwrap(), usize::MAX).unwrap()
     }
 
     #[test]

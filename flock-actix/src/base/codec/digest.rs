@@ -127,10 +127,10 @@ mod tests {
     use serde::Serialize;
     use serde_json::json;
 
-    use crate::base::codec::{self, Format};
+    use crate::base::codec;
 
     fn digest(value: &impl Serialize) -> u64 {
-        codec::digest(&codec::encode(Format::Extended, value).unwrap())
+        codec::digest(&codec::encode(value).unwrap())
     }
 
     #[test]

@@ -28,11 +28,11 @@ pub(super) const EXT: &str = rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 /// How payloads are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// MessagePack as rmp-serde writes it, with structs encoded as maps of named fields. This is
-    /// the only format that nests of version 0.1.0 can read.
+    /// MessagePack as rmp-serde writes it, with structs encoded as maps of named fields. Only
+    /// stored values have this format.
     Plain,
     /// MessagePack with escapes for values that `Plain` can't represent. Types are encoded in their
-    /// human-readable form, as in JSON.
+    /// human-readable form, as in JSON. Messages and answers always have this format.
     Extended,
 }
 
@@ -46,11 +46,6 @@ impl Format {
 #[inline(always)]
 pub(crate) fn is_own_error<E>() -> bool {
     std::any::type_name::<E>() == std::any::type_name::<Error>()
-}
-
-/// Whether this payload can be decoded by a nest whose newest supported format is `format`.
-pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
-    format == Format::Extended || Format::of(payload) == Format::Plain
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 
+use crate::base::codec::decode;
+use crate::base::codec::format::Format;
 use crate::base::codec::read::raw::RawValue;
-use crate::base::codec::{Format, decode};
 
 /// Returns `payload` with the fields of `other` that it lacks and that have these names. `None` if
 /// `other` is unreadable, or has another format.

@@ -183,6 +183,6 @@ fn key_as_shown(key: RawValue<'_>) -> String {
 }
 
 fn scalar_bytes(scalar: &Value) -> Vec<u8> {
-    let payload = encode(Format::Extended, scalar).expect("a patch is too small to be refused");
+    let payload = encode(scalar).expect("a patch is too small to be refused");
     RawValue::root(&payload).bytes().into()
 }

@@ -1,11 +1,11 @@
 //! Encodes the values that nests store: a bird's arguments (kept for its whole life) and its state.
 //!
-//! The plain format is used wherever it can represent the value, even if all nests read the
-//! extended one. This keeps the values readable after a rollback to version 0.1.0. It also lets
-//! programs parse the bytes of a [`SnapshotError`](crate::in_memory::SnapshotError) as ordinary MessagePack.
+//! The plain format is used wherever it can represent the value. That lets programs parse the bytes of a
+//! [`SnapshotError`](crate::in_memory::SnapshotError) as ordinary MessagePack. The choice is part of the stored
+//! format: the keys of a map are looked up by their bytes, so a value must always get the same ones.
 
 use bytes::Bytes;
-use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
+use flock_proto::wire::{MAX_DEPTH, MAX_VALUES, check_payload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -13,7 +13,6 @@ use crate::base::codec::format::{Format, NIL};
 use crate::base::codec::read::slot::filled;
 use crate::base::codec::write::value::{Value, ValueSlot, with_slot_like};
 use crate::base::codec::write::{EncodeNotes, Encoded, read_back, write_value};
-use crate::base::older;
 
 /// An encoded value that is to be stored.
 pub(crate) struct StorableValue {
@@ -23,40 +22,27 @@ pub(crate) struct StorableValue {
     pub(crate) round_trip_error: Option<String>,
 }
 
-/// Encodes a value and checks that it can be decoded. `latest` is the newest format that all nests
-/// can read.
-pub(crate) fn encode_for_storage(
-    latest: Format,
-    value: &dyn Value,
-) -> Result<StorableValue, String> {
-    with_slot_like(value, |copy| encode_with_slot(latest, value, copy))
+/// Encodes a value and checks that it can be decoded.
+pub(crate) fn encode_for_storage(value: &dyn Value) -> Result<StorableValue, String> {
+    with_slot_like(value, |copy| encode_with_slot(value, copy))
 }
 
-fn encode_with_slot(
-    latest: Format,
-    value: &dyn Value,
-    copy: &mut dyn ValueSlot,
-) -> Result<StorableValue, String> {
+fn encode_with_slot(value: &dyn Value, copy: &mut dyn ValueSlot) -> Result<StorableValue, String> {
     let Encoded(scratch) = &mut Encoded::empty();
     let notes = write_value(scratch, Format::Plain, value)?;
-    let plain = check_plain(scratch, &notes)
-        .and_then(|()| read_back(scratch, &notes, copy))
-        .and_then(|()| {
-            // A type that calls `is_human_readable` can decode successfully and still come back
-            // changed. For example, an `IpAddr` in an untagged enum may come back as a list. So in
-            // that case, compare the decoded value with the original.
-            if !notes.asked_if_human_readable.get() || are_alike(value, filled(copy.value()))? {
-                return Ok(());
-            }
-            Err(older::CHANGED_BY_PLAIN.into())
-        });
-    let round_trip_error = match plain {
-        Err(_) if latest == Format::Extended => {
-            scratch.clear();
-            let notes = write_value(scratch, latest, value)?;
-            read_back(scratch, &notes, copy).err()
-        }
-        plain => plain.err(),
+    // A type that calls `is_human_readable` can decode successfully and still come back changed. For example, an
+    // `IpAddr` in an untagged enum may come back as a list. So in that case, compare the decoded value with the
+    // original.
+    let stays_plain = fits_plain_format(scratch, &notes)
+        && read_back(scratch, &notes, copy).is_ok()
+        && (!notes.asked_if_human_readable.get()
+            || are_alike(value, filled(copy.value())) == Ok(true));
+    let round_trip_error = if stays_plain {
+        None
+    } else {
+        scratch.clear();
+        let notes = write_value(scratch, Format::Extended, value)?;
+        read_back(scratch, &notes, copy).err()
     };
     // `()`, the most frequent value, needs no allocation.
     let is_nil = scratch.as_slice() == [NIL];
@@ -64,14 +50,12 @@ fn encode_with_slot(
     Ok(StorableValue { bytes, round_trip_error })
 }
 
-/// Checks the limits of version 0.1.0. That walks through all the bytes, so it is done only if the value may
-/// exceed one. Whether the bytes are well-formed shows when they are read back.
-fn check_plain(bytes: &[u8], notes: &EncodeNotes) -> Result<(), String> {
+/// Whether the plain format has kept every `Some`, and the value is within that format's limits. Checking those walks
+/// through all the bytes, so it is done only if the value may exceed one. Whether the bytes are well-formed shows when
+/// they are read back.
+fn fits_plain_format(bytes: &[u8], notes: &EncodeNotes) -> bool {
     let is_small = usize::from(notes.levels) <= MAX_DEPTH && bytes.len() <= MAX_VALUES;
-    if is_small && !notes.some_became_none {
-        return Ok(());
-    }
-    older::check_plain(bytes, notes.some_became_none)
+    !notes.some_became_none && (is_small || check_payload(bytes).is_ok())
 }
 
 /// Whether two values encode to the same bytes, ignoring the order of the bytes. The order is
@@ -86,12 +70,8 @@ fn are_alike(one: &dyn Value, other: &dyn Value) -> Result<bool, String> {
     Ok(sorted(one)? == sorted(other)?)
 }
 
-pub(crate) fn encode_args(
-    species: &str,
-    latest: Format,
-    args: &dyn Value,
-) -> Result<Bytes, String> {
-    require_round_trip(species, encode_for_storage(latest, args))
+pub(crate) fn encode_args(species: &str, args: &dyn Value) -> Result<Bytes, String> {
+    require_round_trip(species, encode_for_storage(args))
 }
 
 /// Like [`encode_args`], and also returns the value that the bytes decode to.
@@ -100,7 +80,7 @@ pub(crate) fn encode_and_read_back<T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> Result<(Bytes, T), String> {
     let mut copy = None::<T>;
-    let bytes = require_round_trip(what, encode_with_slot(Format::Extended, value, &mut copy))?;
+    let bytes = require_round_trip(what, encode_with_slot(value, &mut copy))?;
     Ok((bytes, filled(copy)))
 }
 

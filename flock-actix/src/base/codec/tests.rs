@@ -330,7 +330,7 @@ fn random_values_arrive_as_they_were_sent() {
     for seed in 1..3000 {
         let value = Shape::random(&mut TestRng(seed), 5);
         assert_eq!(there_and_back(Extended, &value).as_ref(), Ok(&value), "seed {seed}");
-        // Nests of version 0.1.0 use rmp-serde for the plain format.
+        // The plain format is what rmp-serde writes.
         let (bytes, notes) = written(Plain, &value);
         assert_eq!(bytes, rmp_serde::to_vec_named(&value).unwrap(), "seed {seed}, {value:?}");
         match read::<Shape>(&bytes) {
@@ -346,11 +346,11 @@ fn random_values_arrive_as_they_were_sent() {
 }
 
 #[test]
-fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
+fn stored_values_are_plain_if_that_keeps_them_unchanged() {
     let (mut plain, mut extended) = (0, 0);
     for seed in 1..600 {
         let value = Shape::random(&mut TestRng(seed), 4);
-        let kept = encode_for_storage(Extended, &value).expect("it can be encoded");
+        let kept = encode_for_storage(&value).expect("it can be encoded");
         assert_eq!(kept.round_trip_error, None, "seed {seed}, {value:?}");
         assert_eq!(read::<Shape>(&kept.bytes).as_ref().ok(), Some(&value), "seed {seed}");
         match kept.bytes.first() {
@@ -360,13 +360,6 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
                 plain += 1;
             }
         }
-        // The flock uses `Plain` while a member runs version 0.1.0. If `Plain` can't represent the
-        // value, `round_trip_error` must be set.
-        let kept = encode_for_storage(Plain, &value).expect("it can be encoded");
-        assert!(
-            kept.round_trip_error.is_some() || read::<Shape>(&kept.bytes).unwrap() == value,
-            "{value:?}"
-        );
     }
     assert!(plain > 200 && extended > 40, "{plain}, {extended}");
     // `Id` calls `is_human_readable`, but it can be decoded from both bytes and text. It therefore
@@ -377,13 +370,12 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
         User { id: Id, seen: HashMap<u8, Id> },
     }
     let seen = (0..20).map(|n| (n, Id(n))).collect();
-    let kept =
-        encode_for_storage(Extended, &Args::User { id: Id(7), seen }).expect("it can be encoded");
+    let kept = encode_for_storage(&Args::User { id: Id(7), seen }).expect("it can be encoded");
     assert!(kept.round_trip_error.is_none() && kept.bytes[0] != 0xc1);
 }
 
 #[test]
-fn stored_values_are_plain_only_within_the_limits_of_the_first_release() {
+fn stored_values_are_plain_only_within_the_limits_of_that_format() {
     #[derive(Serialize, Deserialize)]
     enum Nested {
         List(Vec<Nested>),
@@ -392,9 +384,9 @@ fn stored_values_are_plain_only_within_the_limits_of_the_first_release() {
     // Each list adds two levels, and the end one.
     let nested = |lists| (0..lists).fold(Nested::End(0), |inner, _| Nested::List(vec![inner]));
     let is_plain = |kept: Result<super::StorableValue, String>| kept.unwrap().bytes[0] != 0xc1;
-    assert!(is_plain(encode_for_storage(Extended, &vec![nested(15)])));
-    assert!(!is_plain(encode_for_storage(Extended, &nested(16))));
-    assert!(!is_plain(encode_for_storage(Extended, &vec![(); 4 << 20])));
+    assert!(is_plain(encode_for_storage(&vec![nested(15)])));
+    assert!(!is_plain(encode_for_storage(&nested(16))));
+    assert!(!is_plain(encode_for_storage(&vec![(); 4 << 20])));
 }
 
 /// Like `Uuid`: bytes, or text in human-readable formats.

@@ -53,11 +53,10 @@ fn version_by_id(id: TypeId) -> Option<u32> {
 /// Like [`encode_args`], with the version of `T` in front.
 pub(crate) fn encode_versioned<T: Serialize + DeserializeOwned + 'static>(
     what: &str,
-    latest: Format,
     value: &T,
 ) -> Result<Bytes, String> {
     refuse_inner_versions(value)?;
-    let bytes = encode_args(what, latest, value)?;
+    let bytes = encode_args(what, value)?;
     Ok(with_version(own_version::<T>().unwrap_or(1), bytes))
 }
 

@@ -24,7 +24,6 @@ use crate::base::codec::write::parts::{
 use crate::base::codec::write::value::{Value, Writable, with_slot_like};
 use crate::base::error::CallError;
 use crate::base::error::amounts::Excess;
-use crate::base::older;
 use crate::base::runtime::panics::caught;
 
 /// Maximum size of a payload, in bytes.
@@ -63,35 +62,19 @@ impl Drop for Encoded {
 
 /// Encodes a message to a bird, or the bird's answer. `species` is used only in the error. This
 /// runs the user's `Serialize`, which may fail, panic, or send messages itself.
-pub(crate) fn encode_for(
-    species: &str,
-    format: Format,
-    value: &dyn Value,
-) -> Result<Encoded, CallError> {
+pub(crate) fn encode_for(species: &str, value: &dyn Value) -> Result<Encoded, CallError> {
     let mut encoded = Encoded::empty();
-    let checked = match write_value(&mut encoded.0, format, value) {
-        Ok(notes) if format == Format::Extended && !notes.wide_number => return Ok(encoded),
-        written => written.and_then(|notes| check(&encoded.0, format, &notes, value)),
+    let checked = match write_value(&mut encoded.0, Format::Extended, value) {
+        Ok(notes) if !notes.wide_number => return Ok(encoded),
+        written => written.and_then(|notes| check(&encoded.0, &notes, value)),
     };
     checked.map(|()| encoded).map_err(|why| not_encodable(species, why))
 }
 
 /// Checks that the receiver can decode what was written.
 #[cold]
-fn check(
-    bytes: &[u8],
-    format: Format,
-    notes: &EncodeNotes,
-    value: &dyn Value,
-) -> Result<(), String> {
-    if format == Format::Plain {
-        older::check_plain(bytes, notes.some_became_none)?;
-    }
-    if notes.wide_number {
-        with_slot_like(value, |slot| read_back(bytes, notes, slot))
-    } else {
-        Ok(())
-    }
+fn check(bytes: &[u8], notes: &EncodeNotes, value: &dyn Value) -> Result<(), String> {
+    with_slot_like(value, |slot| read_back(bytes, notes, slot))
 }
 
 #[cold]
@@ -100,7 +83,17 @@ fn not_encodable(species: &str, why: String) -> CallError {
 }
 
 /// Encodes a value without checking that it can be decoded.
-pub(crate) fn encode(format: Format, value: &dyn Writable) -> Result<Vec<u8>, CallError> {
+pub(crate) fn encode(value: &dyn Writable) -> Result<Vec<u8>, CallError> {
+    encode_as(Format::Extended, value)
+}
+
+/// Like [`encode`], but in the plain format, even if that changes the value.
+#[cfg(any(test, all(feature = "testing", feature = "noise")))]
+pub(crate) fn encode_plainly(value: &dyn Writable) -> Result<Vec<u8>, CallError> {
+    encode_as(Format::Plain, value)
+}
+
+pub(super) fn encode_as(format: Format, value: &dyn Writable) -> Result<Vec<u8>, CallError> {
     let mut bytes = Vec::new();
     write_value(&mut bytes, format, value).map_err(CallError::NotEncodable)?;
     Ok(bytes)

@@ -153,7 +153,6 @@ impl ForClient for CallError {
             Self::NotHeard
             | Self::Grounded { .. }
             | Self::NotHatched { .. }
-            | Self::OldNests
             | Self::NoEligibleNest
             | Self::UnknownSpecies
             | Self::NoQuorum

@@ -1,6 +1,5 @@
 //! The codes of [`CallError`] on the wire.
 
-use crate::base::older;
 use crate::calls::CallError;
 
 /// Tells `Discarded` from `Erased`. They share a code, because older nests would repeat a call after an
@@ -42,8 +41,7 @@ impl CallError {
             Self::Unfinished => 19,
             Self::BadKey => 20,
             Self::Erased | Self::Discarded => 21,
-            Self::NotHatched { .. } => older::NOT_HATCHED,
-            Self::OldNests => older::OLD_NESTS,
+            Self::NotHatched { .. } => 7,
         }
     }
 
@@ -66,7 +64,7 @@ impl CallError {
     /// call.
     pub(crate) fn from_code(code: u8, text: &str) -> Self {
         match code {
-            older::NOT_HATCHED if !text.is_empty() => Self::NotHatched { reason: text.into() },
+            7 if !text.is_empty() => Self::NotHatched { reason: text.into() },
             1 => Self::NoSuchBird,
             2 => Self::WrongSpecies { actual: (!text.is_empty()).then(|| text.into()) },
             3 => Self::NotHeard,

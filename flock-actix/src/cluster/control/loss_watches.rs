@@ -12,7 +12,7 @@ use flock_proto::{BirdName, Event, NestId, Time};
 use tokio::sync::broadcast;
 use tokio::time::sleep;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::base::runtime::watched::Watched;
@@ -195,7 +195,7 @@ impl EpochPoller {
         if self.old_nest == Some(nest) {
             return Answer::Unclear;
         }
-        let Ok(body) = codec::encode(Format::Plain, question) else { return Answer::Unclear };
+        let Ok(body) = codec::encode(question) else { return Answer::Unclear };
         let answer = self.plane.call_service(nest, EPOCH, &body, LONG_POLL * 2).await;
         if matches!(answer, Err(CallError::NotHeard | CallError::NoSuchBird)) {
             self.old_nest = Some(nest);

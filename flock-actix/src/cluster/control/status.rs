@@ -5,7 +5,6 @@ use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
 use tokio::time::Instant;
 
 use crate::base::collections::SortedMap;
-use crate::base::older;
 use crate::cluster::control::read_lease::Contact;
 use crate::cluster::delivery::DataPlane;
 
@@ -47,7 +46,7 @@ impl Status {
         let unproven = view.members().iter().filter(|member| nest.is_unproven(member.id));
         self.unproven = unproven.map(|member| member.name.clone()).collect();
         self.note_withheld(nest.withheld());
-        self.unplaced = if older::may_include_0_1_0(&view) { 0 } else { nest.unplaced() };
+        self.unplaced = nest.unplaced();
         let members = view.members().iter().map(|member| {
             let state = match member.state {
                 _ if suspects.iter().any(|(id, _)| *id == member.id) => "suspected",

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Encoded, Format, Slot, Value};
+use crate::base::codec::{self, Encoded, Slot, Value};
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 
@@ -60,10 +60,9 @@ impl DataPlane {
     pub(crate) fn encode(
         self: &Arc<Self>,
         species: &str,
-        format: Format,
         value: &dyn Value,
     ) -> Result<Encoded, CallError> {
-        self.bound(BindingPurpose::Encoding, || codec::encode_for(species, format, value))
+        self.bound(BindingPurpose::Encoding, || codec::encode_for(species, value))
     }
 
     /// Calls `run` with this thread's references bound to this nest. `run` must not panic, or the previous binding

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use flock_proto::Time;
 use smallvec::SmallVec;
 
-use crate::base::codec::{self, Format, Value};
+use crate::base::codec::Value;
 use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
 use crate::base::spans::Parent;
@@ -193,19 +193,12 @@ impl Envelope {
     pub(crate) fn with_body(
         &self,
         plane: &Arc<DataPlane>,
-        format: Format,
         append: Append<'_>,
     ) -> Result<Appended, CallError> {
         match self {
             Self::Typed(message) => {
                 let (species, message) = message.message();
-                Ok(append(&plane.encode(species, format, message)?.0))
-            }
-            // This call is already encoded in the extended format, but a nest running version 0.1.0
-            // has since joined and can't read that format. Fail with `Overloaded`, which tells the
-            // caller that the call wasn't handled and is safe to retry.
-            Self::Encoded(call) if !codec::is_readable(format, &call.body) => {
-                Err(CallError::Overloaded)
+                Ok(append(&plane.encode(species, message)?.0))
             }
             Self::Encoded(call) => Ok(append(&call.body)),
         }

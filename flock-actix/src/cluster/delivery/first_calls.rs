@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use flock_proto::{BirdName, FirstCall, Hlc, Input, NestId};
 
 use crate::base::error::CallError;
-use crate::base::older;
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::BirdEntry;
@@ -25,12 +24,10 @@ impl DataPlane {
         let args = self
             .species(species)
             .and_then(|species| species.args_of_name)
-            .filter(|_| made > NEVER_STARTS && !matches!(message, WAKE | IF_EXISTS));
-        let args = args
-            .filter(|_| !older::may_include_0_1_0(&self.members.load()))
+            .filter(|_| made > NEVER_STARTS && !matches!(message, WAKE | IF_EXISTS))
             .ok_or(CallError::NoSuchBird)?;
-        let args = caught(|| args(name.as_str(), self.members.format()))
-            .map_err(|reason| CallError::NotHatched { reason })?;
+        let args =
+            caught(|| args(name.as_str())).map_err(|reason| CallError::NotHatched { reason })?;
         let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;
         Ok(FirstCall { name: name.clone(), species, args: args.into(), made })
     }

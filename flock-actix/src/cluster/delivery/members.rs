@@ -1,20 +1,15 @@
 //! The members of the flock as the core has last published them, and this nest's own id.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use flock_proto::{NestId, View};
 
-use crate::base::codec::Format;
-use crate::base::older;
 use crate::base::runtime::lock;
 
 pub(crate) struct Members {
     view: ArcSwap<View>,
-    /// Whether every nest in the current membership view can read the extended payload format.
-    /// Cached here because every message needs it.
-    all_read_extended: AtomicBool,
     me: AtomicU64,
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
@@ -22,17 +17,11 @@ pub(crate) struct Members {
 
 impl Members {
     pub(super) fn new(view: Arc<View>) -> Self {
-        Self {
-            me: AtomicU64::new(view.me().0),
-            all_read_extended: AtomicBool::new(older::all_read_extended(&view)),
-            view: ArcSwap::new(view),
-            former: Mutex::default(),
-        }
+        Self { me: AtomicU64::new(view.me().0), view: ArcSwap::new(view), former: Mutex::default() }
     }
 
     /// Returns the previous view.
     pub(super) fn replace(&self, view: Arc<View>) -> Arc<View> {
-        self.all_read_extended.store(older::all_read_extended(&view), Ordering::Relaxed);
         self.view.swap(view)
     }
 
@@ -61,16 +50,6 @@ impl Members {
         // Checks the view first to avoid the lock: `id` nearly always belongs to another member.
         let view = self.view.load();
         (view.me() == id || view.member(id).is_none()) && lock(&self.former).contains(&id)
-    }
-
-    /// The latest payload format that every nest in the current membership view can read.
-    #[inline]
-    pub(crate) fn format(&self) -> Format {
-        if self.all_read_extended.load(Ordering::Relaxed) {
-            Format::Extended
-        } else {
-            Format::Plain
-        }
     }
 
     pub(crate) fn view(&self) -> Arc<View> {

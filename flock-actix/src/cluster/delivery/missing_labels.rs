@@ -6,7 +6,6 @@ use std::time::Duration;
 use flock_proto::{Event, NestName, NestState, Profile, SpeciesId, Time, View};
 
 use crate::base::collections::{SortedMap, sort_by};
-use crate::base::older;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 
@@ -88,7 +87,7 @@ impl DataPlane {
     /// Finds the nest that comes closest to meeting the need, and returns the labels that it lacks.
     fn missing_from(&self, need: &Need) -> Vec<MissingLabel> {
         let view = self.view();
-        if need.labels.is_empty() || older::may_include_0_1_0(&view) {
+        if need.labels.is_empty() {
             return Vec::new();
         }
         let hosts = view.members().iter().filter(|member| member.state == NestState::Up);

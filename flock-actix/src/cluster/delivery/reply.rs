@@ -143,7 +143,7 @@ impl ReplyTo {
             Ok(answer) => answer,
             Err(error) => return self.put(Err(error)),
         };
-        match self.plane.encode(species, self.plane.members.format(), &answer) {
+        match self.plane.encode(species, &answer) {
             Ok(bytes) => self.put(Ok(&bytes.0)),
             Err(error) => self.put(Err(error)),
         }

@@ -25,9 +25,8 @@ use flock_proto::{
     NestState, SpeciesId, Step, Time, hash64, route,
 };
 
-use crate::base::codec::{Encoded, Format, Value};
+use crate::base::codec::{Encoded, Value};
 use crate::base::error::CallError;
-use crate::base::older;
 use crate::base::runtime::threads::Lane;
 use crate::base::spans::Parent;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
@@ -149,7 +148,7 @@ impl Target {
 
     /// Encodes a message that a call to a durable bird wraps.
     pub(crate) fn encode(&self, species: &str, message: &dyn Value) -> Result<Encoded, CallError> {
-        self.home().ok_or(CallError::Unbound)?.encode(species, Format::Extended, message)
+        self.home().ok_or(CallError::Unbound)?.encode(species, message)
     }
 
     #[inline(always)]
@@ -434,7 +433,7 @@ impl DataPlane {
             head.hop = head.hop.saturating_add(1);
         }
         let context = envelope.parent().and_then(Parent::context);
-        let sent = envelope.with_body(self, self.format_for(&envelope, dest), &mut |body| {
+        let sent = envelope.with_body(self, &mut |body| {
             let append = |head: &[u8], body: &[u8]| {
                 link.append_traced(context.as_ref(), info.calls_in_flight, head, body)
             };
@@ -459,20 +458,6 @@ impl DataPlane {
             Err(error) => self.losses.fail(name.as_str(), envelope, error),
         }
         Ok(())
-    }
-
-    /// Returns the newest payload format that may be used to send this message to `dest`.
-    ///
-    /// `self.members.format()` falls back to the old format, `Plain`, while any member's version is
-    /// unknown. But a message that is already encoded may stay in the `Extended` format if `dest`
-    /// can read it.
-    fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
-        match envelope {
-            Envelope::Encoded(_) if older::reads_extended(&self.members.load(), dest) => {
-                Format::Extended
-            }
-            _ => self.members.format(),
-        }
     }
 
     fn remaining(&self, info: &CallInfo) -> Duration {
@@ -533,9 +518,8 @@ impl DataPlane {
         let info = envelope.info();
         let fingerprint = self.members.load().fingerprint();
         let head = self.head(info, name, info.origin, fingerprint, self.remaining(info));
-        let sent = envelope.with_body(self, self.format_for(&envelope, info.origin), &mut |body| {
-            self.send_back(envelope.came_over(), &head, body)
-        });
+        let sent =
+            envelope.with_body(self, &mut |body| self.send_back(envelope.came_over(), &head, body));
         if sent != Ok(Ok(())) {
             return Err(NoRoom { envelope, full: Full::Queues });
         }

@@ -10,7 +10,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::codec;
-use crate::base::codec::Format;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::builds::names;
@@ -222,5 +221,5 @@ impl DataPlane {
 }
 
 pub(crate) fn answer<T: Serialize + DeserializeOwned>(reply: ReplyTo, value: &T) {
-    reply.send(codec::encode_for("", Format::Plain, value).map(|encoded| encoded.0.clone().into()));
+    reply.send(codec::encode_for("", value).map(|encoded| encoded.0.clone().into()));
 }

@@ -26,8 +26,7 @@ const NEW_AFTER: Duration = Duration::from_secs(60);
 
 /// Derives the encoded arguments of an on-demand bird from its name. Returns `None` if the species
 /// rejects the name.
-pub(crate) type ArgsOfName =
-    fn(&str, crate::base::codec::Format) -> Option<Result<bytes::Bytes, String>>;
+pub(crate) type ArgsOfName = fn(&str) -> Option<Result<bytes::Bytes, String>>;
 
 pub(crate) type SpeciesTable = BTreeMap<SpeciesId, Species>;
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 use flock_proto::{FirstCall, Input};
 
 use crate::base::error::CallError;
-use crate::base::older;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::call_info::{CallInfo, NEVER_STARTS};
@@ -48,7 +47,6 @@ impl DataPlane {
         self.store.get().map(Box::as_ref).filter(|_| {
             info.made > NEVER_STARTS
                 && self.species(info.species).is_some_and(|species| species.rules.durable)
-                && !older::may_include_0_1_0(&self.members.load())
         })
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::cluster::delivery::reminders::due::Due;
 use crate::durable::absence::notices::{Absent, Returned};
 use crate::durable::format::time::{LAST_TIME, system_time};
@@ -134,5 +134,5 @@ impl Expectation {
 }
 
 fn encode(value: &dyn codec::Value) -> Bytes {
-    codec::encode_args(MESSAGE, Format::Extended, value).expect("numbers and text can be encoded")
+    codec::encode_args(MESSAGE, value).expect("numbers and text can be encoded")
 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::base::error::amounts::Size;
 use crate::base::runtime::bugs::{Bug, planted};
@@ -46,7 +46,7 @@ pub(crate) trait Encode {
 
 impl<R: Serialize + DeserializeOwned> Encode for R {
     fn encode(&self) -> Result<Bytes, CallError> {
-        let encoded = codec::encode_for("the answer", Format::Extended, self)?;
+        let encoded = codec::encode_for("the answer", self)?;
         Ok(Bytes::copy_from_slice(&encoded.0))
     }
 }

@@ -305,7 +305,6 @@ impl Call {
                 | CallError::Grounded { .. }
                 | CallError::NotHatched { .. }
                 | CallError::NotHeard
-                | CallError::OldNests
                 | CallError::UnknownSpecies => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
                     let message =

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flock_proto::{BirdName, MessageId, SpeciesId};
 
-use crate::base::codec::Format;
 use crate::base::collections::SortedSet;
 use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
@@ -32,9 +31,7 @@ pub(crate) async fn send(
 ) -> Result<Bytes, CallError> {
     let has_id = |species: &&Species| {
         let args = species.args_of_name.filter(|_| species.has_inbox);
-        args.is_some_and(|args| {
-            matches!(caught(|| args(bird.as_str(), Format::Extended)), Ok(Some(_)))
-        })
+        args.is_some_and(|args| matches!(caught(|| args(bird.as_str())), Ok(Some(_))))
     };
     let by_id =
         plane.all_species().filter(has_id).map(|species| SpeciesId::of(species.name)).collect();

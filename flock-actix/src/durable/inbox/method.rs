@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::durable::inbox::arguments;
 
 /// A method that the inbox may call.
@@ -23,6 +23,6 @@ impl InboxMethod {
 
 fn encode<M: Serialize + DeserializeOwned>(json: &str) -> Result<Vec<u8>, String> {
     let message = arguments::read::<M>(json)?;
-    let encoded = codec::encode_for("", Format::Extended, &message);
+    let encoded = codec::encode_for("", &message);
     Ok(encoded.map_err(|why| why.text().to_owned())?.0.clone())
 }

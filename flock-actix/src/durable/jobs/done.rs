@@ -6,7 +6,7 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::durable::jobs::job::Job;
 use crate::durable::jobs::stored::{JobFailure, JobResult};
 
@@ -54,13 +54,11 @@ impl<J: Job> Serialize for Done<J> {
         if codec::is_search::<S>() {
             return (job, result).serialize(serializer);
         }
-        let job = codec::encode_args("Done", Format::Extended, job).map_err(S::Error::custom)?;
-        let result =
-            match result {
-                Ok(output) => Ok(codec::encode_args("Done", Format::Extended, output)
-                    .map_err(S::Error::custom)?),
-                Err(failure) => Err(failure.clone()),
-            };
+        let job = codec::encode_args("Done", job).map_err(S::Error::custom)?;
+        let result = match result {
+            Ok(output) => Ok(codec::encode_args("Done", output).map_err(S::Error::custom)?),
+            Err(failure) => Err(failure.clone()),
+        };
         EncodedDone { name: name.clone(), key: key.clone(), attempts: *attempts, job, result }
             .serialize(serializer)
     }

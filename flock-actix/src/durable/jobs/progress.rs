@@ -19,7 +19,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::amounts::check_size;
 
 /// The message with which a bird gets each [report](crate::jobs::Attempt::report) of its job `J`. Write a
@@ -69,7 +69,7 @@ impl<J, T> Message for JobProgress<J, T> {
 /// Encodes a report. It isn't read back, because it may be borrowed, and only the bird knows the owned type.
 pub(super) fn encode_report<T: Serialize>(value: &T, limit: usize) -> Result<Bytes, String> {
     codec::refuse_versions(value)?;
-    let bytes = codec::encode(Format::Extended, value).map_err(|error| error.to_string())?;
+    let bytes = codec::encode(value).map_err(|error| error.to_string())?;
     check_size("it", bytes.len(), limit)?;
     Ok(bytes.into())
 }
@@ -84,8 +84,7 @@ impl<J, T: Serialize + DeserializeOwned> Serialize for JobProgress<J, T> {
         if codec::is_search::<S>() {
             return value.serialize(serializer);
         }
-        let value =
-            codec::encode_args("a report", Format::Extended, value).map_err(S::Error::custom)?;
+        let value = codec::encode_args("a report", value).map_err(S::Error::custom)?;
         Encoded(name, key, *attempt, *is_first, value).serialize(serializer)
     }
 }

@@ -6,7 +6,7 @@ use flock_proto::{BirdName, Event, Shown};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::amounts::check_size;
 use crate::durable::format::sentinels::{self, CENTURY, Cause, parked_until};
 use crate::durable::format::wake_at::{Queue, WakeAt};
@@ -171,7 +171,7 @@ pub(super) fn encode<T: Serialize + DeserializeOwned>(
     limit: usize,
 ) -> Result<Bytes, String> {
     codec::refuse_versions(value)?;
-    let bytes = codec::encode_args("a job", Format::Extended, value)?;
+    let bytes = codec::encode_args("a job", value)?;
     check_size("it", bytes.len(), limit)?;
     Ok(bytes)
 }

@@ -26,7 +26,6 @@ use bytes::Bytes;
 use flock_proto::{EndWhy, Event, Origin, SpeciesId, Suspension, Time, Why};
 use tokio::time::{Instant, sleep};
 
-use crate::base::codec::Format;
 use crate::base::error::{CallError, RequestError};
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::runtime::panics::caught;
@@ -395,7 +394,7 @@ impl StoredBird {
             Some(creation_id) => (creation_id, args.clone()),
             None => {
                 let args_of_name = species.args_of_name.ok_or_else(gone)?;
-                let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
+                let args = caught(|| args_of_name(self.entry.name.as_str()));
                 let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
                 (CreationId::Call(self.storage.random()), args.map_err(InstanceEnd::NotHatched)?)
             }

@@ -11,7 +11,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{Format, Loss, ValueType, own_version};
+use crate::base::codec::{Loss, ValueType, own_version};
 use crate::base::error::amounts::check_size;
 use crate::cluster::delivery::builds::types::PayloadKind;
 use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
@@ -187,7 +187,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     }
 
     fn encode(&self, item: &T) -> Result<Bytes, String> {
-        let encoded = downgrade::encode("an item", Format::Extended, item)?;
+        let encoded = downgrade::encode("an item", item)?;
         check_size("an item", encoded.len(), self.max_item)?;
         Ok(encoded)
     }

@@ -4,7 +4,7 @@ use std::any::{TypeId, type_name};
 
 use actix::Message;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::OutboxError;
 use crate::base::error::amounts::check_size;
 use crate::durable::format::record::WITH_NAMED_MAPS;
@@ -106,7 +106,7 @@ impl<T> Stored<T> {
             return Err(OutboxError::OldNest(nest));
         }
         codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
-        let body = codec::encode_args(B::NAME, Format::Extended, message);
+        let body = codec::encode_args(B::NAME, message);
         let body = body.map_err(OutboxError::NotEncodable)?;
         check_size("it", body.len(), MAX_MESSAGE).map_err(OutboxError::NotEncodable)?;
         let message = OutboxMessage {

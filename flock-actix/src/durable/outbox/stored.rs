@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::collections::SortedMap;
 use crate::durable::deaths::CrashMarker;
 use crate::durable::format::wake_at::WakeAt;
@@ -227,7 +227,7 @@ impl OutboxMessage {
         let Failure { why, may_have_arrived } = failure.clone();
         let message = self.body.clone();
         let message = EncodedUndelivered { to: to.clone(), message, may_have_arrived, why };
-        let bytes = codec::encode_args(&self.species, Format::Extended, &message).ok()?;
+        let bytes = codec::encode_args(&self.species, &message).ok()?;
         let value = Some(Value { message: self.returns_as.clone()?, bytes });
         let name = BirdName::new(&format!("flock.undelivered.{}", self.number)).ok()?;
         let reminder = StoredReminder::new(name, Schedule::after(Duration::ZERO), value, now);

@@ -6,7 +6,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::durable::outbox::stored::EncodedUndelivered;
 
 /// The message that a bird receives if a message `M` in its [outbox](crate::Stored::send) can't be
@@ -51,7 +51,7 @@ impl<M: Serialize + DeserializeOwned> Serialize for Undelivered<M> {
         if codec::is_search::<S>() {
             return serializer.serialize_some(&self.message);
         }
-        let message = codec::encode_args("Undelivered", Format::Extended, &self.message);
+        let message = codec::encode_args("Undelivered", &self.message);
         let to = self.to.clone();
         let why = self.why.clone();
         let message = message.map_err(S::Error::custom)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use crate::base::codec::{self, Format, Slot, Value, ValueSlot};
+use crate::base::codec::{self, Slot, Value, ValueSlot};
 use crate::base::documents::patches::Report;
 use crate::cluster::delivery::DataPlane;
 use crate::durable::inbox::arguments::exact_json;
@@ -34,8 +34,7 @@ impl<'a> Editor<'a> {
     /// Decodes the key of the entry. A key that is a text needs no quotes.
     pub(crate) fn read_key(&self, key: &mut dyn Slot) -> Result<(), String> {
         let text = self.patch.entry.as_deref().unwrap_or_default();
-        let mut read =
-            |json: Json| self.plane.decode_own_into(&codec::encode(Format::Extended, &json)?, key);
+        let mut read = |json: Json| self.plane.decode_own_into(&codec::encode(&json)?, key);
         if exact_json(text).is_ok_and(|json| read(json).is_ok()) {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use crate::base::codec::{self, Format, Merge, Value, ValueSlot, as_json, filled};
+use crate::base::codec::{self, Merge, Value, ValueSlot, as_json, filled};
 use crate::cluster::delivery::DataPlane;
 
 pub(super) struct Target<'a> {
@@ -56,5 +56,5 @@ pub(super) fn at<'j>(json: &'j Json, path: &[String]) -> Option<&'j Json> {
 }
 
 fn encode(value: &dyn Value) -> Result<Vec<u8>, String> {
-    codec::encode(Format::Extended, value).map_err(|error| error.text().to_owned())
+    codec::encode(value).map_err(|error| error.text().to_owned())
 }

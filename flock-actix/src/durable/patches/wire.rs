@@ -4,7 +4,7 @@ use flock_proto::MessageId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::amounts::check_size;
 use crate::durable::inbox::arguments::exact_json;
 
@@ -40,7 +40,7 @@ impl Patch {
     /// Checks all that needs no bird, and returns the message's payload.
     pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
         self.parse()?;
-        codec::encode(Format::Extended, self).map_err(|error| error.text().to_owned())
+        codec::encode(self).map_err(|error| error.text().to_owned())
     }
 
     /// Returns the changes, and the expected values.

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::reminders::declared::DeclaredSchedule;
 use crate::durable::format::record::WITH_JOBS;
@@ -63,9 +63,9 @@ pub(super) fn message_of(
     let found = handlers.named(wire_name).and_then(|handler| Some((handler, handler.schedule?)));
     let (handler, declared) = found.ok_or("this build doesn't declare the schedule")?;
     let body = if declared.takes_time {
-        codec::encode_args(wire_name, Format::Extended, &WithTime { due })?
+        codec::encode_args(wire_name, &WithTime { due })?
     } else {
-        codec::encode_args(wire_name, Format::Extended, &())?
+        codec::encode_args(wire_name, &())?
     };
     Ok((handler, body.into()))
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 use flock_proto::BirdName;
 use tracing::Span;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::base::spans::{self, Parent};
 use crate::cluster::delivery::DataPlane;
@@ -178,7 +178,7 @@ pub(crate) fn message_of(
 fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError> {
     let plain = reminder.message();
     let Some(value) = &reminder.value else {
-        return Ok(codec::encode_for(species, Format::Extended, &plain)?.0.to_vec());
+        return Ok(codec::encode_for(species, &plain)?.0.to_vec());
     };
     if reminder.is_return {
         return Ok(value.bytes.to_vec());
@@ -187,5 +187,5 @@ fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError
     let attempt = reminder.failures().saturating_add(1);
     let value = value.bytes.clone();
     let due = EncodedDue { name, due, every, attempt, value };
-    Ok(codec::encode_for(species, Format::Extended, &due)?.0.to_vec())
+    Ok(codec::encode_for(species, &due)?.0.to_vec())
 }

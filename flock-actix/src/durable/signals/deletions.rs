@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::boxed_call::BoxedCall;
@@ -42,7 +42,7 @@ pub(crate) async fn announce(
     let longer = deadline.since(plane.now() + within).as_millis();
     let at = storage.clocks.system_time().saturating_add(micros(deadline.since(plane.now())));
     let body: Body = (request, longer.try_into().unwrap_or(u32::MAX), at);
-    let body = codec::encode_for("", Format::Extended, &body)?.0.to_vec();
+    let body = codec::encode_for("", &body)?.0.to_vec();
     let info = CallInfo::new(plane.me(), species, DELETING);
     plane.call_encoded(name.as_str(), info, &body, within).await
 }

@@ -4,7 +4,7 @@
 use flock_proto::MessageId;
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::cluster::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::deduplication;
@@ -47,7 +47,7 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
                     .filter(|name| parts.reminders.apply_remedy(name, remedy, now))
                     .count()
             });
-            codec::encode_args("", Format::Extended, &changed).map_err(CallError::NotEncodable)
+            codec::encode_args("", &changed).map_err(CallError::NotEncodable)
         },
     );
     deduplication::answer(turns, since, call.into_reply(), answer);

@@ -3,7 +3,7 @@
 
 use flock_proto::MessageId;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::cluster::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::deduplication;
@@ -31,8 +31,7 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
         is_named && may_repeat && matches!(job.stage, Stage::Running { .. })
     };
     let jobs: Vec<_> = turns.parts().jobs.all().list.iter().filter(is_meant).cloned().collect();
-    let answer =
-        codec::encode_args("", Format::Extended, &jobs.len()).map_err(CallError::NotEncodable);
+    let answer = codec::encode_args("", &jobs.len()).map_err(CallError::NotEncodable);
     for job in jobs {
         turns.change(|parts, _| parts.jobs.replace(StoredJob { is_restarting: true, ..job }));
     }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 use tokio::time::{Instant, sleep};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::{CallError, RequestError};
 use crate::base::runtime::backoff::Backoff;
 use crate::cluster::delivery::DataPlane;
@@ -71,7 +71,7 @@ impl<'a> Rewrite<'a> {
         if within.is_zero() {
             return Err(RequestError::TimedOut);
         }
-        let body = codec::encode_for("", Format::Extended, &(backoff.next.as_millis() as u64));
+        let body = codec::encode_for("", &(backoff.next.as_millis() as u64));
         if let Ok(body) = body.map(|encoded| encoded.0.to_vec())
             && plane.now() >= self.paused_until
         {

@@ -8,7 +8,6 @@ use flock_proto::{BirdName, SpeciesId};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::base::codec::Format;
 use crate::base::runtime::lock;
 use crate::base::runtime::panics::caught;
 use crate::cluster::control::core_handle::Core;
@@ -113,9 +112,7 @@ impl Finder<'_> {
         if beyond.is_some() {
             names.extend(self.listed(species.name, beyond.as_ref(), SAMPLE).await?);
         }
-        names.retain(|name| {
-            matches!(caught(|| args_of_name(name.as_str(), Format::Extended)), Ok(None))
-        });
+        names.retain(|name| matches!(caught(|| args_of_name(name.as_str())), Ok(None)));
         for example in names {
             let record =
                 self.storage.reads.load(&example).await?.map(|row| Record::decode(&row.record));

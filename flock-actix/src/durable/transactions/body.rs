@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::base::runtime::lock;
 use crate::base::runtime::tasks::BoxFuture;
@@ -136,8 +136,7 @@ impl Transaction {
         if B::METHOD.is_none() {
             return Err(TransactionRefusal::NotAMethod(B::NAME.into()).into());
         }
-        let payload =
-            Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, Format::Extended, &message)?.0);
+        let payload = Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, &message)?.0);
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
         let trace = span.as_ref().and_then(|span| span.in_scope(spans::current));
         names::note(B::ID, B::NAME);

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Hlc, MessageId, Needs, SpeciesId};
 use serde::Serialize;
 
+use crate::base::codec;
 use crate::base::codec::ShortForm;
-use crate::base::codec::{self, Format};
 use crate::base::collections::sort_by;
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::base::runtime::bugs::{Bug, planted};
@@ -185,7 +185,7 @@ impl Key {
         if !(1..=MAX_KEY).contains(&key.len()) {
             return Err(CallError::BadKey);
         }
-        let encoded = codec::encode(Format::Extended, request)?;
+        let encoded = codec::encode(request)?;
         let digest = codec::fingerprint(request).unwrap_or_default() ^ id_of(name);
         Ok(Self { name, bytes: Bytes::copy_from_slice(key), request: encoded, digest })
     }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, filled};
+use crate::base::codec::{self, filled};
 use crate::base::collections::SortedSet;
 use crate::base::error::CallError;
 use crate::base::error::UNDONE;
@@ -78,8 +78,7 @@ impl<K: Ord + Clone, V> Entries<K, V> {
     where
         V: Serialize + DeserializeOwned,
     {
-        let encode =
-            |value: &V| Ok(codec::encode_for("a value", Format::Extended, value)?.0.clone());
+        let encode = |value: &V| Ok(codec::encode_for("a value", value)?.0.clone());
         let undo =
             decode.map(|decode| UndoLog { encode, decode, before: BTreeMap::new(), cleared: None });
         Self {
@@ -183,8 +182,7 @@ where
             let key = encode_key(key).map_err(unstorable)?;
             let unknown = unknown.as_deref_mut().filter(|unknown| unknown.has(&key));
             let merged = unknown.and_then(|unknown| unknown.write_entry(&key, value, &changes));
-            let value =
-                merged.map_or_else(|| downgrade::encode("a value", Format::Extended, value), Ok);
+            let value = merged.map_or_else(|| downgrade::encode("a value", value), Ok);
             let value = value
                 .and_then(|bytes| within(map.max_value, bytes, "a value"))
                 .map_err(unstorable)?;
@@ -207,7 +205,7 @@ where
         let before = undo.before.iter().filter_map(|(key, value)| {
             let key = encode_key(key).ok().filter(|key| keys.contains(key))?;
             let value = (undo.decode)(value.as_ref()?.as_ref().ok()?).ok()?;
-            Some((key, downgrade::encode("a value", Format::Extended, &value).ok()?))
+            Some((key, downgrade::encode("a value", &value).ok()?))
         });
         before.collect()
     }
@@ -221,7 +219,7 @@ where
         let mut next = None::<V>;
         let is_changed = editor.edit(value, &mut next)?;
         let Some(next) = next.filter(|_| is_changed) else { return Ok(None) };
-        let old = (encode_key(key)?, downgrade::encode("a value", Format::Extended, value)?);
+        let old = (encode_key(key)?, downgrade::encode("a value", value)?);
         // In place, which keeps the fields that this build doesn't know.
         *filled(map.get_mut(&key.clone())) = next;
         Ok(Some(old))
@@ -254,7 +252,7 @@ pub(super) fn unstorable(why: String) -> Unsealed {
 
 pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Bytes, String> {
     codec::refuse_versions(key)?;
-    within(MAX_KEY, codec::encode_args("a key", Format::Extended, key)?, "a key")
+    within(MAX_KEY, codec::encode_args("a key", key)?, "a key")
 }
 
 fn within(limit: usize, bytes: Bytes, what: &str) -> Result<Bytes, String> {

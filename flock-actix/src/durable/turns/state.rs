@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, StorableValue};
+use crate::base::codec::{self, StorableValue};
 use crate::base::error::CallError;
 use crate::base::error::UNDONE;
 use crate::base::error::amounts::Size;
@@ -220,8 +220,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
         unknown: Option<&mut UnknownFields>,
     ) -> Result<(State, bool), Unsealed> {
         let state = self.value.try_borrow().or(Err(Unsealed::Guarded))?;
-        let kept = codec::refuse_inner_versions(&*state)
-            .and_then(|()| codec::encode_for_storage(Format::Extended, &*state));
+        let kept =
+            codec::refuse_inner_versions(&*state).and_then(|()| codec::encode_for_storage(&*state));
         let own = match kept {
             Ok(StorableValue { bytes, round_trip_error: None }) => bytes,
             Ok(StorableValue { round_trip_error: Some(why), .. }) | Err(why) => {
@@ -238,7 +238,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
 
     fn downgraded(&self) -> Option<State> {
         let downgrader = self.downgrader?;
-        let value = downgrader.encode(&*self.value.borrow(), Format::Extended)?;
+        let value = downgrader.encode(&*self.value.borrow())?;
         let version = downgrader.previous_version();
         (value.len() <= self.max_bytes).then_some(State { version, value })
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::codec::{self, Format, Merged, Unknown, Value};
+use crate::base::codec::{self, Merged, Unknown, Value};
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::dropped_fields::Fate;
@@ -133,7 +133,7 @@ impl UnknownFields {
             return None;
         }
         // The caller's own encoding reports the error.
-        let encoded = codec::encode_args("", Format::Extended, value).ok()?;
+        let encoded = codec::encode_args("", value).ok()?;
         Some(codec::with_version(self.version, self.merge(key, value, &encoded)?))
     }
 

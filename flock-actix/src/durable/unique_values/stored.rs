@@ -3,7 +3,7 @@
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::durable::outbox::stored::{Outbox, OutboxMessage};
 
 /// The wire names of the species of claims, and of the method that frees one.
@@ -31,7 +31,7 @@ impl OwnedClaims {
     /// Adds a message for each claim, which frees it unless it has another owner by then.
     pub(crate) fn release_through(self, outbox: &mut Option<Box<Outbox>>, now: i64) {
         let release = Release { owner: self.owner.clone() };
-        let body = codec::encode_args(RELEASE, Format::Extended, &release);
+        let body = codec::encode_args(RELEASE, &release);
         let message = OutboxMessage {
             number: 0,
             species: SPECIES.into(),

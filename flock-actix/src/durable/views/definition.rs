@@ -10,7 +10,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::cluster::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
@@ -424,7 +424,7 @@ fn reread<R: ViewRow>(stored: &[u8]) -> Result<Bytes, String> {
     }
     let row: R = codec::decode(stored)
         .map_err(|error| format!("make each new field an `Option`: {}", error.text()))?;
-    codec::encode_args("a row", Format::Extended, &row)
+    codec::encode_args("a row", &row)
 }
 
 fn unknown_fields<T: Serialize + DeserializeOwned>(

@@ -8,7 +8,7 @@ use serde_json::Value;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::amounts::check_size;
 use crate::durable::views::field::Json;
 use crate::durable::views::field::warnings::FieldType;
@@ -107,7 +107,7 @@ impl<R: ViewRow> Rows<R> {
     /// doesn't count.
     pub(super) fn digest(&self) -> Result<Digest, String> {
         self.0.iter().try_fold(0, |sum: Digest, row| {
-            let encoded = codec::encode_for("a row", Format::Extended, row);
+            let encoded = codec::encode_for("a row", row);
             let mut encoded = encoded.map_err(|error| error.text().to_owned())?;
             row.write_key(row, &mut encoded.0);
             Ok(sum.wrapping_add(xxh3_128_with_seed(&encoded.0, 0)))

@@ -1,4 +1,3 @@
-use crate::base::codec::Format;
 use crate::engine::ancestry::*;
 
 const KEPT: Verdict = Verdict { rival_wins: false, lost: Difference::None };
@@ -6,7 +5,7 @@ const REPLACED: Verdict = Verdict { rival_wins: true, lost: Difference::None };
 const CONFLICT: Verdict = Verdict { rival_wins: false, lost: Difference::Content };
 
 fn encoded(state: &[u32]) -> Vec<u8> {
-    codec::encode(Format::Plain, &state.to_vec()).unwrap()
+    codec::encode_plainly(&state.to_vec()).unwrap()
 }
 
 fn hatched(id: u64) -> Ancestry {

@@ -81,8 +81,8 @@ impl<T: Copy> Probe<T> {
 
 impl<B: OnDemand> Probe<B> {
     /// How a call starts a bird of this species.
-    pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
-        <B as OnDemand>::args(name).map(|args| downgrade::encode(B::SPECIES, format, &args))
+    pub const DEMAND: Option<Demand> = Some(Demand(|name| {
+        <B as OnDemand>::args(name).map(|args| downgrade::encode(B::SPECIES, &args))
     }));
 }
 

@@ -244,7 +244,7 @@ impl<B: Migrate> Default for Migration<B> {
 }
 
 fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValue, String> {
-    let encode = || codec::encode_for_storage(plane.members.format(), &bird.snapshot());
+    let encode = || codec::encode_for_storage(&bird.snapshot());
     match plane.bound(BindingPurpose::Encoding, || caught(encode)) {
         Ok(Ok(kept)) => Ok(kept),
         Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
@@ -253,10 +253,9 @@ fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValu
 }
 
 fn measure<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Measured {
-    let format = plane.members.format();
     let encode = || {
-        let peeked = bird.peek_snapshot().map(|state| codec::encode(format, &state));
-        peeked.or_else(|| B::STANDBY.is_on().then(|| codec::encode(format, &bird.snapshot())))
+        let peeked = bird.peek_snapshot().map(|state| codec::encode(&state));
+        peeked.or_else(|| B::STANDBY.is_on().then(|| codec::encode(&bird.snapshot())))
     };
     match plane.bound(BindingPurpose::Measuring, || caught(encode)) {
         Ok(encoded) => Some(encoded?.map(|bytes| bytes.len()).map_err(|error| error.to_string())),
@@ -314,14 +313,13 @@ fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Resu
 
 #[cfg(test)]
 mod tests {
-    use crate::base::codec::Format;
     use crate::engine::bird::migrate::*;
 
     #[test]
     fn a_snapshot_of_an_earlier_build_can_be_read_as_its_type() {
         let old = Some(Some(("wren".to_owned(), 7)));
-        for format in [Format::Plain, Format::Extended] {
-            let bytes = Bytes::from(codec::encode(format, &old).expect("the value can be encoded"));
+        for encode in [codec::encode_plainly, codec::encode] {
+            let bytes = Bytes::from(encode(&old).expect("the value can be encoded"));
             let error = SnapshotError { why: String::new(), bytes };
             assert_eq!(error.read().as_ref(), Ok(&old));
             assert!(error.read::<u8>().is_err_and(|error| error.to_string().contains("`u8`")));

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, Loss, ValueSlot, filled};
+use crate::base::codec::{self, Loss, ValueSlot, filled};
 use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
 use crate::engine::versions::rollback::Reading;
 
@@ -31,5 +31,5 @@ pub(super) fn rewrite_message<M: Serialize + DeserializeOwned>(payload: &[u8]) -
 
 fn rewrite(payload: &[u8], slot: &mut dyn ValueSlot) -> Option<Vec<u8>> {
     codec::decode_into(payload, slot).ok()?;
-    Some(codec::encode_for("", Format::Extended, slot.value()?).ok()?.0.clone())
+    Some(codec::encode_for("", slot.value()?).ok()?.0.clone())
 }

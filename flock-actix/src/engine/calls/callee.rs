@@ -3,7 +3,6 @@
 use flock_proto::{CallId, Hlc, MessageId, Needs, SpeciesId};
 
 use crate::base::error::CallError;
-use crate::base::older;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::builds::names;
 use crate::cluster::delivery::call_info::CallInfo;
@@ -93,7 +92,6 @@ impl Callee {
 pub(super) fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
     match view.runner(hash, Needs::new(species, &[])) {
-        _ if older::may_include_0_1_0(&view) => CallError::OldNests,
         None => CallError::NoEligibleNest,
         Some(_) => CallError::NoSuchBird,
     }

@@ -357,7 +357,7 @@ impl MessageSender<'_> {
         };
         callee.note_name();
         let message = filled(unsent.slot().value());
-        match plane.encode(callee.kind.species, plane.members.format(), message) {
+        match plane.encode(callee.kind.species, message) {
             Ok(body) if plane.append_call(route, to.name(), info, within, &body.0) => {
                 Some(Sent::Accepted)
             }
@@ -404,8 +404,7 @@ fn recode(
     if !plane.settings.encodes_all {
         return Ok(());
     }
-    let encoded =
-        plane.encode(callee.kind.species, plane.members.format(), filled(slot.value()))?;
+    let encoded = plane.encode(callee.kind.species, filled(slot.value()))?;
     plane.decode_own_into(&encoded.0, slot)
 }
 

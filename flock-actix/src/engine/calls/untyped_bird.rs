@@ -63,7 +63,7 @@ impl UntypedBird {
         deadline: Option<Duration>,
     ) -> Result<Reply<R>, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
-        let body = plane.encode(self.to.name().as_str(), plane.members.format(), message)?;
+        let body = plane.encode(self.to.name().as_str(), message)?;
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         Ok(self.call_encoded(plane, &body.0, within, |plane, answer| {
             plane.decode(DecodeAs::OtherAnswer, answer)
@@ -95,7 +95,7 @@ impl UntypedBird {
         if self.callee.is_durable && restriction::refuse_plain_call(name).is_err() {
             return;
         }
-        match plane.encode(name.as_str(), plane.members.format(), message) {
+        match plane.encode(name.as_str(), message) {
             Ok(body) => self.cast_encoded(plane, &body.0),
             Err(error) => plane.losses.fail_cast(name.as_str(), &error),
         }

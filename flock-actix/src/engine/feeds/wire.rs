@@ -6,7 +6,7 @@ use flock_proto::{BirdName, Hlc, MessageId, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::CallError;
 use crate::engine::feeds::record::{Record, Signal};
 
@@ -194,15 +194,15 @@ pub(super) struct Locate {
 pub(super) struct SendSignal(pub(super) Session, pub(super) Signal);
 
 pub(super) fn encode<T: Serialize + DeserializeOwned>(message: &T) -> Result<Bytes, CallError> {
-    Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", Format::Plain, message)?.0))
+    Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", message)?.0))
 }
 
-/// Encodes a user's value. Every nest that knows feeds reads the extended format.
+/// Encodes a user's value.
 pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
     species: &str,
     value: &T,
 ) -> Result<Bytes, CallError> {
-    Ok(Bytes::copy_from_slice(&codec::encode_for(species, Format::Extended, value)?.0))
+    Ok(Bytes::copy_from_slice(&codec::encode_for(species, value)?.0))
 }
 
 /// Whether a user's value is the `Err` of a `Result`: a map whose only key is `Err`.

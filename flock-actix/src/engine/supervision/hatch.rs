@@ -8,7 +8,6 @@ use std::task::{Context, Poll, ready};
 
 use flock_proto::Event;
 
-use crate::base::codec::Format;
 use crate::base::runtime::activity::RunningBird;
 use crate::base::runtime::panics::{caught, explained};
 use crate::base::runtime::task_set::{OnDrop, TaskSet};
@@ -54,7 +53,7 @@ impl Hatch {
                 .species()
                 .filter(|_| bird.stored().is_some_and(|stored| stored.is_on_demand()));
             let args_of_name = species?.args_of_name?;
-            caught(|| args_of_name(bird.name().as_str(), Format::Extended)).ok()??.ok()
+            caught(|| args_of_name(bird.name().as_str())).ok()??.ok()
         };
         let bytes = bird.stored().and_then(|stored| stored.args()).unwrap_or(&bird.args);
         if bird.plane().builds.differ() && !bird.stored().is_some_and(StoredBird::is_on_demand) {

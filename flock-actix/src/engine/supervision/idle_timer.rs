@@ -13,7 +13,6 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, sleep};
 
-use crate::base::older;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::save_limit::SavePermit;
@@ -182,9 +181,7 @@ impl IdleTimer {
     /// Whether the idle time has passed, or the budget cuts it short. It begins anew if the bird is busy
     /// now.
     fn is_idle(&mut self, entry: &BirdEntry, shared: &Shared) -> bool {
-        // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep
-        // running.
-        if !entry.may_sleep() || shared.has_work() || older::may_include_0_1_0(&entry.home.view()) {
+        if !entry.may_sleep() || shared.has_work() {
             self.touch();
         }
         let awaits_slot = || shared.engine.as_ref().is_some_and(|engine| engine.awaits_slot());

@@ -29,7 +29,6 @@ use flock_proto::{EndWhy, Event, Profile, Suspension};
 use tokio::time::sleep;
 
 use crate::base::error::amounts::check_size;
-use crate::base::older;
 use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::epoch::Loss;
@@ -158,7 +157,6 @@ impl Restarter {
             && self.entry().may_sleep()
             && !instance.shared.has_work()
             && !engine.awaits_slot()
-            && !older::may_include_0_1_0(&view)
             && !view
                 .members()
                 .iter()

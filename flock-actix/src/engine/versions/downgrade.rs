@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, NamedVersion};
+use crate::base::codec::{self, NamedVersion};
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::field_rules::{Decoder, FieldRules};
 use crate::engine::versions::OldState;
@@ -46,9 +46,9 @@ impl Downgrader {
 
     /// Encodes the value in the previous version. `None` unless upgrading the result gives the same value again, and
     /// also if the user's code panics.
-    pub(crate) fn encode<T: Serialize + 'static>(self, value: &T, latest: Format) -> Option<Bytes> {
+    pub(crate) fn encode<T: Serialize + 'static>(self, value: &T) -> Option<Bytes> {
         let attempt = || {
-            let old = (self.0.downgrade?.encode)(value, latest)?;
+            let old = (self.0.downgrade?.encode)(value)?;
             let state = State { version: self.previous_version(), value: old.clone() };
             let again = (self.0.upgrade)(OldState::new(state, Decoder::unbound(LENIENT))).ok()?;
             let again = codec::fingerprint(again.downcast_ref::<T>()?)?;
@@ -65,7 +65,7 @@ impl Downgrader {
         (stored, bytes): (u32, &[u8]),
     ) -> Option<RoundTrip> {
         let gives = self.0.downgrade.filter(|_| stored == self.previous_version())?.gives;
-        Some(match self.encode(upgraded, Format::Extended) {
+        Some(match self.encode(upgraded) {
             None => RoundTrip::NoDowngrade,
             Some(_) if caught(|| gives(upgraded, bytes)) == Ok(true) => RoundTrip::Same,
             Some(_) => RoundTrip::Changed,
@@ -94,12 +94,11 @@ fn short_name(state: &StateType) -> &'static str {
 /// Encodes a map's value or a bird's arguments with their version, which is the previous one if they fit.
 pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     what: &str,
-    latest: Format,
     value: &T,
 ) -> Result<Bytes, String> {
-    let own = codec::encode_versioned(what, latest, value)?;
+    let own = codec::encode_versioned(what, value)?;
     let old = Downgrader::of::<T>().and_then(|downgrader| {
-        Some(codec::with_version(downgrader.previous_version(), downgrader.encode(value, latest)?))
+        Some(codec::with_version(downgrader.previous_version(), downgrader.encode(value)?))
     });
     Ok(old.unwrap_or(own))
 }

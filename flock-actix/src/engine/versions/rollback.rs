@@ -4,7 +4,7 @@ use anyhow::{Error, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, Loss, Supplied, Unknown};
+use crate::base::codec::{self, Loss, Supplied, Unknown};
 use crate::base::error::amounts::check_size;
 use crate::engine::versions::downgrade::{Downgrader, RoundTrip};
 use crate::engine::versions::state::State;
@@ -65,9 +65,7 @@ impl Rollback {
         };
         match downgrader.round_trip(value, stored) {
             None if downgrader.strands(stored.0) => Self::Stranded,
-            None if downgrader.encode(value, Format::Extended).is_none() => {
-                Self::Faulty(RoundTrip::NoDowngrade)
-            }
+            None if downgrader.encode(value).is_none() => Self::Faulty(RoundTrip::NoDowngrade),
             None | Some(RoundTrip::Same) => Self::Harmless,
             Some(fault) => Self::Faulty(fault),
         }
@@ -98,7 +96,7 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
         return Ok((Reading { loss, unknown, ..reading }, None));
     }
     let state = versioned::upgrade(old, upgrade)?;
-    let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
+    let encoded = codec::encode_versioned("the upgraded state", &state);
     let encoded = encoded.map_err(Error::msg)?;
     let value = encoded.slice_ref(codec::split_version(&encoded).1);
     check_size("the upgraded state", value.len(), limit)

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format, Loss};
+use crate::base::codec::{self, Loss};
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
 use crate::engine::versions::OldState;
@@ -114,7 +114,7 @@ pub struct StateType {
 /// [`Versioned::downgrade`] with the types erased.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Downgrade {
-    pub(super) encode: fn(&dyn Any, Format) -> Option<Bytes>,
+    pub(super) encode: fn(&dyn Any) -> Option<Bytes>,
     /// Whether the result equals the value in these bytes.
     pub(super) gives: fn(&dyn Any, &[u8]) -> bool,
 }
@@ -143,9 +143,7 @@ impl StateType {
             stored.is_some() && stored == codec::fingerprint(old)
         }
         let downgrade = Downgrade {
-            encode: |new, latest| {
-                codec::encode_args("", latest, &new.downcast_ref::<T>()?.downgrade()?).ok()
-            },
+            encode: |new| codec::encode_args("", &new.downcast_ref::<T>()?.downgrade()?).ok(),
             gives: |new, bytes| {
                 new.downcast_ref().and_then(T::downgrade).is_some_and(|old| equals(&old, bytes))
             },

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::base::codec::Format;
 use crate::base::collections::SortedMap;
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::field_rules::Decoder;
@@ -76,7 +75,7 @@ impl Reader {
             maps: SortedMap::new(),
             accepts_name: |name| {
                 let args = B::DEMAND?.0;
-                Some(matches!(caught(|| args(name.as_str(), Format::Extended)), Ok(Some(Ok(_)))))
+                Some(matches!(caught(|| args(name.as_str())), Ok(Some(Ok(_)))))
             },
             args: |decoder, bytes| {
                 let read = versioned::decode::<B::Args>(decoder, bytes);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::collections::SortedSet;
 use crate::base::error::{CallError, RequestError};
 use crate::cluster::delivery::DataPlane;
@@ -325,7 +325,7 @@ pub(super) async fn send_order(
     order: &(impl Serialize + DeserializeOwned),
 ) -> Result<usize, CallError> {
     let species = SpeciesId::of(&row.species);
-    let body = codec::encode_args("", Format::Extended, order).map_err(CallError::NotEncodable)?;
+    let body = codec::encode_args("", order).map_err(CallError::NotEncodable)?;
     let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, message) };
     plane.call_encoded(row.name.as_str(), info, &body, plane.settings.call_deadline).await
 }

@@ -267,14 +267,12 @@ mod tests {
     use serde::{Deserialize, Serialize};
     use serde_json::{Value, json};
 
+    use crate::base::codec;
     use crate::base::codec::digest::defaults::*;
-    use crate::base::codec::{self, Format};
 
     fn short<M: Serialize + DeserializeOwned + 'static>(message: Value) -> Value {
-        let rewrite = |payload: &[u8]| {
-            codec::encode(Format::Extended, &codec::decode::<M>(payload).ok()?).ok()
-        };
-        let payload = codec::encode(Format::Extended, &message).unwrap();
+        let rewrite = |payload: &[u8]| codec::encode(&codec::decode::<M>(payload).ok()?).ok();
+        let payload = codec::encode(&message).unwrap();
         let short = MessageType { id: TypeId::of::<M>(), rewrite }.without_defaults(&payload);
         codec::decode(&short.unwrap()).unwrap()
     }

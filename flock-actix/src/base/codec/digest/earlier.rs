@@ -222,11 +222,10 @@ impl<'de> Visitor<'de> for Node {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::base::codec::{self, Format};
+    use crate::base::codec;
 
     fn was(now: Value, before: Value) -> bool {
-        let [now, before] =
-            [now, before].map(|value| codec::encode(Format::Extended, &value).unwrap());
+        let [now, before] = [now, before].map(|value| codec::encode(&value).unwrap());
         codec::had_digest(&now, &[], |digest| digest == codec::digest(&before))
     }
 

@@ -5,11 +5,13 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::codec::{Format, HintCollector, Loss, SuspectPayload, decode, encode};
+use crate::base::codec::format::Format;
+use crate::base::codec::write::encode_as;
+use crate::base::codec::{HintCollector, Loss, SuspectPayload, decode};
 
 fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -> Loss {
     let [plain, extended] = [Format::Plain, Format::Extended].map(|format| {
-        let (bytes, collector) = (&encode(format, stored).unwrap(), HintCollector::begin());
+        let (bytes, collector) = (&encode_as(format, stored).unwrap(), HintCollector::begin());
         let value = decode::<T>(bytes).unwrap();
         let suspect =
             collector.end().map(|hints| SuspectPayload { bytes, hints, declared, is_row: false });

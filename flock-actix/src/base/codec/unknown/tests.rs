@@ -4,10 +4,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::codec::{self, Format, Loss, Unknown};
+use crate::base::codec::format::Format;
+use crate::base::codec::write::encode_as;
+use crate::base::codec::{self, Loss, Unknown};
 
 fn find<T: Serialize + DeserializeOwned>(format: Format, stored: &Value) -> (T, Option<Unknown>) {
-    let payload = codec::encode(format, stored).unwrap();
+    let payload = encode_as(format, stored).unwrap();
     let value = codec::decode(&payload).unwrap();
     let unknown = Unknown::find(&payload, &value, &["fax"], &mut Loss::default());
     (value, unknown)
@@ -24,7 +26,7 @@ fn after<T: Serialize + DeserializeOwned>(
         let mut written = Vec::new();
         for change in changes {
             change(&mut value);
-            written = codec::encode(Format::Plain, &value).unwrap();
+            written = codec::encode_plainly(&value).unwrap();
             let Some(merged) = unknown.map(|old| old.merge_into(&value, &written)) else {
                 unknown = None;
                 continue;
@@ -242,7 +244,7 @@ fn an_alias_a_skipped_field_data_and_a_declared_drop_are_not_unknown() {
 fn a_field_of_the_plain_format_is_not_put_into_the_extended_one() {
     let (bid, unknown) =
         find::<Bid>(Format::Plain, &json!({"cents": 1, "address": [127, 0, 0, 1]}));
-    let merged = unknown.unwrap().merge_into(&bid, &codec::encode(Format::Extended, &bid).unwrap());
+    let merged = unknown.unwrap().merge_into(&bid, &codec::encode(&bid).unwrap());
     assert!(merged.kept.is_none());
     assert_eq!(merged.lost, ["address".to_owned()].into());
 }
@@ -280,8 +282,7 @@ fn an_unchanged_element_with_a_set_keeps_its_fields() {
     }
     let stored = json!([{"tags": Vec::from_iter(0..30), "credit": "Ada"}]);
     let (photos, unknown) = find::<Vec<Photo>>(Format::Plain, &stored);
-    let merged =
-        unknown.unwrap().merge_into(&photos, &codec::encode(Format::Plain, &photos).unwrap());
+    let merged = unknown.unwrap().merge_into(&photos, &codec::encode_plainly(&photos).unwrap());
     assert_eq!(merged.kept.map(|kept| kept.names()), Some(["credit".to_owned()].into()));
     assert!(merged.lost.is_empty());
 }

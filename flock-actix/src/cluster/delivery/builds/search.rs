@@ -12,7 +12,7 @@ use flock_proto::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::codec::{self, Format, Unknown};
+use crate::base::codec::{self, Unknown};
 use crate::base::collections::SortedMap;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::runtime::lock;
@@ -231,7 +231,7 @@ impl BuildSearch {
 }
 
 async fn ask(plane: &Arc<DataPlane>, nest: NestId, sample: &PayloadSample) -> BuildVerdict {
-    let Ok(body) = codec::encode_for("", Format::Plain, sample).map(|body| body.0.clone()) else {
+    let Ok(body) = codec::encode_for("", sample).map(|body| body.0.clone()) else {
         return BuildVerdict::ReadsMore;
     };
     plane.call_service(nest, READS, &body, ANSWER_WITHIN).await.unwrap_or(BuildVerdict::ReadsMore)

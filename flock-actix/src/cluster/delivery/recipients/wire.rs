@@ -233,9 +233,7 @@ mod tests {
 
     #[test]
     fn an_address_keeps_its_bytes_and_version_0_1_7_refuses_that_of_a_bird() {
-        let bytes = |address: &Address| {
-            codec::encode_for("", codec::Format::Extended, address).unwrap().0.to_vec()
-        };
+        let bytes = |address: &Address| codec::encode_for("", address).unwrap().0.to_vec();
         let of_actor = bytes(&Address(head().from, ID, true, None));
         let of_bird =
             bytes(&Address::of_bird(BirdTarget(BirdName::new("b").unwrap(), 4, 5, false)));

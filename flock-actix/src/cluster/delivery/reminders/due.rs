@@ -11,7 +11,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::RequestError;
 use crate::base::error::amounts::check_size;
 use crate::cluster::delivery::species::Species;
@@ -76,7 +76,7 @@ impl<T: Serialize + DeserializeOwned> Serialize for Due<T> {
         if codec::is_search::<S>() {
             return serializer.serialize_some(value);
         }
-        let value = codec::encode_args("Due", Format::Extended, value).map_err(S::Error::custom)?;
+        let value = codec::encode_args("Due", value).map_err(S::Error::custom)?;
         EncodedDue { name: name.clone(), due: *due, every: *every, attempt: *attempt, value }
             .serialize(serializer)
     }
@@ -100,7 +100,7 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned + 'static>(
     let message = (species.message_of_type)(TypeId::of::<Due<T>>());
     let message = message.ok_or(RequestError::NoReminderHandler)?;
     codec::refuse_versions(value).map_err(RequestError::BadReminderValue)?;
-    let value = codec::encode_args(species.name, Format::Extended, value);
+    let value = codec::encode_args(species.name, value);
     let value = value.map_err(RequestError::BadReminderValue)?;
     check_size("it", value.len(), MAX_REMINDER_VALUE).map_err(|why| {
         RequestError::BadReminderValue(format!("{why}; keep it in the bird's state"))

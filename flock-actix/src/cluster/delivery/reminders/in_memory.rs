@@ -70,13 +70,13 @@ async fn deliver(
     let reminder = Reminder::of(entry);
     let Some(value) = &entry.value else {
         let message = species.reminder.ok_or(CallError::NotHeard)?;
-        let body = codec::encode_for(species.name, plane.members.format(), &reminder)?.0.to_vec();
+        let body = codec::encode_for(species.name, &reminder)?.0.to_vec();
         return call(plane, bird, info(message), &body).await.map(Ok);
     };
     let Reminder { name, due, every } = reminder;
     let attempt = value.errors.saturating_add(1);
     let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
-    let body = codec::encode_for(species.name, plane.members.format(), &due)?.0.to_vec();
+    let body = codec::encode_for(species.name, &due)?.0.to_vec();
     call(plane, bird, info(MessageId::of(&value.message)), &body).await
 }
 

@@ -8,7 +8,7 @@ use flock_proto::{Member, NestId, Shown, View};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::collections::sort_by;
 use crate::base::error::CallError;
 use crate::base::runtime::tasks;
@@ -53,8 +53,7 @@ pub(super) async fn ask(
     if nest == plane.me() {
         return Ok(answer(plane, storage, request));
     }
-    let body =
-        codec::encode_args("", Format::Extended, &request).map_err(CallError::NotEncodable)?;
+    let body = codec::encode_args("", &request).map_err(CallError::NotEncodable)?;
     plane.call_service(nest, JOBS, &body, ANSWER_WITHIN).await
 }
 
@@ -83,9 +82,9 @@ pub(crate) async fn tell_others(
 pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8], reply: ReplyTo) {
     let request = codec::decode(body).or(Err(CallError::NotHeard));
     let answer = request.map(|request| answer(plane, storage, request));
-    reply.send(answer.and_then(|answer| {
-        codec::encode_args("", Format::Extended, &answer).map_err(CallError::NotEncodable)
-    }));
+    reply.send(
+        answer.and_then(|answer| codec::encode_args("", &answer).map_err(CallError::NotEncodable)),
+    );
 }
 
 fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> Answer {

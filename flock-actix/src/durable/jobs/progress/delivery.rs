@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flock_proto::Shown;
 use tokio::sync::oneshot;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::error::amounts::Excess;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::cluster::delivery::DataPlane;
@@ -123,7 +123,7 @@ impl Delivery<'_> {
         handlers.count(plane, || handler.id);
         let progress =
             Encoded(job.name.as_str().to_owned(), job.key.clone(), job.number(), is_first, value);
-        let fired = codec::encode_for(handlers.species, Format::Extended, &progress)
+        let fired = codec::encode_for(handlers.species, &progress)
             .and_then(|body| actor.fire(handler.id, plane, &body.0));
         let error = match fired {
             Ok(Fired::Method(error)) => error,

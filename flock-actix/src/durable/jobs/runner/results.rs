@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use flock_proto::Event;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::base::spans;
 use crate::durable::calls::methods::end_internal_call;
 use crate::durable::deaths::marked::MarkedWork;
@@ -150,7 +150,7 @@ pub(crate) fn message_of(
         job: job.input.clone(),
         result,
     };
-    Ok((handler, codec::encode_args(handlers.species, Format::Extended, &done)?))
+    Ok((handler, codec::encode_args(handlers.species, &done)?))
 }
 
 /// A `Done` with all that is stored of the job: its input, and its output if it has one.

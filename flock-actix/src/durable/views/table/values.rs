@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::base::codec::{self, Format};
+use crate::base::codec;
 use crate::durable::views::key::ViewKey;
 
 /// An inherent function takes precedence over that of [`AnyValue`], if its bound is met.
@@ -33,7 +33,7 @@ pub trait AnyValue<T> {
     where
         T: Copyable,
     {
-        let encoded = codec::encode_for("a field", Format::Extended, value);
+        let encoded = codec::encode_for("a field", value);
         encoded
             .and_then(|encoded| codec::decode(&encoded.0))
             .map_err(|error| error.text().to_owned())
