@@ -27,6 +27,7 @@ mod jobs;
 mod logs;
 mod method;
 pub(crate) mod store;
+mod stored;
 mod transactions;
 mod views;
 mod wire;
@@ -438,8 +439,6 @@ pub enum CallError {
     ///
     /// The bird's nest keeps trying to hatch it. However, if the first hatch of an
     /// [on-demand](crate::birds::OnDemand) bird fails, the nest doesn't try again until the next call.
-    ///
-    /// Callers that run an older Flock version get [`TimedOut`](Self::TimedOut) instead.
     #[error("the bird could not hatch: {}", Shown(reason))]
     NotHatched {
         /// Why the last hatch failed.
@@ -496,8 +495,8 @@ pub enum CallError {
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs (the log and `Flock::health` name a missing label)"
     )]
     NoEligibleNest,
-    /// The nest that owns the name can't run this species. Normally another nest would take the
-    /// bird, but that is disabled while any nest runs an older Flock version. Nothing was handled.
+    /// The nest that owns the name can't run this species, and no other nest has taken the bird.
+    /// Nothing was handled.
     #[error(
         "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
     )]
@@ -509,8 +508,6 @@ pub enum CallError {
     /// The store of a [durable](crate::Stored) bird fails, or another instance has changed the
     /// bird's state. The call has changed nothing in the store, so it is safe to repeat. If its
     /// handler has run, effects outside the state aren't undone.
-    ///
-    /// Callers that run an older Flock version get [`OutcomeUnknown`](Self::OutcomeUnknown) instead.
     #[error("nothing was stored, and the call can be repeated: {}", Shown(reason))]
     NotStored {
         /// The store's error, or why it has refused the change.
@@ -533,15 +530,10 @@ pub enum CallError {
     Unfinished,
     /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and has since been
     /// [erased](crate::Flock::erase) together with the answer. This call wasn't handled.
-    ///
-    /// An older Flock version returns [`KeyReused`](Self::KeyReused) or [`TimedOut`](Self::TimedOut)
-    /// instead.
     #[error("a call with this key was handled before, and its answer was erased with the bird")]
     Erased,
     /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and an operator has since put
     /// back values from before that call. So its effect may be gone. This call wasn't handled.
-    ///
-    /// Flock 0.1.3 returns [`Erased`](Self::Erased) instead.
     ///
     /// A call from the last second before a copy was made gets this error, too, because their times
     /// come from different clocks.
@@ -563,12 +555,9 @@ pub enum CallError {
     ///
     /// - a job or a message, while those of earlier turns take up room
     /// - a reminder or an expected user, while an earlier reminder that fires only once takes up room
-    /// - a job, a message or a reminder, because a nest is too old for it
     ///
     /// To make such a refusal final, let the method return something like `Ok(false)`. The answer of a
     /// hand-written handler is always final, because its changes are kept.
-    ///
-    /// Callers that run Flock 0.1.6 or older get [`NotStored`](Self::NotStored) instead.
     #[error("nothing has changed, and the call can be repeated later: {}", Shown(reason))]
     #[non_exhaustive]
     TryLater {
@@ -581,13 +570,7 @@ impl CallError {
     /// The [`label`](Self::label) of each variant.
     #[cfg(feature = "metrics")]
     pub(crate) fn labels() -> impl Iterator<Item = &'static str> {
-        let share_a_code = [
-            Self::Busy,
-            Self::Discarded,
-            Self::NotHatched { reason: String::new() },
-            Self::TryLater { reason: String::new() },
-        ];
-        let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
+        let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain([Self::Busy]);
         all.map(|error| error.label())
             .collect::<crate::base::collections::SortedSet<_>>()
             .into_iter()
@@ -795,7 +778,7 @@ mod tests {
     #[test]
     fn every_error_crosses_the_wire_unchanged() {
         let texts = ["", "why"];
-        for (code, text) in (1..=20).flat_map(|code| texts.map(|text| (code, text))) {
+        for (code, text) in (1..=24).flat_map(|code| texts.map(|text| (code, text))) {
             let error = CallError::from_code(code, text);
             assert_eq!(error.code(), code);
             assert_eq!(CallError::from_code(code, error.text()), error);

@@ -1,20 +1,8 @@
-//! The codes of [`CallError`] on the wire.
+//! The codes of [`CallError`] on the wire. Receipts store them too, through `stored`, so a code never changes.
 
 use crate::calls::CallError;
 
-/// Tells `Discarded` from `Erased`. They share a code, because older nests would repeat a call after an
-/// unknown one.
-const DISCARDED: &str = "discarded";
-
-/// Begins the reason of a `TryLater`, and tells it from `NotStored`, for which older nests take it.
-const FOR_NOW: &str = "its method has failed for now: ";
-
 impl CallError {
-    /// `why` is the text of the method's error.
-    pub(crate) fn try_later(why: &str) -> Self {
-        Self::TryLater { reason: [FOR_NOW, why].concat() }
-    }
-
     /// The error's code on the wire. 0 means that there is no error.
     pub(crate) const fn code(&self) -> u8 {
         match self {
@@ -36,12 +24,14 @@ impl CallError {
             Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,
             Self::NoEligibleNest => 16,
-            Self::NotStored { .. } | Self::TryLater { .. } => 17,
+            Self::NotStored { .. } => 17,
             Self::KeyReused => 18,
             Self::Unfinished => 19,
             Self::BadKey => 20,
-            Self::Erased | Self::Discarded => 21,
-            Self::NotHatched { .. } => 7,
+            Self::Erased => 21,
+            Self::NotHatched { .. } => 22,
+            Self::TryLater { .. } => 23,
+            Self::Discarded => 24,
         }
     }
 
@@ -54,7 +44,6 @@ impl CallError {
             | Self::NotStored { reason }
             | Self::TryLater { reason } => reason,
             Self::NotDecodable(text) | Self::NotEncodable(text) => text,
-            Self::Discarded => DISCARDED,
             _ => "",
         }
     }
@@ -64,7 +53,6 @@ impl CallError {
     /// call.
     pub(crate) fn from_code(code: u8, text: &str) -> Self {
         match code {
-            7 if !text.is_empty() => Self::NotHatched { reason: text.into() },
             1 => Self::NoSuchBird,
             2 => Self::WrongSpecies { actual: (!text.is_empty()).then(|| text.into()) },
             3 => Self::NotHeard,
@@ -80,13 +68,14 @@ impl CallError {
             14 => Self::UnknownSpecies,
             15 => Self::NoQuorum,
             16 => Self::NoEligibleNest,
-            17 if text.starts_with(FOR_NOW) => Self::TryLater { reason: text.into() },
             17 => Self::NotStored { reason: text.into() },
             18 => Self::KeyReused,
             19 => Self::Unfinished,
             20 => Self::BadKey,
-            21 if text == DISCARDED => Self::Discarded,
             21 => Self::Erased,
+            22 => Self::NotHatched { reason: text.into() },
+            23 => Self::TryLater { reason: text.into() },
+            24 => Self::Discarded,
             _ => Self::OutcomeUnknown,
         }
     }

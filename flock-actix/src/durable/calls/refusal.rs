@@ -68,9 +68,9 @@ mod tests {
             (Refusal::NotYet, 9, ""),
             (Refusal::Undone("no".into()), 12, "its method has returned an error: no"),
             (Refusal::Other(CallError::NotEncodable(quoted.into())), 12, quoted),
-            (Refusal::transient("full"), 17, "its method has failed for now: full"),
+            (Refusal::transient("full"), 23, "its method has failed for now: full"),
             (Refusal::Other(CallError::Erased), 21, ""),
-            (Refusal::Other(CallError::Discarded), 21, "discarded"),
+            (Refusal::Other(CallError::Discarded), 24, ""),
         ] {
             assert_eq!(Refusal::of(&CallError::from_code(code, text)), refusal);
             let error = CallError::from(refusal);

@@ -139,7 +139,10 @@ impl CallReceipt {
         let (code, body) = match &self.outcome {
             None => (BEGUN, &[][..]),
             Some(Ok(answer)) => (ANSWERED, &answer[..]),
-            Some(Err(error)) => (error.code(), error.text().as_bytes()),
+            Some(Err(error)) => {
+                let (code, text) = error.to_stored();
+                (code, text.as_bytes())
+            }
         };
         Receipt { value: [&self.digest.to_le_bytes()[..], &[code], body].concat().into(), life }
     }
@@ -160,7 +163,7 @@ impl CallReceipt {
         let outcome = match code {
             BEGUN => None,
             ANSWERED => Some(Ok(body)),
-            code => Some(Err(CallError::from_code(code, &String::from_utf8_lossy(&body)))),
+            code => Some(Err(CallError::from_stored(code, &String::from_utf8_lossy(&body)))),
         };
         Ok(Self { digest, outcome })
     }
