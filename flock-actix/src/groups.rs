@@ -58,12 +58,6 @@
 //!   group with members there gets a broadcast of a type that the nest has never used.
 //! - `Event<A>` and `Event<B>` have the same name, and so do `a::Event` and `b::Event`. A nest warns if actors join one
 //!   group for both.
-//!
-//! # Older nests
-//!
-//! Nests up to version 0.1.6 count as having no members. Version 0.1.7 knows no types: its members get all messages of
-//! their group, and its messages go to all members. A bird that moves may miss a broadcast or get it twice, if the
-//! sender or one of its two nests runs that version.
 
 // For contributors: `delivery::recipients` keeps the members, and carries the messages.
 //

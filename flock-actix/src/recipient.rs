@@ -86,8 +86,7 @@
 //! - Its messages are the casts and calls of a [`BirdRef`](crate::BirdRef), with their order and limits. But `send`
 //!   begins at once, and waits for up to an hour.
 //! - Two recipients of one bird are equal on a nest.
-//! - It can travel like any other, and doesn't end with the nest that has sent it. A nest of version 0.1.7 fails to
-//!   decode it.
+//! - It can travel like any other, and doesn't end with the nest that has sent it.
 //! - `connected()` stays true even if the bird is stopped, because the name can be started again.
 //! - Once its own nest has left, its messages are dropped with a warning. So let workers finish before `leave`.
 //!

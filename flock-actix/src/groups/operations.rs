@@ -15,14 +15,14 @@ use crate::base::runtime::tasks::BoxFuture;
 use crate::base::runtime::{lock, tasks};
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients;
-use crate::cluster::delivery::recipients::endpoints::Caller;
+use crate::cluster::delivery::recipients::endpoints::{Caller, Terms};
 use crate::cluster::delivery::recipients::groups::broadcasts;
 use crate::cluster::delivery::recipients::groups::message_types::MessageType;
 use crate::cluster::delivery::recipients::groups::pools::{PoolKey, REFRESH_AFTER};
 use crate::cluster::delivery::recipients::groups::questions::{Asked, all_nests};
 use crate::cluster::delivery::recipients::groups::wire::{GroupQuestion, Listing, Presence};
 use crate::cluster::delivery::recipients::wire::{
-    Failure, GroupName, Id, Listed, Outcome, Question, Target,
+    Failure, GroupName, Id, Outcome, Question, Target,
 };
 
 /// How often a call looks whether a group is still empty.
@@ -39,14 +39,6 @@ type Answer = Result<Bytes, GroupError>;
 
 /// The outcome for each member on one nest.
 type NestAnswers = Vec<(Listing, Answer)>;
-
-/// The members on one nest.
-#[derive(Default)]
-struct List {
-    members: Vec<Listing>,
-    /// Whether the nest runs version 0.1.7, and so needs a copy of a message for each member.
-    is_older: bool,
-}
 
 /// The birds in the lists so far. Two nests list a bird while they hand its membership over.
 #[derive(Default)]
@@ -74,7 +66,7 @@ impl AnyGroup {
         let mut members = Vec::new();
         for (nest, list) in nests.iter().zip(lists) {
             let list = list.await?.unwrap_or_default();
-            members.extend(list.members.into_iter().map(|member| (nest.clone(), member)));
+            members.extend(list.into_iter().map(|member| (nest.clone(), member)));
         }
         // A moving bird counts where it runs.
         let mut birds = ListedBirds::default();
@@ -97,7 +89,7 @@ impl AnyGroup {
             let birds = birds.clone();
             tasks::spawn(async move {
                 let mut list = list.await.ok()??;
-                list.members.retain(|member| lock(&birds).is_new(member));
+                list.retain(|member| lock(&birds).is_new(member));
                 Some(group.call_listed(&nest, list, message, until).await)
             })
         };
@@ -112,13 +104,13 @@ impl AnyGroup {
     async fn call_listed(
         &self,
         nest: &NestName,
-        List { members, is_older }: List,
+        members: Vec<Listing>,
         message: Bytes,
         until: Instant,
     ) -> NestAnswers {
         let mut callers = Vec::new();
         let call = |member: &Listing| {
-            if is_older || member.presence == Presence::Away || *nest == self.plane.name {
+            if member.presence == Presence::Away || *nest == self.plane.name {
                 return self.call(nest, member, message.clone(), until);
             }
             let (caller, answer) = oneshot::channel();
@@ -189,7 +181,7 @@ impl AnyGroup {
     /// A nest that doesn't answer in time gets no calls, until it answers again.
     async fn refresh(self, nest: NestName) {
         let list = self.list(&nest, Instant::now() + REFRESH_AFTER).await;
-        let mut members = list.ok().flatten().unwrap_or_default().members;
+        let mut members = list.ok().flatten().unwrap_or_default();
         members.retain(|member| member.presence != Presence::Away);
         self.plane.recipients.pools.set_list(&self.pool(), &self.plane.view(), nest, members);
     }
@@ -249,9 +241,9 @@ impl AnyGroup {
         is_offer: bool,
     ) -> impl Future<Output = Answer> + use<> {
         let to = Target::Member(self.name.clone(), member);
-        let within = (!is_offer).then(|| until - Instant::now());
+        let terms = if is_offer { Terms::Offer } else { Terms::Within(until - Instant::now()) };
         let (caller, answer) = oneshot::channel();
-        let question = Question::Message(to, message, within);
+        let question = Question::Message(to, message, terms);
         recipients::call(&self.plane, nest, question, Box::new(caller));
         outcome(answer, until)
     }
@@ -261,26 +253,12 @@ impl AnyGroup {
         &self,
         nest: &NestName,
         until: Instant,
-    ) -> impl Future<Output = Result<Option<List>, GroupError>> + use<> {
-        let (Self { plane, name, message_type }, nest) = (self.clone(), nest.clone());
-        let question = GroupQuestion::Members(name.clone(), message_type);
-        let asked = Asked::new(&plane, &nest, (&question).into());
+    ) -> impl Future<Output = Result<Option<Vec<Listing>>, GroupError>> + use<> {
+        let Self { plane, name, message_type } = self.clone();
+        let asked = Asked::new(&plane, nest, GroupQuestion::Members(name, message_type));
         async move {
-            match asked.answer(&plane, until).await {
-                None => return Ok(None),
-                Some(Err(Failure::Gone)) => {}
-                Some(list) => {
-                    return Ok(Some(List { members: plane.decode_own(&list?)?, is_older: false }));
-                }
-            }
-            match Asked::new(&plane, &nest, Question::Members(name)).answer(&plane, until).await {
-                None => Ok(None),
-                Some(Err(Failure::Gone)) => Ok(Some(List::default())),
-                Some(list) => {
-                    let members = plane.decode_own::<Vec<Listed>>(&list?)?.into_iter();
-                    Ok(Some(List { members: members.map(Listing::from).collect(), is_older: true }))
-                }
-            }
+            let Some(list) = asked.answer(&plane, until).await else { return Ok(None) };
+            Ok(Some(plane.decode_own(&list?)?))
         }
     }
 }

@@ -40,7 +40,12 @@ impl<M: Wire> Forward<M> for RemoteActor {
             (Ok(message), None) => recipients::cast(&plane, &self.nest, to, message),
             (Ok(message), Some(answer)) => {
                 let caller = Box::new(ActixCaller::<M>(answer));
-                recipients::call(&plane, &self.nest, Question::Message(to, message, None), caller);
+                recipients::call(
+                    &plane,
+                    &self.nest,
+                    Question::Message(to, message, Terms::Unlimited),
+                    caller,
+                );
             }
             (Err(error), None) => lose_cast(&plane, &error),
             (Err(error), Some(_)) => warn_of_failed_call(&plane, &error),

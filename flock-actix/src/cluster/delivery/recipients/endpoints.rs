@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::base::error::CallError;
@@ -23,9 +24,10 @@ pub(crate) enum PendingAnswer {
 }
 
 /// How a call is made.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Terms {
     Unlimited,
+    /// Only birds use the deadline.
     Within(Duration),
     /// A plain actor declines the call with `NotDecodable`, unless its build reads the message whole.
     Offer,

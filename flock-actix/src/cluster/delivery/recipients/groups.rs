@@ -1,6 +1,6 @@
 //! This nest's part in groups, without the types of their messages.
 //!
-//! - `wire`: what nests send to each other about groups, beyond version 0.1.7.
+//! - `wire`: what nests send to each other about groups.
 //! - `message_types`: the names by which a message finds the members of its type.
 //! - `memberships`: this nest's members. `pools`: the members of all nests, cached for `call_one`.
 //! - `broadcasts`: numbers and delivers broadcasts.

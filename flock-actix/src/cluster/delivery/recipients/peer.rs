@@ -30,8 +30,8 @@ pub(crate) struct Full;
 enum Turn {
     /// The queue's task is sending one, or has been woken for that.
     Task,
-    /// None is in flight. The flag says whether another thread than the task may send the next.
-    Free { is_shared: bool },
+    /// None is in flight, so any thread may send the next.
+    Free,
     /// Another thread has an [`OwnTurn`].
     Taken,
     /// That thread has made its attempt. The task takes over.
@@ -101,7 +101,7 @@ impl Peer {
 
     /// Follows [`Self::enqueue`]. Returns a batch if the current thread is to send it, and else leaves that to the task.
     pub(super) fn take_turn(&mut self, now: impl FnOnce() -> Time) -> Option<OwnTurn> {
-        if !matches!(self.turn, Turn::Free { is_shared: true }) || self.is_unresponsive(now()) {
+        if !matches!(self.turn, Turn::Free) || self.is_unresponsive(now()) {
             self.wake_if_free();
             return None;
         }
@@ -113,25 +113,20 @@ impl Peer {
         self.turn = Turn::Sent(batch);
     }
 
-    /// Gives the task its next batch. While it waits, and `is_shared`, other threads may take turns.
-    pub(super) fn poll_batch(
-        &mut self,
-        cx: &Context<'_>,
-        may_be_empty: bool,
-        is_shared: bool,
-    ) -> Poll<Batch> {
+    /// Gives the task its next batch. While it waits, other threads may take turns.
+    pub(super) fn poll_batch(&mut self, cx: &Context<'_>, may_be_empty: bool) -> Poll<Batch> {
         self.turn = match mem::replace(&mut self.turn, Turn::Task) {
             Turn::Sent(batch) => return Poll::Ready(batch),
             Turn::Taken => Turn::Taken,
             _ if may_be_empty || !self.queue.is_empty() => return Poll::Ready(self.take_batch()),
-            _ => Turn::Free { is_shared },
+            _ => Turn::Free,
         };
         self.task.clone_from(cx.waker());
         Poll::Pending
     }
 
     fn wake_if_free(&mut self) {
-        if matches!(self.turn, Turn::Free { .. }) {
+        if matches!(self.turn, Turn::Free) {
             self.turn = Turn::Task;
             self.task.wake_by_ref();
         }
@@ -161,8 +156,7 @@ impl Peer {
         let mut batch = Vec::with_capacity(self.queue.len().min(MAX_ITEMS));
         let mut size = 0;
         let mut broadcasts = 0;
-        // A broadcast is two items on the wire.
-        while batch.len() + broadcasts + 1 < MAX_ITEMS
+        while batch.len() < MAX_ITEMS
             && broadcasts < BATCH_BROADCASTS
             && let Some(item) =
                 self.queue.pop_front_if(|item| size == 0 || size + item.size() <= MAX_BATCH_BYTES)
@@ -201,7 +195,7 @@ impl Peer {
 
     /// Takes the callers whose calls have never left this nest.
     pub(super) fn take_unsent_calls(&mut self) -> impl Iterator<Item = Box<dyn Caller>> {
-        let has_message = |item: &&Item| !matches!(item, Item::Call(_, Question::Members(_)));
+        let has_message = |item: &&Item| !matches!(item, Item::Call(_, Question::Group(_)));
         let calls = self.queue.iter().filter(has_message).flat_map(Item::calls);
         calls.filter_map(|call| self.calls.remove(&call))
     }
@@ -226,9 +220,9 @@ mod tests {
         Item::Ended(Id(NestId(1), number))
     }
 
-    fn poll(peer: &mut Peer, may_be_empty: bool, is_shared: bool) -> Poll<Vec<Item>> {
+    fn poll(peer: &mut Peer, may_be_empty: bool) -> Poll<Vec<Item>> {
         let cx = Context::from_waker(Waker::noop());
-        peer.poll_batch(&cx, may_be_empty, is_shared).map(|batch| batch.items)
+        peer.poll_batch(&cx, may_be_empty).map(|batch| batch.items)
     }
 
     fn turn_for(peer: &mut Peer, number: u64, now: Time) -> Option<OwnTurn> {
@@ -240,24 +234,22 @@ mod tests {
     fn while_a_thread_has_its_turn_nobody_else_sends() {
         let now = Time::default();
         let mut peer = Peer::new(Id(NestId(1), 0), now);
-        assert!(poll(&mut peer, false, true).is_pending());
+        assert!(poll(&mut peer, false).is_pending());
         let first = turn_for(&mut peer, 1, now).expect("no batch is in flight");
         assert!(turn_for(&mut peer, 2, now).is_none());
-        assert!(poll(&mut peer, true, true).is_pending(), "not even a heartbeat");
+        assert!(poll(&mut peer, true).is_pending(), "not even a heartbeat");
         peer.end_turn(first.batch);
         assert!(turn_for(&mut peer, 3, now).is_none());
-        assert_eq!(poll(&mut peer, false, true), Poll::Ready(vec![item(1)]));
-        assert_eq!(poll(&mut peer, false, true), Poll::Ready(vec![item(2), item(3)]));
+        assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(1)]));
+        assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(2), item(3)]));
     }
 
     #[test]
-    fn only_the_task_sends_to_an_old_nest_or_after_a_long_freeze() {
+    fn only_the_task_sends_after_a_long_freeze() {
         let now = Time::default();
-        for (is_shared, at) in [(false, now), (true, now + GIVE_UP_AFTER)] {
-            let mut peer = Peer::new(Id(NestId(1), 0), now);
-            assert!(poll(&mut peer, false, is_shared).is_pending());
-            assert!(turn_for(&mut peer, 1, at).is_none());
-            assert_eq!(poll(&mut peer, false, is_shared), Poll::Ready(vec![item(1)]));
-        }
+        let mut peer = Peer::new(Id(NestId(1), 0), now);
+        assert!(poll(&mut peer, false).is_pending());
+        assert!(turn_for(&mut peer, 1, now + GIVE_UP_AFTER).is_none());
+        assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(1)]));
     }
 }

@@ -12,10 +12,8 @@ use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::{inline, lock};
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::recipients::endpoints::Terms;
 use crate::cluster::delivery::recipients::endpoints::{Caller, Destination, PendingAnswer};
 use crate::cluster::delivery::recipients::groups::member_calls::OpenCall;
-use crate::cluster::delivery::recipients::groups::wire::GROUPS;
 use crate::cluster::delivery::recipients::groups::{broadcasts, questions};
 use crate::cluster::delivery::recipients::wire::{
     self, Ack, Failure, Head, Id, Item, Outcome, Question, Target,
@@ -60,7 +58,8 @@ pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, Cal
         return Err(CallError::NotDecodable("a batch for recipients".into()));
     };
     if to != plane.name {
-        return Ok(wire::encode(&Ack::WrongNest));
+        // Two nests have had the same id for a moment. The sender repeats the batch.
+        return Err(CallError::Interrupted);
     }
     let queue = plane.recipients.peers.with_new(plane, &from, |peer| {
         peer.note_process(batch);
@@ -76,7 +75,7 @@ pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, Cal
             let _ = caught(|| on_item(plane, &from, item));
         }
     }
-    Ok(wire::encode(&Ack::Handled(earlier.unwrap_or(queue))))
+    Ok(wire::encode(&Ack(earlier.unwrap_or(queue))))
 }
 
 fn on_item(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
@@ -110,7 +109,7 @@ fn on_item(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
 /// so a message for a group must reach no further member.
 fn on_item_for_earlier_process(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
     match item {
-        Item::Cast(Target::Group(_), _) | Item::Broadcast(_) => {}
+        Item::Broadcast(_) => {}
         Item::Calls(calls) => calls
             .into_single_calls()
             .for_each(|call| on_item_for_earlier_process(plane, from, call)),
@@ -124,12 +123,8 @@ fn on_item_for_earlier_process(plane: &Arc<DataPlane>, from: &NestName, item: It
 
 /// As in actix, a message to an actor that has ended vanishes.
 pub(super) fn on_cast(plane: &Arc<DataPlane>, to: &Target, message: &[u8]) {
-    let deliver = |actor: Arc<dyn Destination>| deliver_cast(plane, &*actor, message);
-    match to {
-        Target::Group(group) => {
-            plane.recipients.memberships.actors(group).into_iter().for_each(deliver);
-        }
-        one => find(plane, one).into_iter().for_each(deliver),
+    if let Some(actor) = find(plane, to) {
+        deliver_cast(plane, &*actor, message);
     }
 }
 
@@ -142,22 +137,11 @@ pub(super) fn deliver_cast(plane: &Arc<DataPlane>, actor: &dyn Destination, mess
 }
 
 pub(super) fn on_call(plane: &Arc<DataPlane>, question: Question, caller: Box<dyn Caller>) {
-    let (to, message, within) = match question {
-        Question::Message(GROUPS, question, _) => {
-            return questions::answer(plane, &question, caller);
-        }
-        Question::Message(to, message, within) => (to, message, within),
-        Question::Members(group) => {
-            let list = plane.recipients.memberships.list_untyped(&group);
-            return caller.finish(plane, Ok(wire::encode(&list)));
-        }
+    let (to, message, terms) = match question {
+        Question::Message(to, message, terms) => (to, message, terms),
+        Question::Group(question) => return questions::answer(plane, question, caller),
     };
     let Some(actor) = find(plane, &to) else { return caller.finish(plane, Err(Failure::Gone)) };
-    let terms = match (within, to) {
-        (Some(within), _) => Terms::Within(within),
-        (None, Target::Member(..)) => Terms::Offer,
-        (None, _) => Terms::Unlimited,
-    };
     let home = plane.clone();
     match caught(|| actor.call(plane, &message, terms)).unwrap_or(Err(CallError::Crashed)) {
         Ok(PendingAnswer::OfBird(answer)) => {
@@ -196,7 +180,6 @@ fn find(plane: &DataPlane, target: &Target) -> Option<Arc<dyn Destination>> {
     let actor = match target {
         Target::Actor(id) => plane.recipients.registry.actor(*id),
         Target::Member(group, id) => plane.recipients.memberships.actor(group, *id),
-        Target::Group(_) => None,
     };
     actor.filter(|actor| actor.is_connected())
 }

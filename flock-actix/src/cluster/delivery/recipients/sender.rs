@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use flock_proto::{NestId, NestName, Via};
+use flock_proto::NestName;
 use tokio::time::{sleep, timeout};
 
-use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::recipients::batch::{Attempt, Batch, Destination};
+use crate::cluster::delivery::recipients::batch::{Batch, newest_member};
 use crate::cluster::delivery::recipients::peer::{OwnTurn, Peer};
-use crate::cluster::delivery::recipients::wire::{Ack, Failure, Id, Item, Question};
+use crate::cluster::delivery::recipients::wire::{Ack, Id, Item};
 
 /// How often an empty batch asks whether the other nest is still the same process.
 const HEARTBEAT: Duration = Duration::from_secs(2);
@@ -25,10 +24,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// Makes the first attempt on the current thread, and leaves the rest to the queue's task.
 pub(super) fn send_now(plane: &Arc<DataPlane>, to: &NestName, turn: OwnTurn) {
     let OwnTurn { queue, mut batch, task } = turn;
-    if let Some(receiver) = Destination::named(plane, to) {
+    if let Some(receiver) = newest_member(plane, to) {
         batch.send(plane, to, receiver);
     }
-    let ack = batch.attempt.as_ref().map(|attempt| attempt.ack.clone());
+    let ack = batch.attempt.clone();
     plane.recipients.peers.with(to, |peer| (peer.id == queue).then(|| peer.end_turn(batch)));
     if ack.is_none_or(|ack| ack.poll_end(&Context::from_waker(&task)).is_ready()) {
         task.wake();
@@ -39,21 +38,19 @@ pub(super) struct Sender {
     plane: Arc<DataPlane>,
     to: NestName,
     queue: Id,
-    /// The incarnation that has turned out to run a version without recipients. It isn't asked again.
-    old_nest: Option<NestId>,
 }
 
 impl Sender {
     pub(super) const fn new(plane: Arc<DataPlane>, to: NestName, peer: &Peer) -> Self {
-        Self { plane, to, queue: peer.id, old_nest: None }
+        Self { plane, to, queue: peer.id }
     }
 
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self) {
         while self.send_next().await.is_some() {}
     }
 
     /// `None` once the queue is gone.
-    async fn send_next(&mut self) -> Option<()> {
+    async fn send_next(&self) -> Option<()> {
         let mut batch = match timeout(HEARTBEAT, self.next_batch(false)).await {
             Ok(batch) => batch,
             Err(_) => self.next_batch(true).await,
@@ -71,71 +68,32 @@ impl Sender {
     }
 
     fn next_batch(&self, may_be_empty: bool) -> impl Future<Output = Option<Batch>> {
-        let shares_turns = self.old_nest.is_none();
         poll_fn(move |cx| {
-            let batch = self.with_peer(|peer| peer.poll_batch(cx, may_be_empty, shares_turns));
+            let batch = self.with_peer(|peer| peer.poll_batch(cx, may_be_empty));
             batch.map_or(Poll::Ready(None), |batch| batch.map(Some))
         })
     }
 
     /// Repeats a batch until it is acknowledged. Returns the id of the other nest's queue.
-    async fn deliver(&mut self, batch: &mut Batch) -> Option<Id> {
+    async fn deliver(&self, batch: &mut Batch) -> Option<Id> {
         loop {
             // Don't repeat a batch after a long freeze of this process. The receiver may have forgotten it, and
             // would handle it twice.
             let now = self.plane.now();
             if batch.attempt.is_none()
                 && !self.with_peer(|peer| peer.is_unresponsive(now))?
-                && let Some(receiver) = Destination::named(&self.plane, &self.to)
+                && let Some(receiver) = newest_member(&self.plane, &self.to)
             {
-                if self.old_nest == Some(receiver.id) {
-                    let is_first_receiver = batch.was_only_sent_to(receiver.id);
-                    return Some(self.answer_for_old_nest(
-                        receiver.id,
-                        &batch.items,
-                        is_first_receiver,
-                    ));
-                }
                 batch.send(&self.plane, &self.to, receiver);
             }
-            if let Some(Attempt { to, ack }) = batch.attempt.take() {
+            if let Some(ack) = batch.attempt.take() {
                 match poll_fn(|cx| ack.poll(cx)).await {
-                    Ok(Ack::Handled(their_queue)) => {
-                        self.old_nest = None;
-                        return Some(their_queue);
-                    }
-                    // Over a relay, these may come from the relay.
-                    Ok(Ack::WrongNest) | Err(CallError::NoSuchBird) if to.via != Via::Link => {}
-                    Ok(Ack::WrongNest) | Err(CallError::NoSuchBird | CallError::NotHeard) => {
-                        self.old_nest = Some(to.id);
-                    }
+                    Ok(Ack(their_queue)) => return Some(their_queue),
                     Err(error) => tracing::trace!(to = %self.to, "a batch is repeated: {error}"),
                 }
             }
             sleep(RETRY_AFTER).await;
         }
-    }
-
-    /// A nest up to version 0.1.6 has no recipients and no members of groups.
-    fn answer_for_old_nest(&self, nest: NestId, items: &[Item], is_first_receiver: bool) -> Id {
-        let recipients = &self.plane.recipients;
-        for item in items {
-            match *item {
-                Item::Watch(actor) => recipients.registry.on_ended(&self.to, actor),
-                Item::Call(call, ref question)
-                    if let Some(caller) = recipients.peers.take_call(&self.to, call) =>
-                {
-                    // After a rollback, the process before may have handled the call.
-                    let is_unhandled =
-                        is_first_receiver || matches!(question, Question::Members(_));
-                    let failure =
-                        if is_unhandled { Failure::Gone } else { CallError::OutcomeUnknown.into() };
-                    caller.finish(&self.plane, Err(failure));
-                }
-                _ => {}
-            }
-        }
-        Id(nest, 0)
     }
 
     fn with_peer<R>(&self, then: impl FnOnce(&mut Peer) -> R) -> Option<R> {

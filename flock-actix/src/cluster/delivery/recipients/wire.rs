@@ -1,18 +1,18 @@
 //! What nests send to each other for recipients and groups: plain MessagePack, with structs as arrays.
 //!
 //! The payload of the call [`BATCH`] is a [`Head`], followed by the [`Item`]s. Its answer is an [`Ack`].
-//! `groups/wire.rs` has what was added after version 0.1.7.
+//! `groups/wire.rs` has the parts that only groups use.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, MessageId, NestId, NestName};
 use serde::{Deserialize, Serialize};
 
 use crate::base::error::CallError;
+use crate::cluster::delivery::recipients::endpoints::Terms;
 use crate::cluster::delivery::recipients::groups::wire::{
-    BYTES_PER_CALL, Broadcast, Calls, from_wire_items,
+    BYTES_PER_CALL, Broadcast, Calls, GroupQuestion,
 };
 
 pub(crate) const BATCH: MessageId = MessageId::of("flock.recipients");
@@ -35,7 +35,8 @@ pub(crate) struct Id(pub(super) NestId, pub(super) u64);
 
 /// A recipient within a user's value. The flag says whether it was connected when it was encoded.
 ///
-/// Only a recipient that follows a bird has the fourth element, and its others mean nothing. Version 0.1.7 refuses it.
+/// Only a recipient that follows a bird has the fourth element, and its others mean nothing.
+/// These bytes must stay, because a receipt stores the answer of a keyed call, and the digest of its message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Address(
     pub(crate) NestName,
@@ -64,14 +65,10 @@ pub(super) struct Head {
     pub(super) first_receiver: NestId,
 }
 
+/// The batch is handled, and its answers go through the queue with this id. If the id changes, the receiver has
+/// restarted or has given the sender up, and so has forgotten the earlier calls and watches.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) enum Ack {
-    /// The batch is handled, and its answers go through this queue. If the id changes, the receiver has restarted or
-    /// has given the sender up, and so has forgotten the earlier calls and watches.
-    Handled(Id),
-    /// A nest of version 0.1.0 or 0.1.1 has taken the call for one to a bird, and has passed it on.
-    WrongNest,
-}
+pub(super) struct Ack(pub(super) Id);
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Item {
@@ -81,10 +78,7 @@ pub(crate) enum Item {
     /// Asks for an `Ended` when this actor has ended.
     Watch(Id),
     Ended(Id),
-    /// On the wire, this is two items.
-    #[serde(skip)]
-    Broadcast(Arc<Broadcast>),
-    #[serde(skip)]
+    Broadcast(#[serde(with = "shared")] Arc<Broadcast>),
     Calls(Box<Calls>),
 }
 
@@ -92,22 +86,14 @@ pub(crate) enum Item {
 pub(crate) enum Target {
     Actor(Id),
     Member(GroupName, Id),
-    /// All members on the receiving nest. Only for casts.
-    Group(GroupName),
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Question {
-    /// A user's message, and the deadline if it has one. Only birds use the deadline. A call to a member that has
-    /// none is an [offer](super::endpoints::Terms::Offer), which version 0.1.7 never declines.
-    Message(Target, Bytes, Option<Duration>),
-    /// The answer is a list of [`Listed`].
-    Members(GroupName),
+    /// A user's message.
+    Message(Target, Bytes, Terms),
+    Group(GroupQuestion),
 }
-
-/// A member of a group, with its name if it is a bird.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Listed(pub(crate) Id, pub(crate) Option<BirdName>);
 
 pub(crate) type Outcome = Result<Bytes, Failure>;
 
@@ -135,7 +121,7 @@ impl Item {
             | Self::Answer(_, Ok(value)) => Some(value.len()),
             Self::Broadcast(broadcast) => Some(broadcast.message.len()),
             Self::Calls(calls) => Some(calls.message.len() + calls.members.len() * BYTES_PER_CALL),
-            Self::Call(_, Question::Members(_)) => Some(0),
+            Self::Call(_, Question::Group(question)) => Some(question.size()),
             Self::Answer(_, Err(_)) | Self::Watch(_) | Self::Ended(_) => None,
         }
     }
@@ -168,13 +154,7 @@ pub(super) fn encode_batch(head: &Head, items: &[Item]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(OVERHEAD + items.iter().map(Item::size).sum::<usize>());
     append(&mut bytes, head);
     for item in items {
-        match item {
-            Item::Broadcast(broadcast) => {
-                broadcast.wire_items().iter().for_each(|item| append(&mut bytes, item))
-            }
-            Item::Calls(calls) => append(&mut bytes, &calls.wire_item()),
-            item => append(&mut bytes, item),
-        }
+        append(&mut bytes, item);
     }
     bytes
 }
@@ -191,12 +171,35 @@ pub(super) fn decode_batch(bytes: &[u8]) -> Option<(Head, Vec<Item>)> {
     while !rest.get_ref().is_empty() && items.len() < MAX_ITEMS {
         items.push(Item::deserialize(&mut rest).ok()?);
     }
-    rest.get_ref().is_empty().then(|| (head, from_wire_items(items)))
+    rest.get_ref().is_empty().then_some((head, items))
+}
+
+/// Encodes an `Arc` as its content.
+mod shared {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(super) fn serialize<T: Serialize, S: Serializer>(
+        value: &Arc<T>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        T::serialize(value, to)
+    }
+
+    pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Arc<T>, D::Error> {
+        T::deserialize(from).map(Arc::new)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use crate::base::codec;
+    use crate::cluster::delivery::recipients::groups::message_types::MessageType;
     use crate::cluster::delivery::recipients::wire::*;
 
     const ID: Id = Id(NestId(1), 2);
@@ -210,20 +213,28 @@ mod tests {
     fn a_batch_keeps_its_bytes() {
         let group = GroupName::new("g").unwrap();
         let member = Target::Member(group.clone(), ID);
+        let (message_type, message) = (MessageType::new(["Ban"]), Bytes::from("m"));
+        let within = Duration::from_secs(5);
+        let members = GroupQuestion::Members(group.clone(), message_type.clone());
+        let broadcast =
+            Broadcast { id: ID, group: group.clone(), message_type, message: message.clone() };
         let items = vec![
             Item::Cast(Target::Actor(ID), "m".into()),
-            Item::Cast(Target::Group(group.clone()), "m".into()),
-            Item::Call(ID, Question::Message(member, "m".into(), Some(Duration::from_secs(5)))),
-            Item::Call(ID, Question::Members(group)),
+            Item::Broadcast(broadcast.into()),
+            Item::Calls(Calls { group, members: vec![(ID, ID)], message, within }.into()),
+            Item::Call(ID, Question::Message(member, "m".into(), Terms::Within(within))),
+            Item::Call(ID, Question::Group(members)),
             Item::Answer(ID, Err(Failure::Gone)),
             Item::Watch(ID),
             Item::Ended(ID),
         ];
         let bytes = b"\x94\xa1a\xa1b\x92\x01\x02\x03\
             \x81\xa4Cast\x92\x81\xa5Actor\x92\x01\x02\xc4\x01m\
-            \x81\xa4Cast\x92\x81\xa5Group\xa1g\xc4\x01m\
-            \x81\xa4Call\x92\x92\x01\x02\x81\xa7Message\x93\x81\xa6Member\x92\xa1g\x92\x01\x02\xc4\x01m\x92\x05\x00\
-            \x81\xa4Call\x92\x92\x01\x02\x81\xa7Members\xa1g\
+            \x81\xa9Broadcast\x94\x92\x01\x02\xa1g\xc4\x03Ban\xc4\x01m\
+            \x81\xa5Calls\x94\xa1g\x91\x92\x92\x01\x02\x92\x01\x02\xc4\x01m\x92\x05\x00\
+            \x81\xa4Call\x92\x92\x01\x02\x81\xa7Message\x93\x81\xa6Member\x92\xa1g\x92\x01\x02\xc4\x01m\
+            \x81\xa6Within\x92\x05\x00\
+            \x81\xa4Call\x92\x92\x01\x02\x81\xa5Group\x81\xa7Members\x92\xa1g\xc4\x03Ban\
             \x81\xa6Answer\x92\x92\x01\x02\x81\xa3Err\xa4Gone\
             \x81\xa5Watch\x92\x01\x02\
             \x81\xa5Ended\x92\x01\x02";
@@ -232,15 +243,13 @@ mod tests {
     }
 
     #[test]
-    fn an_address_keeps_its_bytes_and_version_0_1_7_refuses_that_of_a_bird() {
+    fn an_address_keeps_its_bytes() {
         let bytes = |address: &Address| codec::encode_for("", address).unwrap().0.to_vec();
         let of_actor = bytes(&Address(head().from, ID, true, None));
         let of_bird =
             bytes(&Address::of_bird(BirdTarget(BirdName::new("b").unwrap(), 4, 5, false)));
         assert_eq!(of_actor, b"\xc1\x02\x93\xa1a\x92\x01\x02\xc3");
         assert_eq!(of_bird, b"\xc1\x02\x94\xa1-\x92\x00\x00\xc3\x94\xa1b\x04\x05\xc2");
-        let read_as_0_1_7 = |bytes| codec::decode_into(bytes, &mut None::<(NestName, Id, bool)>);
-        assert!(read_as_0_1_7(&of_actor).is_ok() && read_as_0_1_7(&of_bird).is_err());
     }
 
     #[test]

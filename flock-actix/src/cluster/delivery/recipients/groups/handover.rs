@@ -22,8 +22,7 @@
 //! The first `Flush` brings the old nest all that was sent before the join. The second brings the new nest all that the
 //! old one has delivered. If the bird moves on meanwhile, its second handover waits for the first.
 //!
-//! If the old nest dies, the new one delivers all that it holds. A new nest of version 0.1.7 holds nothing, so its bird
-//! may get a broadcast twice.
+//! If the old nest dies, the new one delivers all that it holds.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -186,7 +185,7 @@ impl Handover {
         self.answers(asked, self.time_for_step()).await.contains(&true)
     }
 
-    /// Leaves out the nests that are gone, late or older.
+    /// Leaves out the nests that are gone or late.
     async fn answers<T: DeserializeOwned>(&self, asked: Vec<Asked>, within: Duration) -> Vec<T> {
         let until = Instant::now() + within;
         let mut answers = Vec::new();

@@ -37,9 +37,8 @@ impl MemberCalls {
     ) -> Result<Option<OpenCall>, Failure> {
         let mut state = lock(&self.0);
         match question {
-            Question::Message(Target::Actor(_), ..) => return Ok(None),
+            Question::Message(Target::Actor(_), ..) | Question::Group(_) => return Ok(None),
             Question::Message(..) => state.quiet_at = now + QUIET_FOR,
-            Question::Members(_) => {}
         }
         if state.is_draining { Err(Failure::Gone) } else { Ok(Some(state.open.clone())) }
     }

@@ -22,7 +22,7 @@ use crate::cluster::delivery::recipients::groups::wire::{
 };
 use crate::cluster::delivery::recipients::receiver::MAX_SENDERS;
 use crate::cluster::delivery::recipients::registry::SWEPT_AT_ONCE;
-use crate::cluster::delivery::recipients::wire::{GroupName, Id, Listed};
+use crate::cluster::delivery::recipients::wire::{GroupName, Id};
 use crate::cluster::delivery::recipients::{GIVE_UP_AFTER, new_id, warn};
 
 /// The list of a group must fit into a frame, even if all members are birds with the longest names.
@@ -211,17 +211,6 @@ impl Memberships {
         Some(table.by_id.get(&id).filter(|member| member.group == *group)?.actor.clone())
     }
 
-    /// The members for a broadcast of version 0.1.7, which has no type and no id.
-    pub(crate) fn actors(&self, group: &GroupName) -> Vec<Arc<dyn Destination>> {
-        lock(&self.0).running(group).map(|(_, member)| member.actor.clone()).collect()
-    }
-
-    /// The list for a nest of version 0.1.7.
-    pub(crate) fn list_untyped(&self, group: &GroupName) -> Vec<Listed> {
-        let listed = |(id, member): (Id, &Membership)| Listed(id, member.bird_name());
-        lock(&self.0).running(group).map(listed).collect()
-    }
-
     /// If `is_leaving`, the plain actors are left out, and the birds count as away.
     pub(super) fn list(
         &self,
@@ -356,10 +345,6 @@ impl Table {
     fn members(&self, group: &GroupName) -> impl Iterator<Item = (Id, &Membership)> {
         let ids = self.by_group.get(group).into_iter().flat_map(|group| group.members.iter());
         ids.filter_map(|id| Some((*id, self.by_id.get(id)?)))
-    }
-
-    fn running(&self, group: &GroupName) -> impl Iterator<Item = (Id, &Membership)> {
-        self.members(group).filter(|(_, member)| member.actor.is_connected())
     }
 
     /// The memberships of a bird in one group, the oldest first.

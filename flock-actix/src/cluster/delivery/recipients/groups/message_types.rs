@@ -34,6 +34,11 @@ impl MessageType {
         Self(distinct.join("\n").into())
     }
 
+    /// The bytes of all names.
+    pub(super) const fn size(&self) -> usize {
+        self.0.len()
+    }
+
     /// Whether the two have a name in common.
     pub(super) fn matches(&self, other: &Self) -> bool {
         self == other || self.names().any(|name| other.names().any(|other| name == other))

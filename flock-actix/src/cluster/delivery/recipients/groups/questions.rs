@@ -12,7 +12,7 @@ use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients;
 use crate::cluster::delivery::recipients::endpoints::Caller;
 use crate::cluster::delivery::recipients::groups::wire::GroupQuestion;
-use crate::cluster::delivery::recipients::wire::{Failure, Id, Outcome, Question, encode};
+use crate::cluster::delivery::recipients::wire::{Id, Outcome, Question, encode};
 
 /// How often a wait looks whether a nest is still a member.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -24,14 +24,14 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    pub(crate) fn new(plane: &Arc<DataPlane>, nest: &NestName, question: Question) -> Self {
+    pub(crate) fn new(plane: &Arc<DataPlane>, nest: &NestName, question: GroupQuestion) -> Self {
         let (caller, answer) = oneshot::channel();
-        recipients::call(plane, nest, question, Box::new(caller));
+        recipients::call(plane, nest, Question::Group(question), Box::new(caller));
         Self { nest: nest.clone(), answer }
     }
 
     pub(super) fn all(plane: &Arc<DataPlane>, question: &GroupQuestion) -> Vec<Self> {
-        all_nests(plane).iter().map(|nest| Self::new(plane, nest, question.into())).collect()
+        all_nests(plane).iter().map(|nest| Self::new(plane, nest, question.clone())).collect()
     }
 
     /// `None` if the nest goes away before it answers.
@@ -57,12 +57,8 @@ pub(crate) fn all_nests(plane: &DataPlane) -> Vec<NestName> {
     nests
 }
 
-pub(crate) fn answer(plane: &Arc<DataPlane>, question: &[u8], caller: Box<dyn Caller>) {
+pub(crate) fn answer(plane: &Arc<DataPlane>, question: GroupQuestion, caller: Box<dyn Caller>) {
     let recipients = &plane.recipients;
-    // A question of a later version gets the same answer as from version 0.1.7.
-    let Ok(question) = rmp_serde::from_slice(question) else {
-        return caller.finish(plane, Err(Failure::Gone));
-    };
     match question {
         GroupQuestion::Members(group, message_type) => {
             let is_leaving = caller.is_remote() && recipients.member_calls.is_draining();

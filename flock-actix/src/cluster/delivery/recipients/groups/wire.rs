@@ -1,22 +1,14 @@
-//! What nests send to each other about groups, beyond version 0.1.7.
-//!
-//! All of it travels as messages to the actor [`GROUPS`], which no nest has. Version 0.1.7 drops such a cast, and
-//! answers such a call with `Gone`. So a nest needn't know the version of another, which may change while a batch is
-//! repeated.
+//! What nests send to each other about groups.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, NestId};
+use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::delivery::recipients::endpoints::Terms;
 use crate::cluster::delivery::recipients::groups::message_types::MessageType;
-use crate::cluster::delivery::recipients::wire::{
-    GroupName, Id, Item, Listed, Question, Target, encode,
-};
-
-pub(crate) const GROUPS: Target = Target::Actor(Id(NestId(0), 1));
+use crate::cluster::delivery::recipients::wire::{GroupName, Id, Item, Question, Target};
 
 /// The most bytes that [`Calls`] needs for each member.
 pub(crate) const BYTES_PER_CALL: usize = 40;
@@ -25,7 +17,7 @@ pub(crate) const BYTES_PER_CALL: usize = 40;
 const MAX_CALLS_BYTES: usize = 16 << 20;
 const MIN_ROOM: usize = 48 << 10;
 
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Broadcast {
     /// Grows with each broadcast of a process, and is the same for all nests.
     pub(crate) id: Id,
@@ -44,16 +36,7 @@ pub(crate) struct Calls {
     pub(crate) within: Duration,
 }
 
-/// A cast to [`GROUPS`].
-#[derive(Serialize, Deserialize)]
-enum GroupCast<C> {
-    /// The id and the type of the broadcast that follows in the batch.
-    Broadcast(Id, MessageType),
-    Calls(C),
-}
-
-/// A call to [`GROUPS`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum GroupQuestion {
     /// The answer is a list of [`Listing`].
     Members(GroupName, MessageType),
@@ -66,7 +49,7 @@ pub(crate) enum GroupQuestion {
 }
 
 /// The membership of one instance of a bird.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct BirdMembership {
     pub(crate) bird: BirdName,
     pub(crate) group: GroupName,
@@ -80,7 +63,7 @@ pub(crate) struct BirdMembership {
 pub(crate) struct Listing {
     pub(crate) id: Id,
     pub(crate) bird: Option<BirdName>,
-    /// `None` for a plain actor, and for all members on a nest of version 0.1.7.
+    /// `None` for a plain actor.
     pub(crate) method: Option<BirdMethod>,
     pub(crate) presence: Presence,
 }
@@ -101,24 +84,15 @@ pub(crate) enum Presence {
     Away,
 }
 
-impl From<Listed> for Listing {
-    fn from(Listed(id, bird): Listed) -> Self {
-        Self { id, bird, method: None, presence: Presence::Here }
-    }
-}
-
-impl From<&GroupQuestion> for Question {
-    fn from(question: &GroupQuestion) -> Self {
-        Self::Message(GROUPS, encode(question), None)
-    }
-}
-
-impl Broadcast {
-    /// The second item is the broadcast as version 0.1.7 knows it.
-    pub(crate) fn wire_items(&self) -> [Item; 2] {
-        let head = GroupCast::<&Calls>::Broadcast(self.id, self.message_type.clone());
-        let to = Target::Group(self.group.clone());
-        [Item::Cast(GROUPS, encode(&head)), Item::Cast(to, self.message.clone())]
+impl GroupQuestion {
+    /// The bytes of its names.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Members(group, message_type) => group.as_str().len() + message_type.size(),
+            Self::TakeOver(of) | Self::Flush(of) => {
+                of.bird.as_str().len() + of.group.as_str().len() + of.message_type.size()
+            }
+        }
     }
 }
 
@@ -128,41 +102,21 @@ impl Calls {
         MAX_CALLS_BYTES.saturating_sub(message.len()).max(MIN_ROOM) / BYTES_PER_CALL
     }
 
-    pub(crate) fn wire_item(&self) -> Item {
-        Item::Cast(GROUPS, encode(&GroupCast::Calls(self)))
-    }
-
     pub(crate) fn into_single_calls(self) -> impl Iterator<Item = Item> {
         let Self { group, members, message, within } = self;
         members.into_iter().map(move |(call, member)| {
             let to = Target::Member(group.clone(), member);
-            Item::Call(call, Question::Message(to, message.clone(), Some(within)))
+            Item::Call(call, Question::Message(to, message.clone(), Terms::Within(within)))
         })
     }
 }
 
-/// Replaces the casts to [`GROUPS`] by what they stand for. Drops those of later versions.
-pub(crate) fn from_wire_items(items: Vec<Item>) -> Vec<Item> {
-    let mut head = None;
-    let mut read = |item| match (head.take(), item) {
-        (_, Item::Cast(GROUPS, bytes)) => match rmp_serde::from_slice(&bytes).ok()? {
-            GroupCast::Broadcast(id, message_type) => {
-                head = Some((id, message_type));
-                None
-            }
-            GroupCast::Calls(calls) => Some(Item::Calls(Box::new(calls))),
-        },
-        (Some((id, message_type)), Item::Cast(Target::Group(group), message)) => {
-            Some(Item::Broadcast(Arc::new(Broadcast { id, group, message_type, message })))
-        }
-        (_, item) => Some(item),
-    };
-    items.into_iter().filter_map(&mut read).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use flock_proto::NestId;
+
     use crate::cluster::delivery::recipients::groups::wire::*;
+    use crate::cluster::delivery::recipients::wire::encode;
 
     const ID: Id = Id(NestId(1), 2);
 
@@ -172,29 +126,6 @@ mod tests {
 
     fn ban() -> MessageType {
         MessageType::new(["Ban", "Block"])
-    }
-
-    #[test]
-    fn a_broadcast_and_calls_keep_their_bytes() {
-        let message = Bytes::from("m");
-        let broadcast =
-            Broadcast { id: ID, group: name("g"), message_type: ban(), message: message.clone() };
-        let within = Duration::from_secs(5);
-        let calls = Calls { group: name("g"), members: vec![(ID, ID)], message, within };
-        let to_groups =
-            |bytes: &'static [u8]| Item::Cast(Target::Actor(Id(NestId(0), 1)), bytes.into());
-        let items = vec![
-            to_groups(b"\x81\xa9Broadcast\x92\x92\x01\x02\xc4\x09Ban\nBlock"),
-            Item::Cast(Target::Group(name("g")), "m".into()),
-            to_groups(
-                b"\x81\xa5Calls\x94\xa1g\x91\x92\x92\x01\x02\x92\x01\x02\xc4\x01m\x92\x05\x00",
-            ),
-            to_groups(b"\x81\xa5Later\x00"),
-        ];
-        assert_eq!(broadcast.wire_items(), items[..2]);
-        assert_eq!(calls.wire_item(), items[2]);
-        let read = [Item::Broadcast(broadcast.into()), Item::Calls(calls.into())];
-        assert_eq!(from_wire_items(items), read);
     }
 
     #[test]
