@@ -1,9 +1,8 @@
 //! A snapshot that is an `Err` refuses its follower, at first and when the bird has it checked again.
 //!
-//! - `clubs`: the birds of these tests. `old_nests`: the calls of versions 0.1.2 and 0.1.3.
+//! - `clubs`: the birds of these tests.
 
 mod clubs;
-mod old_nests;
 
 use std::time::Duration;
 

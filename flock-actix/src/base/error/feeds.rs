@@ -23,9 +23,6 @@ pub enum FollowError {
     /// The bird's instance has no [`Feed`](crate::feeds::Feed).
     #[error("the bird has no feed; call `bird.feed()` in `hatch`, and keep the result in the bird")]
     NoFeed,
-    /// The bird's nest runs a version of Flock without feeds.
-    #[error("the bird's nest runs an older version of Flock, which has no feeds; upgrade it")]
-    OldNest,
     /// The bird has reached its [`MAX_FOLLOWERS`](crate::feeds::Publishes::MAX_FOLLOWERS).
     #[error("the bird has {most} followers, which is its `Publishes::MAX_FOLLOWERS`")]
     TooManyFollowers {

@@ -186,9 +186,7 @@ impl ForClient for FollowError {
             Self::Refused => HttpError::fixed(403, "refused"),
             Self::Stopped => HttpError::NOT_FOUND,
             Self::NoFeed => HttpError::INTERNAL,
-            Self::OldNest | Self::TooManyFollowers { .. } | Self::TooManyPresent => {
-                HttpError::UNAVAILABLE
-            }
+            Self::TooManyFollowers { .. } | Self::TooManyPresent => HttpError::UNAVAILABLE,
         }
     }
 }

@@ -61,7 +61,7 @@ pub trait Publishes: Bird {
     const MAX_FOLLOWERS: usize = 1_000_000;
 
     /// Whether an `Err` as the snapshot refuses every follower, also one without
-    /// [`while_ok`](crate::feeds::FollowRequest::while_ok) and one on a nest of an older version.
+    /// [`while_ok`](crate::feeds::FollowRequest::while_ok).
     /// [`Feed::recheck_followers`] needs this.
     const CHECKS_FOLLOWERS: bool = false;
 }

@@ -118,7 +118,6 @@ where
             let refusal = decode_from_feed::<B, Result<S, X>>(plane, &refusal)?;
             return refusal.err().map(Err).ok_or(FollowError::Refused);
         }
-        // A bird's nest of version 0.1.2 or 0.1.3 refuses nobody, so any snapshot can be an `Err`.
         match decode_item::<B, Result<S, X>, E, V>(plane, read)?.transpose() {
             Ok(Follow::End(error)) => Err(error),
             first => Ok(first.map(|first| Self {

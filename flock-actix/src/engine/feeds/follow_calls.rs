@@ -302,8 +302,7 @@ async fn call(
         replaces,
         presence: presence.as_deref().cloned(),
         previous_presence,
-        gives_up: replaces.is_some(),
-        while_ok: Some(*while_ok),
+        while_ok: *while_ok,
         extra_records: user.as_ref().map(|user| ExtraRecords { log: user.log.clone() }),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
@@ -317,7 +316,6 @@ async fn call(
     };
     let accepted = match answer {
         Ok(answer) => answer.map_err(|refusal| refused(follower, refusal))?,
-        Err(CallError::NotHeard) => return Err(FollowError::OldNest),
         Err(CallError::NoSuchBird) if let Some(why) = why_not_started => {
             return Err(why(plane, bird.hash64(), *species).into());
         }
@@ -334,8 +332,8 @@ async fn call(
         Ok(cursor) = &mut join.cursor => cursor,
         () = client_ends => return Err(CallError::Interrupted.into()),
     };
-    let Accepted { snapshot, extra_records_ack, made, .. } = accepted;
-    Ok((cursor, Start { snapshot, present, extra_records_ack }, made))
+    let Accepted { snapshot, log, made, .. } = accepted;
+    Ok((cursor, Start { snapshot, present, log }, made))
 }
 
 fn refused(follower: &Follower, refusal: Refusal) -> FollowError {

@@ -14,7 +14,7 @@ use crate::cluster::memory::{Charge, Usage};
 use crate::engine::feeds::Feeds;
 use crate::engine::feeds::record::{Content, Record};
 use crate::engine::feeds::replica::{Cursor, CursorEnd};
-use crate::engine::feeds::wire::{ExtraRecordsAck, Presence};
+use crate::engine::feeds::wire::{LogExtent, Presence};
 
 /// The unread snapshots of a nest may weigh this much, or a quarter of its budget. Beyond that, only the
 /// followers that are being read keep theirs. The others call again when they are read.
@@ -85,7 +85,7 @@ pub(crate) struct Start {
     pub(crate) snapshot: Bytes,
     pub(crate) present: Record,
     #[cfg_attr(not(feature = "ws"), expect(dead_code, reason = "only sockets read it"))]
-    pub(crate) extra_records_ack: Option<ExtraRecordsAck>,
+    pub(crate) log: Option<LogExtent>,
 }
 
 /// A snapshot that waits for its reader.

@@ -25,7 +25,7 @@ use crate::engine::feeds::Feeds;
 use crate::engine::feeds::joining::admission::Admission;
 use crate::engine::feeds::publisher::Publisher;
 use crate::engine::feeds::wire::{
-    self, ExtraRecordsAck, FollowAnswer, FollowCall, LogExtent, MAX_SNAPSHOT, Refusal,
+    self, FollowAnswer, FollowCall, LogExtent, MAX_SNAPSHOT, Refusal,
 };
 use crate::engine::in_flight::LazyInFlight;
 use crate::engine::in_flight::panic_watch::PanicWatch;
@@ -69,10 +69,9 @@ pub(crate) fn on_follow(
         early => early,
     };
     let nest = Some(info.origin).filter(|origin| !plane.members.is_me(*origin));
-    let extra_records_ack = follow.extra_records.as_ref().map(|extra_records| ExtraRecordsAck {
-        log: extra_records.log.as_deref().and_then(bird.log),
-    });
-    let admission = Admission::begin(publisher, nest, follow, extra_records_ack);
+    let log =
+        follow.extra_records.as_ref().and_then(|wanted| wanted.log.as_deref()).and_then(bird.log);
+    let admission = Admission::begin(publisher, nest, follow, log);
     tasks::spawn_local(async move {
         let snapshot = match early {
             Poll::Ready(snapshot) => snapshot,
@@ -137,7 +136,7 @@ fn first_turn(
         return None;
     }
     let in_flight = in_flight.get_or_init(Rc::default);
-    let panic_watch = PanicWatch::new(&in_flight.crash_exemptions, follow.gives_up);
+    let panic_watch = PanicWatch::new(&in_flight.crash_exemptions);
     in_flight.panic_watch.set(Some(panic_watch.clone()));
     panic_watch.run(handle, on_panic);
     in_flight.panic_watch.set(None);

@@ -15,11 +15,10 @@
 //!
 //! Only the publisher opens and closes subscriptions, so two nests can't disagree about one. It closes one whose
 //! queue is full. It closes all if an event is refused, or if the bird ends, merges a state or rechecks its
-//! followers. The follower's nest then repeats its followers' calls, which works with every version of Flock.
+//! followers. The follower's nest then repeats its followers' calls.
 //!
-//! A private record goes only to the subscriptions that have had a follower with a user, so a nest
-//! of an older version gets none. The follower's nest skips the records for other users before
-//! anything decodes them.
+//! A private record goes only to the subscriptions that have had a follower with a user. The follower's nest
+//! skips the records for other users before anything decodes them.
 
 pub(crate) mod held;
 mod subscription;
@@ -410,19 +409,6 @@ impl Publisher {
     /// Stops keeping a name for a returning follower that was refused.
     pub(super) fn stop_waiting_for(&self, name: &str) {
         lock(&self.state).presence.stop_waiting_for(name);
-    }
-
-    /// Refuses a follower whose nest can't decode a refusal. The follower gets a subscription of its own, which is
-    /// stopped at once. So it receives its snapshot, but no event and no presence list.
-    pub(super) fn refuse_old_nest(&self, nest: NestId, join_id: u64) -> Session {
-        let feeds = Feeds::of(self.plane());
-        let id = feeds.fresh_number();
-        let server = feeds.servers.open_subscription(self.plane(), nest, id);
-        let nobody = Record::list(SortedMap::new());
-        for item in [Item::Opened(self.id, nobody), Item::Joined(join_id), Item::Stopped] {
-            server.push(id, item);
-        }
-        server.session
     }
 
     /// Returns the position of the new subscription.

@@ -98,7 +98,7 @@ impl PullClient {
             self.ended_followers.notify.notified().await;
             sleep(PAUSE).await;
             for followers in self.ended_followers.take().chunks(UNFOLLOWS_AT_ONCE) {
-                let unfollow = Unfollow(self.session, followers.to_vec());
+                let unfollow = Unfollow(followers.to_vec());
                 self.call::<_, ()>(plane, UNFOLLOW, unfollow).await?;
             }
         }

@@ -23,7 +23,7 @@ use crate::engine::feeds::backlog::Backlog;
 use crate::engine::feeds::presence::LeaveReason;
 use crate::engine::feeds::record::OVERHEAD;
 use crate::engine::feeds::wire::{
-    self, Batch, Item, PULL, Pull, SIGNAL, SendSignal, Session, UNFOLLOW, Unfollow,
+    self, Batch, Item, PULL, Pull, SIGNAL, Session, UNFOLLOW, Unfollow,
 };
 use crate::engine::feeds::{Feeds, Peer};
 
@@ -236,21 +236,14 @@ impl PullServers {
         match message {
             PULL if let Ok(Pull(session, number)) = codec::decode(body) => match server(session) {
                 Some(server) => server.on_pull(number, reply, plane.now()),
-                None if plane.members.is_me(session.0) => end_session(reply),
-                // An older nest that relayed the call has routed it by its name.
-                None => reply.fail(CallError::Interrupted),
+                None => end_session(reply),
             },
-            UNFOLLOW if let Ok(Unfollow(session, followers)) = codec::decode(body) => {
-                if !plane.members.is_me(session.0) {
-                    return reply.fail(CallError::Interrupted);
-                }
+            UNFOLLOW if let Ok(Unfollow(followers)) = codec::decode(body) => {
                 Feeds::of(plane).publishers.leave(Some(origin), &followers);
                 reply.send(wire::encode(&()));
             }
-            SIGNAL if let Ok(SendSignal(session, signal)) = codec::decode(body) => {
-                if plane.members.is_me(session.0) {
-                    Feeds::of(plane).publishers.forward_signal(Some(origin), signal);
-                }
+            SIGNAL if let Ok(signal) = codec::decode(body) => {
+                Feeds::of(plane).publishers.forward_signal(Some(origin), signal);
                 reply.send(wire::encode(&()));
             }
             _ => {

@@ -11,7 +11,7 @@ use crate::cluster::delivery::call_info::CallInfo;
 use crate::engine::feeds::Feeds;
 use crate::engine::feeds::follower::Reader;
 use crate::engine::feeds::record::Signal;
-use crate::engine::feeds::wire::{self, LOCATE, Locate, SIGNAL, SendSignal};
+use crate::engine::feeds::wire::{self, LOCATE, Locate, SIGNAL};
 
 /// The deadline of one call to the bird's nest.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
@@ -64,7 +64,7 @@ impl Reader {
             match session {
                 None => Feeds::of(&plane).publishers.forward_signal(None, signal),
                 Some(session) => {
-                    let Ok(call) = wire::encode(&SendSignal(session, signal)) else { return };
+                    let Ok(call) = wire::encode(&signal) else { return };
                     let _ = plane.call_service::<()>(session.0, SIGNAL, &call, ANSWER_WITHIN).await;
                 }
             }

@@ -1,5 +1,4 @@
-//! The messages of feeds between nests. They are payloads of ordinary calls and replies, so nests
-//! of every version can relay them.
+//! The messages of feeds between nests. They are payloads of ordinary calls and replies.
 
 use bytes::Bytes;
 use flock_proto::{BirdName, Hlc, MessageId, NestId};
@@ -8,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
 use crate::base::error::CallError;
-use crate::engine::feeds::record::{Record, Signal};
+use crate::engine::feeds::record::Record;
 
 /// The call to a bird that begins to follow it: a [`FollowCall`], answered by a [`FollowAnswer`].
 pub(crate) const FOLLOW: MessageId = MessageId::of("flock.follow");
@@ -22,7 +21,7 @@ pub(super) const UNFOLLOW: MessageId = MessageId::of("flock.unfollow");
 /// A call to a bird: a [`Locate`], answered by an `Option<u64>`.
 pub(crate) const LOCATE: MessageId = MessageId::of("flock.locate");
 
-/// A [`SendSignal`], answered by `()`.
+/// A [`Signal`](super::record::Signal) that the feed passes on to its other followers, answered by `()`.
 pub(super) const SIGNAL: MessageId = MessageId::of("flock.signal");
 
 // Size limits in bytes. Events, snapshots and presence values are measured after encoding.
@@ -41,24 +40,15 @@ pub(super) struct FollowCall {
     /// The id and the payload of the user's message, whose answer is the snapshot.
     pub(super) message: u64,
     pub(super) body: Bytes,
-    #[serde(rename = "ticket")]
     pub(super) join_id: u64,
     /// The follower's previous join id, if it had one.
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
     /// Who was present in the feed that the calling nest has lost.
-    #[serde(rename = "inherited")]
     pub(super) previous_presence: Option<PreviousPresence>,
-    /// Whether the follower ends if this call keeps failing with `Crashed`. In 0.1.2 it doesn't.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) gives_up: bool,
-    /// Whether an `Err` as the snapshot refuses the follower, whatever its species. `None` from versions
-    /// 0.1.2 and 0.1.3, which can't decode [`Refusal::Refused`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) while_ok: Option<bool>,
-    /// Set if the follower has a user. Up to version 0.1.4, none has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "extras")]
+    /// Whether an `Err` as the snapshot refuses the follower, whatever its species.
+    pub(super) while_ok: bool,
+    /// Set if the follower has a user.
     pub(super) extra_records: Option<ExtraRecords>,
 }
 
@@ -71,13 +61,6 @@ pub(crate) fn message_of_follower(body: &[u8]) -> Option<(u64, Bytes)> {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ExtraRecords {
     pub(crate) log: Option<String>,
-}
-
-/// The answer to [`ExtraRecords`].
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct ExtraRecordsAck {
-    /// `None` if the follower wants no log, or the bird lacks it.
-    pub(crate) log: Option<LogExtent>,
 }
 
 /// A log at the moment of a snapshot. The items from `end` on come as records.
@@ -122,10 +105,8 @@ pub(super) struct Accepted {
     /// A stop of the bird after this time must not be undone by the follower's next call.
     pub(super) made: Hlc,
     pub(super) snapshot: Bytes,
-    /// `None` unless the call has `extra_records`, and the bird's nest knows them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "granted")]
-    pub(super) extra_records_ack: Option<ExtraRecordsAck>,
+    /// `None` if the follower wants no log, or the bird lacks it.
+    pub(super) log: Option<LogExtent>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -136,7 +117,7 @@ pub(super) enum Refusal {
     TooManyFollowers(usize),
     TooManyPresent,
     BadPresence(String),
-    /// The repeated message has panicked. Version 0.1.2 can't decode this, which ends its follower, too.
+    /// The repeated message has panicked.
     Panicked,
     /// Has the snapshot, which is an `Err`.
     Refused(Bytes),
@@ -177,7 +158,7 @@ impl Item {
 
 /// The followers that have ended, each as its subscription and its join id.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
+pub(super) struct Unfollow(pub(super) Vec<(u64, u64)>);
 
 /// Asks how many records a subscription has been sent, once all events that were published before this call have
 /// gone out. The answer is `None` if the bird's instance doesn't have that subscription.
@@ -188,10 +169,6 @@ pub(super) struct Locate {
     pub(super) nest: NestId,
     pub(super) subscription: u64,
 }
-
-/// Asks the feed to pass a signal on to its other followers.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SendSignal(pub(super) Session, pub(super) Signal);
 
 pub(super) fn encode<T: Serialize + DeserializeOwned>(message: &T) -> Result<Bytes, CallError> {
     Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", message)?.0))
@@ -221,7 +198,7 @@ fn without_format(value: &[u8]) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use crate::engine::feeds::record::{Change, Content, LogItem};
+    use crate::engine::feeds::record::{Change, Content, LogItem, Signal};
     use crate::engine::feeds::wire::*;
 
     /// The message as JSON, which shows the names and the nesting of its MessagePack.
@@ -236,8 +213,7 @@ mod tests {
         let (session, feed, one) = (Session(NestId(7), 8), (NestId(7), 9), Bytes::from("\x01"));
         let list = Record::list([("ada".into(), one.clone())].into_iter().collect());
         let follow = FollowCall {
-            gives_up: false,
-            while_ok: None,
+            while_ok: true,
             extra_records: None,
             bird: BirdName::new("room").unwrap(),
             message: 2,
@@ -247,12 +223,8 @@ mod tests {
             presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
             previous_presence: Some((feed, list.clone())),
         };
-        let accepted = Accepted {
-            session: Some(session),
-            made: Hlc(6),
-            snapshot: one.clone(),
-            extra_records_ack: None,
-        };
+        let accepted =
+            Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), log: None };
         let left = Change { left: ["ada".into()].into(), ..Change::default() };
         let records = [Content::Event(one), Content::Presence(left)];
         let [event, change] = records.map(|content| Item::Record(Record::new(content)));
@@ -263,50 +235,45 @@ mod tests {
             shown(&FollowAnswer::Err(Refusal::TooManyFollowers(3))),
             shown(&Pull(session, 0)),
             shown::<Batch>(&vec![(1, items), (2, vec![Item::Stopped])]),
-            shown(&Unfollow(session, vec![(1, 4)])),
+            shown(&Unfollow(vec![(1, 4)])),
         ];
         let expected = [
-            r#"{"bird":"room","message":2,"body":[1],"ticket":4,"replaces":3,"presence":{"name":"ada","value":[1],"since":5},"inherited":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}]}"#,
-            r#"{"Ok":{"session":[7,8],"made":6,"snapshot":[1]}}"#,
+            r#"{"bird":"room","message":2,"body":[1],"join_id":4,"replaces":3,"presence":{"name":"ada","value":[1],"since":5},"previous_presence":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}],"while_ok":true,"extra_records":null}"#,
+            r#"{"Ok":{"session":[7,8],"made":6,"snapshot":[1],"log":null}}"#,
             r#"{"Err":{"too_many_followers":3}}"#,
             "[[7,8],0]",
             r#"[[1,[{"opened":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}]},{"joined":4},{"r":{"e":[1]}},{"r":{"p":{"joined":{},"left":["ada"]}}},"closed"]],[2,["stopped"]]]"#,
-            "[[7,8],[[1,4]]]",
+            "[[1,4]]",
         ];
         assert_eq!(messages, expected);
-        let checked = shown(&FollowCall { while_ok: Some(true), ..follow });
-        assert!(checked.ends_with(r#","while_ok":true}"#), "{checked}");
         let refused = FollowAnswer::Err(Refusal::Refused(Bytes::from("\x01")));
         assert_eq!(shown(&refused), r#"{"Err":{"refused":[1]}}"#);
     }
 
     #[test]
     fn the_messages_of_followers_with_a_user_keep_their_form() {
-        let session = Session(NestId(7), 8);
         let one = Bytes::from("\x01");
-        let signal = || Signal { from: (1, 4), json: one.clone() };
+        let signal = Signal { from: (1, 4), json: one.clone() };
         let item = LogItem { log: "lines".into(), position: 5, value: Some(one.clone()) };
         let messages = [
             shown(&ExtraRecords { log: Some("lines".into()) }),
-            shown(&ExtraRecordsAck { log: Some(LogExtent { id: 9, first: 2, end: 5 }) }),
+            shown(&LogExtent { id: 9, first: 2, end: 5 }),
             shown(&Content::Private { user: "ada".into(), event: one.clone() }),
             shown(&Content::Item(item)),
-            shown(&Content::Signal(signal())),
+            shown(&Content::Signal(signal)),
             shown(&Locate {
                 bird: BirdName::new("room").unwrap(),
                 nest: NestId(7),
                 subscription: 1,
             }),
-            shown(&SendSignal(session, signal())),
         ];
         let expected = [
             r#"{"log":"lines"}"#,
-            r#"{"log":{"id":9,"first":2,"end":5}}"#,
+            r#"{"id":9,"first":2,"end":5}"#,
             r#"{"u":{"user":"ada","event":[1]}}"#,
             r#"{"i":{"log":"lines","position":5,"value":[1]}}"#,
             r#"{"s":{"from":[1,4],"json":[1]}}"#,
             r#"{"bird":"room","nest":7,"subscription":1}"#,
-            r#"[[7,8],{"from":[1,4],"json":[1]}]"#,
         ];
         assert_eq!(messages, expected);
     }

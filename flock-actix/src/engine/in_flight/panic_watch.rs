@@ -7,10 +7,7 @@
 //! The nest can attribute a panic to the message in the handler's first turn, and in its `ResponseActFuture`. In
 //! another kind of future it can't, and the follower ends after its third `Crashed`.
 //!
-//! These crashes count all the same:
-//!
-//! - those in such a future if the follower is on a nest of version 0.1.2, because it never ends,
-//! - the panics of futures and timers that the handler has spawned.
+//! The panics of futures and timers that the handler has spawned count all the same.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -25,8 +22,6 @@ use crate::engine::in_flight::crash_exemptions::{CrashExemption, CrashExemptions
 /// Watches the handler of one repeated message.
 pub(crate) struct PanicWatch {
     crash_exemptions: CrashExemptions,
-    /// Whether the follower ends after a few crashes. Otherwise only the restart limit ends them.
-    gives_up: bool,
     /// Whether a panic in any turn of the handler is noticed.
     sees_all: Cell<bool>,
     has_panicked: Cell<bool>,
@@ -35,11 +30,10 @@ pub(crate) struct PanicWatch {
 }
 
 impl PanicWatch {
-    pub(crate) fn new(crash_exemptions: &CrashExemptions, gives_up: bool) -> Rc<Self> {
+    pub(crate) fn new(crash_exemptions: &CrashExemptions) -> Rc<Self> {
         let (sees_all, has_panicked, exemption) = Default::default();
         Rc::new(Self {
             crash_exemptions: crash_exemptions.share(),
-            gives_up,
             sees_all,
             has_panicked,
             exemption,
@@ -62,7 +56,7 @@ impl PanicWatch {
         // actix keeps the futures of these two private.
         let is_hidden = response.is::<Option<AtomicResponse<B, R>>>()
             || response.is::<Option<ActorResponse<B, R>>>();
-        self.exemption.set((is_hidden && self.gives_up).then(|| self.crash_exemptions.begin()));
+        self.exemption.set(is_hidden.then(|| self.crash_exemptions.begin()));
         if let Some(response) = response.downcast_mut::<Option<ResponseActFuture<B, R>>>() {
             self.sees_all.set(true);
             around::each_poll(response, move |poll, task| self.run(|| poll(task), || ()));

@@ -155,9 +155,6 @@ impl Downstream {
     pub(super) fn skip_all(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         while let Poll::Ready(read) = self.reader.poll_as::<()>(cx.waker(), |_| None) {
             match read {
-                Read::Start(start) if start.extra_records_ack.is_none() => {
-                    return Err(Close::TRY_AGAIN);
-                }
                 Read::Start(_) => self.snapshots += 1,
                 Read::End(error) => return Err((*error).into()),
                 Read::Record(_) | Read::Event(_) => {}
@@ -168,13 +165,8 @@ impl Downstream {
 
     fn on_start(&mut self, start: &Start) -> Result<(), Close> {
         let plane = self.reader.plane();
-        let Some(extra_records_ack) = start.extra_records_ack else {
-            let bird = self.reader.bird();
-            tracing::warn!(%bird, "a socket waits until the bird's nest has version 0.1.5 or later");
-            return Err(Close::TRY_AGAIN);
-        };
         if let Some(history) = &mut self.history {
-            history.on_snapshot(extra_records_ack.log)?;
+            history.on_snapshot(start.log)?;
         }
         let json = (self.types.snapshot)(plane, &start.snapshot)?;
         let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|rest| rest.strip_suffix(b"}"));

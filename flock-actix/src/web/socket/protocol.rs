@@ -43,7 +43,7 @@ pub(crate) enum Request {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
     pub(super) requested_start: LogStart,
-    /// The client of version 0.1.5 has neither of these.
+    /// A client may leave out both of these.
     pub(super) owner: Option<Owner>,
     pub(super) joins_parts: bool,
 }

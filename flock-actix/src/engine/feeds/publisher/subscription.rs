@@ -18,7 +18,7 @@ pub(super) struct Subscription {
     sink: Sink,
     /// By join id.
     pub(super) followers: SortedMap<u64, Option<Box<Connection>>>,
-    /// Whether a follower has asked for [`ExtraRecords`]. A nest of version 0.1.4 never does, and can't decode them.
+    /// Whether a follower has asked for [`ExtraRecords`].
     has_extras: bool,
     /// The logs that followers have asked for.
     logs: BTreeSet<String>,
