@@ -39,8 +39,8 @@ impl Flock {
     ///   several. A move with the state has none.
     /// - The bird needn't exist yet. The stream neither wakes it nor keeps it awake, and ends only when this
     ///   nest shuts down. It can miss a bird that starts and is gone before this nest has heard of it.
-    /// - [`Loss::Unknown`](crate::in_memory::Loss::Unknown) comes every 15 s while no nest confirms the state: if the bird can't hatch, or
-    ///   if its nest runs version 0.1.6 or older. It also replaces the oldest of more than 16 unread items.
+    /// - [`Loss::Unknown`](crate::in_memory::Loss::Unknown) comes every 15 s while no nest confirms the state, for
+    ///   example because the bird can't hatch. It also replaces the oldest of more than 16 unread items.
     /// - For a durable bird, the items are about the fields that aren't stored.
     ///
     /// All streams of one name on a nest share one call to the bird's nest, which is repeated every 4 s.

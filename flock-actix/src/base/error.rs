@@ -13,6 +13,7 @@
 //! - `logs`: why a page of a log can't be read.
 //! - `method`: the error that a method returns to its caller.
 //! - `store`: how an operation of a store fails.
+//! - `stored`: a call's error in a receipt. `wire`: the same on the wire.
 //! - `transactions`: why a transaction is refused.
 //! - `views`: why a query has failed.
 

@@ -14,7 +14,7 @@ use crate::base::codec::{self, Difference, StateDigest};
 /// A state whose bird has moved more often since the common ancestor counts as changed.
 const MAX_BRANCHES: usize = 8;
 
-/// The origin of a state. The default is that of a state from an older nest, which is unknown.
+/// The origin of a state. The default stands for an unknown origin.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Ancestry {
     /// The digest of the bird's arguments.

@@ -455,7 +455,7 @@ pub enum Never {}
 /// stays its wire name, so keep `formerly` and the [prefix](crate::birds::ById::PREFIX) for good.
 ///
 /// `Credit as "Credit" alias "Deposit"` also accepts the message under its former wire name, which
-/// stored messages, reminders and keys may have. Older nests don't know the new one.
+/// stored messages, reminders and keys may have. Earlier builds don't know the new one.
 ///
 /// Without `as "…"` the wire name is the last segment of the
 /// type's path. Within a species, each message needs a unique wire name with a unique hash. So the

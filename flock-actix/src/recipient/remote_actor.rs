@@ -8,7 +8,7 @@ use flock_proto::NestName;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::payloads::DecodeAs;
-use crate::cluster::delivery::recipients::endpoints::Caller;
+use crate::cluster::delivery::recipients::endpoints::{Caller, Terms};
 use crate::cluster::delivery::recipients::wire::{Address, Failure, Id, Outcome, Question, Target};
 use crate::cluster::delivery::recipients::{self, lose_cast, warn};
 use crate::engine::bird::Wire;

@@ -85,7 +85,7 @@ async fn any_nest_says_what_a_bird_waits_for() {
 }
 
 #[tokio::test]
-async fn a_silent_nest_is_stale_and_an_old_nest_is_not_asked() {
+async fn a_silent_nest_is_stale() {
     let flock = flock_with(2, 100).await;
     let nest = flock.nest(0);
     let fresh = poll(|| api(nest, "nests")[1].clone(), |peer| peer["stale"] == false);

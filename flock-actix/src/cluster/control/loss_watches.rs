@@ -13,7 +13,6 @@ use tokio::sync::broadcast;
 use tokio::time::sleep;
 
 use crate::base::codec;
-use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::base::runtime::watched::Watched;
 use crate::cluster::control::core_handle::Core;
@@ -61,8 +60,7 @@ impl LossWatches {
             let watch = Watch { streams, since: plane.now(), epoch: None, is_down: false };
             watches.insert(bird.clone(), watch);
             drop(watches);
-            let poller =
-                EpochPoller { core: core.clone(), plane: plane.clone(), bird, old_nest: None };
+            let poller = EpochPoller { core: core.clone(), plane: plane.clone(), bird };
             plane.spawn(poller.run());
         }
         Losses::new(stream)
@@ -139,12 +137,10 @@ struct EpochPoller {
     core: Arc<Core>,
     plane: Arc<DataPlane>,
     bird: BirdName,
-    /// A nest that doesn't know the question, and would count each as an invalid frame.
-    old_nest: Option<NestId>,
 }
 
 impl EpochPoller {
-    async fn run(mut self) {
+    async fn run(self) {
         let core = self.core.clone();
         let watches = &core.loss_watches;
         let mut last_clear_answer = self.plane.now();
@@ -175,7 +171,7 @@ impl EpochPoller {
     }
 
     /// `None` if there is no such bird, or if it is grounded.
-    async fn ask_owner(&mut self, question: &Question) -> Option<Answer> {
+    async fn ask_owner(&self, question: &Question) -> Option<Answer> {
         let name = self.bird.clone();
         let bird = self.core.inspect(move |nest| nest.find(&name)).await??;
         if bird.grounded.is_some() {
@@ -188,18 +184,12 @@ impl EpochPoller {
         })
     }
 
-    async fn ask(&mut self, nest: NestId, question: &Question) -> Answer {
+    async fn ask(&self, nest: NestId, question: &Question) -> Answer {
         if self.plane.members.is_me(nest) {
             return epoch_server::answer(&self.core, &self.plane, question.clone()).await;
         }
-        if self.old_nest == Some(nest) {
-            return Answer::Unclear;
-        }
         let Ok(body) = codec::encode(question) else { return Answer::Unclear };
         let answer = self.plane.call_service(nest, EPOCH, &body, LONG_POLL * 2).await;
-        if matches!(answer, Err(CallError::NotHeard | CallError::NoSuchBird)) {
-            self.old_nest = Some(nest);
-        }
         answer.unwrap_or(Answer::Unclear)
     }
 }

@@ -33,7 +33,7 @@ impl CallInfo {
     pub(super) fn leave_mailbox(&mut self, now: Time) {
         self.renew(now);
         if !self.is_call {
-            self.id = CastTag { moves: self.moves() + 1, path: None }.encode(self.origin);
+            self.id = CastTag { moves: self.moves() + 1, path: None }.encode();
         }
     }
 

@@ -11,7 +11,6 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::base::collections::SortedSet;
-use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::service::LOAD;
 use crate::cluster::overload::load::{Load, Wait};
@@ -21,24 +20,19 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(plane: Arc<DataPlane>) {
     let Some(shedder) = &plane.shedder else { return };
-    let mut questions = JoinSet::<(NestId, bool)>::new();
+    let mut questions = JoinSet::new();
     let mut asked = SortedSet::new();
-    // Nests up to version 0.1.4 don't know the question. They share the store, so this nest's load stands for theirs.
-    let mut older = SortedSet::new();
     let mut sheds = false;
     loop {
         let view = plane.view();
-        older.retain(|nest| view.member(*nest).is_some());
-        while let Some(Ok((nest, knows_question))) = questions.try_join_next() {
+        while let Some(Ok(nest)) = questions.try_join_next() {
             asked.remove(&nest);
-            older.extend((!knows_question).then_some(nest));
         }
         for nest in shedder.nests_to_ask(&view) {
-            if nest == plane.me() || older.contains(&nest) {
+            if nest == plane.me() {
                 shedder.on_report(&view, nest, &plane.load(), plane.now());
             } else if asked.insert(nest) {
-                let answer = ask(plane.clone(), shedder.clone(), nest);
-                questions.spawn(async move { (nest, answer.await) });
+                questions.spawn(ask(plane.clone(), shedder.clone(), nest));
             }
         }
         let bottleneck = shedder.bottleneck(plane.now());
@@ -52,13 +46,10 @@ pub(crate) async fn run(plane: Arc<DataPlane>) {
     }
 }
 
-/// Returns `false` if the nest doesn't know the question.
-async fn ask(plane: Arc<DataPlane>, shedder: Arc<Shedder>, nest: NestId) -> bool {
-    let load = match plane.call_service(nest, LOAD, &[], shedder.target).await {
-        Ok(load) => load,
-        Err(CallError::NotHeard) => return false,
-        Err(_) => Load { placement: Wait::ENDLESS, ..Load::default() },
-    };
+/// Returns the nest that it has asked.
+async fn ask(plane: Arc<DataPlane>, shedder: Arc<Shedder>, nest: NestId) -> NestId {
+    let load = plane.call_service(nest, LOAD, &[], shedder.target).await;
+    let load = load.unwrap_or_else(|_| Load { placement: Wait::ENDLESS, ..Load::default() });
     shedder.on_report(&plane.view(), nest, &load, plane.now());
-    true
+    nest
 }

@@ -239,7 +239,7 @@ impl DataPlane {
     #[inline(always)]
     pub(crate) fn add_path(&self, info: &mut CallInfo, route: &RemoteRoute) {
         let path = Some(self.sent_paths.path(self.lane(), route.dest, &*route.link));
-        info.id = CastTag { moves: 0, path }.encode(route.dest);
+        info.id = CastTag { moves: 0, path }.encode();
     }
 
     pub(super) fn head<'a>(
@@ -424,7 +424,7 @@ impl DataPlane {
         head.redirected = true;
         if !info.is_call {
             let path = own.then(|| self.sent_paths.path(lane, dest, &*link));
-            head.id = CastTag { path, ..CastTag::without_path(info.id) }.encode(dest);
+            head.id = CastTag { path, ..CastTag::without_path(info.id) }.encode();
         } else if own {
             // The link is recorded before the frame is sent, because the link may break at once.
             self.pending.sent_over(info.id, Some(link.id()));
@@ -528,7 +528,7 @@ impl DataPlane {
     }
 
     /// Removes a pending call whose caller stopped waiting. If the call was sent to another nest,
-    /// asks that nest not to handle it. Older versions ignore the cancellation.
+    /// asks that nest not to handle it.
     pub(crate) fn give_up(&self, id: CallId, name: &BirdName, hash: u64, species: SpeciesId) {
         if !self.pending.remove(id) {
             return;

@@ -51,8 +51,7 @@ const STEP: MessageId = MessageId::of("flock.step");
 /// while.
 pub(crate) const RECENT_WRITE: Duration = Duration::from_secs(5);
 
-/// Sent only between the nests of a `TestFlock`. Any answer will do.
-#[cfg(feature = "testing")]
+/// A call to a nest's service. Its answer shows that the nest has read all that came before it on its link.
 const PING: MessageId = MessageId::of("flock.ping");
 
 /// A layer above the data plane that lives as long as it does. The engine's `NestServices` implements this.
@@ -114,34 +113,19 @@ impl DataPlane {
         self.link(link, bird.filter(|_| link == dest)).ok_or(CallError::Interrupted)
     }
 
-    /// Waits until the peer has read all that was sent over this link, or the link has failed.
-    #[cfg(feature = "testing")]
-    pub(crate) async fn ping(self: &Arc<Self>, link: Arc<dyn DataLink>) {
+    /// Waits until the peer has read all that was sent over this link. Returns `false` if the link has failed, or the
+    /// time is up.
+    pub(crate) async fn ping(self: &Arc<Self>, link: Arc<dyn DataLink>, within: Duration) -> bool {
         let dest = link.peer();
-        let within = self.settings.call_deadline;
-        if let Ok(answer) =
-            self.call_over::<()>(Some(link), dest, PING, &[], within, Self::decode_own)
-        {
-            let _ = poll_fn(|cx| answer.poll(cx)).await;
-        }
+        let sent = self.call_over::<()>(Some(link), dest, PING, &[], within, Self::decode_own);
+        let Ok(answer) = sent else { return false };
+        poll_fn(|cx| answer.poll(cx)).await.is_ok()
     }
 
-    /// Whether the peer confirms that it has read all that was sent over this link. Any answer to any call
-    /// would do, so this makes one that older nests know.
+    /// Like [`Self::ping`], but first waits for room on the link, and has the time of a leave.
     pub(crate) async fn confirm(self: &Arc<Self>, link: Arc<dyn DataLink>) -> bool {
         link.drained().await;
-        let dest = link.peer();
-        let within = self.settings.leave_timeout;
-        let sent = self.call_over::<serde::de::IgnoredAny>(
-            Some(link),
-            dest,
-            LOAD,
-            &[],
-            within,
-            Self::decode_own,
-        );
-        let Ok(answer) = sent else { return false };
-        matches!(poll_fn(|cx| answer.poll(cx)).await, Ok(_) | Err(CallError::NotHeard))
+        self.ping(link, self.settings.leave_timeout).await
     }
 
     /// Sends a call at once. Without a link, it goes to this nest's own service.
@@ -183,9 +167,8 @@ impl DataPlane {
         let mut reply = call.into_reply();
         // Flush the answer at once. Only the steps of transactions are frequent enough to batch their answers.
         reply.alone |= head.message != STEP;
-        #[cfg(feature = "testing")]
         if head.message == PING {
-            return reply.fail(CallError::NotHeard);
+            return answer(reply, &());
         }
         if head.message == BATCH {
             return reply.send(receiver::on_batch(self, body));

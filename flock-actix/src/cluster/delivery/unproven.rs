@@ -1,7 +1,6 @@
 //! Sends back the calls of members that haven't yet proved that they share this nest's store.
 //!
-//! This nest opens no link to such a member. If the member runs version 0.1.2, its calls can still
-//! arrive through a third nest that relays them.
+//! This nest opens no link to such a member. But a third nest that has a link to it could relay its calls.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -50,7 +50,7 @@ fn a_new_order_beats_no_change_and_never_loses_silently() {
 }
 
 #[test]
-fn a_state_of_an_older_nest_or_of_other_arguments_never_wins() {
+fn a_state_of_unknown_origin_or_of_other_arguments_never_wins() {
     for mut rival in [Ancestry::default(), Ancestry::hatched(2, b"other")] {
         assert_eq!(with(&mut hatched(1), &[]).against(&with(&mut rival, &[1])), CONFLICT);
     }

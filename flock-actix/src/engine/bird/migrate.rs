@@ -152,8 +152,8 @@ pub trait Migrate: Bird {
     /// - If both have changed, an instance that was frozen loses to the one that was restored from its checkpoint.
     /// - The order of a map doesn't count. A new order of a list or set beats no change, and loses to any
     ///   other change, with a warning.
-    /// - A state never wins if its bird was started with other arguments, or if it comes from a nest of
-    ///   version 0.1.6 or older. After more than 7 moves since the parting, it counts as changed.
+    /// - A state never wins if its bird was started with other arguments. After more than 7 moves since the
+    ///   parting, it counts as changed.
     /// - Without a [`STANDBY`](Self::STANDBY), an instance must end to show its snapshot. So it also ends
     ///   if both have changed, and is restored from its own state.
     fn merge(&mut self, other: Self::Snapshot) {

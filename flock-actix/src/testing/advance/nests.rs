@@ -131,7 +131,7 @@ impl<'a> Nests<'a> {
         }
         for (nest, _) in senders {
             for link in nest.links().map(|links| links.uncut_data_links()).unwrap_or_default() {
-                nest.plane().ping(link).await;
+                nest.plane().ping(link, nest.plane().settings.call_deadline).await;
             }
         }
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use flock_proto::{BuildId, Member, NestName, NestState, SpeciesId, Time, View};
 
 use crate::base::collections::{SortedMap, SortedSet};
-use crate::cluster::delivery::builds::identity::PROGRAM;
 
 /// How long work waits for a build that has gone. A canary restarts in less.
 const AWAITED_FOR: Duration = Duration::from_secs(180);
@@ -74,12 +73,8 @@ impl Census {
 /// Whether the members run more than one executable, or more than one build of a species.
 pub(super) fn are_mixed(view: &View) -> bool {
     let mut first = SortedMap::new();
-    known_members(view).any(|member| {
-        let builds = member.profile.as_ref().and_then(|profile| profile.builds.as_ref());
-        builds.filter(|builds| builds.contains_key(&PROGRAM)).is_none_or(|builds| {
-            builds.iter().any(|(species, build)| first.entry(*species).or_insert(*build) != build)
-        })
-    })
+    let mut all = known_members(view).flat_map(builds);
+    all.any(|(species, build)| first.entry(*species).or_insert(*build) != build)
 }
 
 /// All members, except those that have only begun to join.
@@ -90,11 +85,11 @@ fn known_members(view: &View) -> impl Iterator<Item = &Member> {
 }
 
 fn differ(me: &Member, other: &Member) -> bool {
-    let mut own = me.profile.iter().flat_map(|profile| profile.builds.iter().flatten());
-    // Nests of version 0.1.7 and older don't announce their executable.
-    own.any(|(species, own)| {
-        build(other, *species).map_or(*species == PROGRAM, |other| other != *own)
-    })
+    builds(me).any(|(species, own)| build(other, *species).is_some_and(|other| other != *own))
+}
+
+fn builds(member: &Member) -> impl Iterator<Item = (&SpeciesId, &BuildId)> {
+    member.profile.iter().flat_map(|profile| profile.builds.iter().flatten())
 }
 
 fn build(member: &Member, species: SpeciesId) -> Option<BuildId> {

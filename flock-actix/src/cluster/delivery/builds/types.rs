@@ -22,7 +22,7 @@ pub(crate) enum PayloadKind {
     State,
     /// A value in the map or the log whose keys begin like this.
     Entries(Bytes),
-    /// The snapshot of a bird in memory. Version 0.1.7 can't read the question, and so counts as reading more.
+    /// The snapshot of a bird in memory.
     Snapshot,
 }
 

@@ -1,23 +1,21 @@
-//! What a cast carries in the field in which a call has its id. Nests up to version 0.1.7 send 0 there, and pass
-//! the field on without reading it.
+//! What a cast carries in the field in which a call has its id.
 //!
 //! | bits of `slot`, from the highest | content |
 //! |---|---|
-//! | 1 | whether the cast comes straight from its sender, and so has the last two fields and a path |
+//! | 1 | whether the cast comes straight from its sender, and so has a lane and a path |
 //! | 4 | how many mailboxes it has left |
 //! | 10 | the sender's lane: 0, 256 plus a worker's number, 512 plus a runtime's, or 768 for the router |
-//! | 17 | the id of the nest to which the sender has addressed it, modulo 131,071 |
+//! | 17 | 0 |
 //!
 //! `generation` is the number of the path.
 
-use flock_proto::{CallHead, CallId, CallKind, NestId};
+use flock_proto::{CallHead, CallId, CallKind};
 
 use crate::base::runtime::threads::Lane;
 
 const FROM_SENDER: u32 = 1 << 31;
 const MOVES_AT: u32 = 27;
 const LANE_AT: u32 = 17;
-const DEST_MASK: u32 = (1 << LANE_AT) - 1;
 
 /// The greatest number of moves that a tag can hold.
 pub(crate) const MAX_MOVES: u8 = 15;
@@ -47,8 +45,8 @@ impl CastTag {
         }
         let CallId { slot, generation } = head.id;
         let lane = Lane::of_code((slot >> LANE_AT) as u16);
-        // An older nest leaves the tag as it is when it forwards a cast to another nest.
-        let has_path = slot & FROM_SENDER != 0 && slot & DEST_MASK == short(head.dest);
+        // A cast that is sent back keeps its bits, but has left its path.
+        let has_path = slot & FROM_SENDER != 0 && head.kind == CallKind::Cast;
         Self {
             path: has_path.then_some(Path { lane, number: generation }),
             ..Self::without_path(head.id)
@@ -62,13 +60,13 @@ impl CastTag {
     }
 
     #[inline(always)]
-    pub(crate) fn encode(self, dest: NestId) -> CallId {
+    pub(crate) fn encode(self) -> CallId {
         let moves = u32::from(self.moves.min(MAX_MOVES)) << MOVES_AT;
         let Some(Path { lane, number }) = self.path else {
             return CallId { slot: moves, generation: 0 };
         };
         let lane = u32::from(lane.code());
-        CallId { slot: FROM_SENDER | moves | (lane << LANE_AT) | short(dest), generation: number }
+        CallId { slot: FROM_SENDER | moves | (lane << LANE_AT), generation: number }
     }
 
     /// Whether the cast follows a broken connection. A relay must then drop it rather than delay it.
@@ -77,18 +75,13 @@ impl CastTag {
     }
 }
 
-#[inline]
-const fn short(nest: NestId) -> u32 {
-    (nest.0 % DEST_MASK as u64) as u32
-}
-
 #[cfg(test)]
 mod tests {
-    use flock_proto::{Fingerprint, Hlc, MessageId, SpeciesId};
+    use flock_proto::{Fingerprint, Hlc, MessageId, NestId, SpeciesId};
 
     use crate::cluster::delivery::order::cast_tag::*;
 
-    fn head(kind: CallKind, id: CallId, dest: u64) -> CallHead<'static> {
+    fn head(kind: CallKind, id: CallId) -> CallHead<'static> {
         CallHead {
             kind,
             redirected: false,
@@ -97,7 +90,7 @@ mod tests {
             hlc: Hlc(0),
             id,
             origin: NestId(1),
-            dest: NestId(dest),
+            dest: NestId(2),
             remaining: Default::default(),
             species: SpeciesId(0),
             message: MessageId(0),
@@ -110,16 +103,16 @@ mod tests {
 
     #[test]
     fn a_tag_keeps_its_bits() {
-        let id = CallId { slot: (1 << 31) | (3 << 27) | (767 << 17) | 7, generation: 9 };
-        assert_eq!(TAG.encode(NestId(131_078)), id);
-        assert_eq!(CastTag::of(&head(CallKind::Cast, id, 131_078)), TAG);
+        let id = CallId { slot: (1 << 31) | (3 << 27) | (767 << 17), generation: 9 };
+        assert_eq!(TAG.encode(), id);
+        assert_eq!(CastTag::of(&head(CallKind::Cast, id)), TAG);
     }
 
     #[test]
-    fn a_call_has_no_path_and_neither_has_a_cast_that_an_older_nest_has_sent_or_forwarded() {
-        let id = TAG.encode(NestId(7));
-        assert_eq!(CastTag::of(&head(CallKind::Call, id, 7)), CastTag::default());
-        assert_eq!(CastTag::of(&head(CallKind::Cast, CallId::default(), 0)), CastTag::default());
-        assert_eq!(CastTag::of(&head(CallKind::Cast, id, 8)), CastTag { path: None, ..TAG });
+    fn a_call_has_no_path_and_neither_has_a_cast_that_was_forwarded_or_sent_back() {
+        let without_path = CastTag { path: None, ..TAG };
+        assert_eq!(CastTag::of(&head(CallKind::Call, TAG.encode())), CastTag::default());
+        assert_eq!(CastTag::of(&head(CallKind::Cast, without_path.encode())), without_path);
+        assert_eq!(CastTag::of(&head(CallKind::Retry { call: false }, TAG.encode())), without_path);
     }
 }

@@ -59,7 +59,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for UnitAsEmpty<V> {
 
     #[inline]
     fn visit_seq<A: SeqAccess<'de>>(self, fields: A) -> Result<V::Value, A::Error> {
-        // Beside nests of version 0.1.0, a unit struct is written as an empty list.
+        // The plain format, which stored messages have, writes a unit struct as an empty list.
         if fields.size_hint() == Some(0) { self.visit_unit() } else { self.0.visit_seq(fields) }
     }
 }
