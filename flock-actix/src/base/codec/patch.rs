@@ -7,7 +7,7 @@ use std::ptr;
 
 use serde_json::{Map, Value};
 
-use crate::base::codec::format::{ESCAPE, EXTENDED, Format};
+use crate::base::codec::format::{ESCAPE, EXTENDED};
 use crate::base::codec::read::raw::RawValue;
 use crate::base::codec::{as_json, encode};
 

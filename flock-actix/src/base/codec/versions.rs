@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 
-use crate::base::codec::format::{ESCAPE, Format, VERSION};
+use crate::base::codec::format::{ESCAPE, VERSION};
 use crate::base::codec::storable::encode_args;
 use crate::base::codec::walk::{Visitor, Walk, Walkable};
 use crate::base::runtime::panics::caught;

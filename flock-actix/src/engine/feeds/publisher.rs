@@ -32,7 +32,6 @@ use std::time::Duration;
 use flock_proto::{BirdName, NestId, Time};
 use tokio::sync::oneshot;
 
-use crate::base::collections::SortedMap;
 use crate::base::error::CallError;
 use crate::base::runtime::{lock, tasks};
 use crate::cluster::delivery::DataPlane;

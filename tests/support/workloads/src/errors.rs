@@ -13,7 +13,6 @@ pub const fn is_refusal(error: &CallError) -> bool {
             | CallError::WrongSpecies { .. }
             | CallError::NotHeard
             | CallError::Unbound
-            | CallError::OldNests
             | CallError::NoEligibleNest
             | CallError::UnknownSpecies
             | CallError::NoQuorum
