@@ -18,7 +18,6 @@ pub(crate) struct Status {
     /// stays true.
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
-    pub(crate) lacks_species: bool,
     /// How many of this nest's birds can't run anywhere, because no nest has both their species and
     /// the labels that they require.
     pub(crate) unplaced: usize,
@@ -41,7 +40,6 @@ impl Status {
         self.lacks_quorum = nest.lacks_quorum();
         self.unreached_seeds =
             if view.members().len() > 1 { Vec::new() } else { nest.other_seeds() };
-        self.lacks_species = nest.lacks_species();
         self.lost = nest.lost_nests();
         let unproven = view.members().iter().filter(|member| nest.is_unproven(member.id));
         self.unproven = unproven.map(|member| member.name.clone()).collect();

@@ -73,10 +73,6 @@ pub enum Problem {
     CutOff(Vec<NestName>),
     /// Too few nests are up for the flock's [policy](crate::nests::Policy).
     NoQuorum,
-    /// The flock has birds of a species that this nest doesn't know. If the hash ring assigns such
-    /// a bird to this nest, the bird doesn't run. Normally another nest would take the bird, but
-    /// that is disabled while any nest runs an older Flock version.
-    UnknownSpecies,
     /// Some birds have no eligible nest to run on. An eligible nest must know the bird's species
     /// and have all of its required labels.
     NoEligibleNest {
@@ -481,7 +477,6 @@ impl Flock {
             is_refused.then_some(Problem::Refused { by: refusals }),
             (!status.unproven.is_empty()).then_some(Problem::UnprovenStore(status.unproven)),
             status.lacks_quorum.then_some(Problem::NoQuorum),
-            status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
             storage

@@ -67,10 +67,6 @@ impl Problem {
                 "too few nests are up for the flock's policy, so no bird runs here. Start the \
                  missing nests, or run `flockctl forget` for those that are gone for good",
             ),
-            Self::UnknownSpecies => Wording::plain(
-                "this nest can't run its share of a species that it doesn't know. Register the \
-                 species with `.species::<B>()`, or give the nest weight 0",
-            ),
             Self::NoEligibleNest { birds } => Wording::counted(
                 "no nest is eligible for ",
                 Count(*birds, "bird"),
