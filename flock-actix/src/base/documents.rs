@@ -1,8 +1,8 @@
 //! The answers of the JSON API, which nests write and `flockctl` reads. Each file names its routes. This file
 //! has the types that the engine also keeps for itself.
 //!
-//! `flockctl` also reads the answers of older and newer nests. So a new field must be an `Option` or have a
-//! default, and an enum must have a variant for unknown values.
+//! A later version may add fields and values. So readers ignore unknown fields, and an enum has a variant for unknown
+//! values.
 
 #![allow(missing_debug_implementations, reason = "these types are public only for flockctl")]
 

@@ -99,7 +99,7 @@ impl HttpSite for Site {
 
 impl ErrorKind {
     fn response(self, status: StatusCode, text: impl std::fmt::Display) -> HttpResponse {
-        HttpResponse::build(status).json(Refusal { error: text.to_string(), kind: Some(self) })
+        HttpResponse::build(status).json(Refusal { error: text.to_string(), kind: self })
     }
 }
 

@@ -78,7 +78,7 @@ impl Builder {
 
     /// The answer to `/api/config`.
     fn describe(&self) -> Value {
-        let mut config = released_fields(&self.chosen);
+        let mut config = repeated_settings(&self.chosen);
         config["flock"] = json!(self.flock);
         config["version"] = json!(env!("CARGO_PKG_VERSION"));
         config["read_only"] = json!(self.chosen.token.is_none());
@@ -89,9 +89,9 @@ impl Builder {
     }
 }
 
-/// The settings that `/api/config` of version 0.1.1 shows, in the form that it gives them. Don't add new settings
-/// here: they appear automatically in the field `settings`.
-fn released_fields(settings: &Settings) -> Value {
+/// The settings that `/api/config` also shows as fields of their own, with plain numbers for times and sizes. Don't add
+/// new settings here: they appear automatically in the field `settings`.
+fn repeated_settings(settings: &Settings) -> Value {
     let seconds = |time: Option<Duration>| time.map(|time| time.as_secs_f64());
     json!({
         "bind": settings.bind,

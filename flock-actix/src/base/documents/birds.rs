@@ -9,7 +9,6 @@ for_clients! {
     /// Each of the `birds` has the form of a [`Row`].
     pub struct Page<R> {
         pub total: usize,
-        #[serde(default)]
         pub total_is_partial: bool,
         pub birds: Vec<R>,
         pub next: Option<String>,
@@ -23,9 +22,9 @@ for_clients! {
         pub labels: Vec<String>,
         pub stored: Option<Kept>,
         pub store_error: Option<String>,
-        pub durable: Option<bool>,
+        pub durable: bool,
         pub reminders: Vec<ListedReminder>,
-        pub reminders_complete: Option<bool>,
+        pub reminders_complete: bool,
         pub instances: Vec<Instance>,
         pub waits_for: Vec<String>,
         pub events: Vec<Event>,
@@ -58,7 +57,6 @@ pub struct Instance {
     pub restarts: u32,
     pub last_restart: String,
     /// Set if the instance has a feed.
-    #[serde(default)]
     pub followers: Option<usize>,
 }
 

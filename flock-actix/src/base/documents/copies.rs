@@ -32,7 +32,6 @@ for_clients! {
     pub struct Values {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub state: Option<Value>,
-        /// A nest that ignores the parameter `copy` answers without these, which must be an error.
         pub entries: Vec<Value>,
     }
 

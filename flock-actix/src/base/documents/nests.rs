@@ -14,10 +14,8 @@ for_clients! {
         pub birds: usize,
         pub species: Vec<String>,
         pub problems: Vec<Problem>,
-        /// `None` from version 0.1.4 or older.
-        pub causes: Option<Vec<Cause>>,
+        pub causes: Vec<Cause>,
         pub busiest: Vec<Busy>,
-        #[serde(default)]
         pub waited_for: Vec<WaitedFor>,
     }
 
@@ -59,11 +57,8 @@ for_clients! {
         pub durable: bool,
         pub birds: BTreeMap<String, u64>,
         pub restarts: u64,
-        #[serde(default)]
         pub failing: u64,
-        #[serde(default)]
         pub wakes: u64,
-        #[serde(default)]
         pub could_stay_awake: bool,
         pub messages: Vec<Named<CallFigures>>,
         #[serde(flatten)]
@@ -105,7 +100,7 @@ pub enum Kind {
     StoreNeedsAttention,
     UnknownStoredSpecies,
     WorkFails,
-    /// A problem whose text is the same on all nests that share it, or one from another version of Flock.
+    /// A problem whose text is the same on all nests that share it, or one from a later version of Flock.
     #[default]
     #[serde(other)]
     Other,
@@ -131,10 +126,10 @@ pub struct Figures {
     pub queued: usize,
     pub restarts: u64,
     pub idle_ends: u64,
-    /// The followers on the nest. `None` from a version without feeds.
-    pub followers: Option<usize>,
-    /// The open WebSockets. `None` from version 0.1.5 and older, as is the next.
-    pub sockets: Option<usize>,
+    /// The followers on the nest.
+    pub followers: usize,
+    /// The open WebSockets.
+    pub sockets: usize,
     /// The events that the nest's birds publish.
     pub events_per_second: Option<f64>,
     pub moving: usize,
@@ -160,7 +155,6 @@ pub struct Busy {
     pub name: BirdName,
     pub nest: NestName,
     pub handled_per_second: f64,
-    #[serde(default)]
     pub events_per_second: f64,
     pub queued: usize,
 }
@@ -177,7 +171,7 @@ pub struct CallFigures {
     pub calls_per_second: Option<f64>,
     pub failures_per_second: Option<f64>,
     pub p99_seconds: Option<f64>,
-    /// How long the handlers have occupied their threads. `None` from version 0.1.6 and older, as is the next.
+    /// How long the handlers have occupied their threads. `None` if none was timed, as is the next.
     pub handler_seconds: Option<f64>,
     /// The longest run of the last five to ten minutes.
     pub longest_handler_seconds: Option<f64>,

@@ -10,8 +10,8 @@ for_clients! {
         pub done: bool,
         /// Whether the bird differs from the source.
         pub changes: bool,
-        /// Whether it may lose changes whose calls were answered. `None` from version 0.1.3.
-        pub loses_changes: Option<bool>,
+        /// Whether it may lose changes whose calls were answered.
+        pub loses_changes: bool,
         #[serde(flatten)]
         pub differences: Differences,
         pub notes: Vec<String>,
@@ -50,15 +50,12 @@ for_clients! {
         /// How many were put back, or would be.
         pub undone: u64,
         /// Those of them that lose changes whose calls were answered.
-        #[serde(default)]
         pub losing: Vec<BirdName>,
         /// Those of them that lose their part of a transaction.
-        #[serde(default)]
         pub splitting: Vec<BirdName>,
         /// The birds that stay at the version.
         pub left: Vec<Left>,
         /// The maps with versioned values that the request doesn't name. The release may have upgraded them, too.
-        #[serde(default)]
         pub other_maps: BTreeMap<String, u32>,
         pub next: Option<BirdName>,
     }

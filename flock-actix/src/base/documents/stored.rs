@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// What the store keeps under one name. The items of its lists have the types below, but stay JSON here,
-/// so that a nest passes on unchanged what one of another version has read.
+/// so that a nest passes on unchanged what one of a later version has read.
 #[cfg(feature = "http")]
 #[derive(Default, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
@@ -49,7 +49,6 @@ for_clients! {
         pub messages: usize,
         pub oldest: String,
         pub sent_ms: i64,
-        #[serde(default)]
         pub next: Vec<Message>,
     }
 

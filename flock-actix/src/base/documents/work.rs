@@ -14,10 +14,9 @@ for_clients! {
         pub paused: bool,
         pub running: usize,
         pub waiting: usize,
-        /// This and the next two are `None` from version 0.1.4.
-        pub put_off: Option<u64>,
-        pub retrying: Option<u64>,
-        pub given_up: Option<u64>,
+        pub put_off: u64,
+        pub retrying: u64,
+        pub given_up: u64,
         pub last_error: Option<LastError>,
         pub oldest_running: Option<Oldest>,
         pub oldest_waiting: Option<Oldest>,

@@ -387,7 +387,7 @@ pub(crate) enum Store {
     /// Make a copy of production harmless: pause all jobs, reminders, outboxes and inboxes
     ///
     /// Run this before any nest starts on the copy. It is refused while nests run. Nests still answer
-    /// calls, and wake no bird by themselves. Those of version 0.1.6 and older don't start.
+    /// calls, and wake no bird by themselves.
     Pause(Pause),
     /// Undo `store pause`, for the nests that start from now on
     Resume(Pause),

@@ -131,7 +131,7 @@ impl Client {
             return Ok(response);
         }
         let refusal = self.json(response).and_then(|body| self.read::<Refusal>(&body)).ok();
-        let kind = refusal.as_ref().map_or(Kind::Other, Refusal::kind);
+        let kind = refusal.as_ref().map_or(Kind::Other, |refusal| refusal.kind);
         Err(match (status, refusal.map(|refusal| refusal.error)) {
             (StatusCode::UNAUTHORIZED, _) => {
                 let why = if self.token.is_some() { "refuses the token" } else { "needs a token" };
@@ -174,7 +174,7 @@ impl Client {
         Code::Unreachable.because(text).hint(if is_untrusted { trust } else { CHECK_URL })
     }
 
-    fn not_a_nest(&self, why: impl std::fmt::Display) -> Failure {
+    pub(crate) fn not_a_nest(&self, why: impl std::fmt::Display) -> Failure {
         let text = format!("the answer of {} isn't that of a nest: {why}", self.url);
         Code::Unreachable.because(text).hint(CHECK_URL)
     }

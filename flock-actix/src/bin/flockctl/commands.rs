@@ -52,9 +52,6 @@ const NO_SUCH_COPY: &str = "`flockctl copies NAME` lists a bird's copies";
 
 const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
 
-/// The hint for a route that the nest doesn't have.
-const TOO_OLD: &str = "the nest is older than this command";
-
 const BEFORE_A_LOSS: &str = "warning: going back to old values is the last resort. Jobs, messages and \
                              reminders don't go back with them. A mended release loses nothing";
 

@@ -104,9 +104,6 @@ fn refusal(error: &CallError) -> (StatusCode, String) {
 pub(super) fn refusal_if_exists(error: &CallError) -> (StatusCode, String) {
     let why = match error {
         CallError::NoSuchBird => "no durable bird has this name, or it is stopped".into(),
-        CallError::NotHeard => {
-            "the bird runs on a nest of version 0.1.6 or older; finish the deploy".into()
-        }
         error => call::explain(error),
     };
     // The status 503 tells `flockctl each` that another attempt is worthwhile.

@@ -43,10 +43,10 @@ pub(crate) struct Search {
     /// The pagination cursor: the name of the last bird on the previous page.
     pub(super) after: String,
     limit: Option<usize>,
-    /// Whether the birds that exist only in the store are included. Older nests would refuse it.
+    /// Whether the birds that exist only in the store are included. Only the nest that got the request needs this.
     #[serde(skip_serializing)]
     stored: bool,
-    /// Some clients add the parameter `_` to get past caches. Older nests would refuse it.
+    /// Some clients add the parameter `_` to get past caches.
     #[serde(rename = "_", skip_serializing)]
     _cache_buster: IgnoredAny,
 }
@@ -193,7 +193,6 @@ pub(super) struct Details {
     species: Option<String>,
     instance: Option<Instance>,
     waits_for: Option<String>,
-    #[serde(default)]
     asleep: bool,
     events: Vec<Line>,
 }
@@ -376,9 +375,9 @@ impl Inspector {
             labels,
             stored,
             store_error,
-            durable: Some(listing.is_durable),
+            durable: listing.is_durable,
             reminders: listing.reminders,
-            reminders_complete: Some(listing.is_complete),
+            reminders_complete: listing.is_complete,
             instances,
             waits_for,
             events,

@@ -11,8 +11,6 @@ use crate::ops::inspector::symptom::Symptom;
 struct MergedProblem<'a> {
     nests: SortedSet<&'a NestName>,
     symptom: Symptom,
-    /// The text of the first nest. An older nest sends no topic, but may send the same text.
-    first_text: String,
 }
 
 /// The field `causes` of `/api/cluster`.
@@ -23,7 +21,7 @@ pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
         topics.find_map(|topic| all.iter().position(|other| other.symptom.topic == *topic))
     };
     let causes = all.iter().enumerate().filter(|(_, problem)| cause_of(problem).is_none());
-    let causes = causes.map(|(at, MergedProblem { nests, symptom, .. })| {
+    let causes = causes.map(|(at, MergedProblem { nests, symptom })| {
         let effects = all.iter().filter(|problem| cause_of(problem) == Some(at));
         let effects: Vec<_> = effects.map(|effect| effect.symptom.wording.advice().text).collect();
         let Advice { text, error } = symptom.wording.advice();
@@ -36,11 +34,7 @@ pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
 fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<MergedProblem<'a>> {
     let mut all = Vec::<MergedProblem<'a>>::new();
     for (nest, symptom) in symptoms {
-        let text = symptom.wording.advice().text;
-        match all
-            .iter_mut()
-            .find(|known| known.symptom.topic == symptom.topic || known.first_text == text)
-        {
+        match all.iter_mut().find(|known| known.symptom.topic == symptom.topic) {
             Some(shared) => {
                 shared.nests.insert(nest);
                 shared.symptom.wording.merge(&symptom.wording);
@@ -49,7 +43,6 @@ fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<MergedProblem<'a>> {
             None => all.push(MergedProblem {
                 nests: SortedSet::from_iter([*nest]),
                 symptom: symptom.clone(),
-                first_text: text,
             }),
         }
     }
@@ -98,12 +91,9 @@ mod tests {
     }
 
     #[test]
-    fn the_text_of_version_0_1_4_is_still_sent_and_understood() {
-        let released = "the store fails, so calls to durable birds wait or fail. Check the database \
-                        and the way to it. The nest needs no restart. Last error: refused";
-        let own = Problem::StoreFails { why: "refused".into() };
-        assert_eq!(own.to_string(), released);
-        let all = causes([Symptom::of_older_nest(released), Symptom::of(&own), Symptom::of(&own)]);
+    fn a_shared_problem_has_the_error_of_the_first_nest() {
+        let fails = |why: &str| Symptom::of(&Problem::StoreFails { why: why.into() });
+        let all = causes(["refused", "timed out", "reset"].map(fails));
         assert_eq!(json!([all[0]["nests"], all[0]["error"]]), json!([["a", "b", "c"], "refused"]));
     }
 }

@@ -86,7 +86,7 @@ impl Inspector {
         sort_by(&mut work, |a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
         // While the members change, two nests may have found the same row.
         work.dedup_by(|a, b| (&a.bird, a.kind, &a.id) == (&b.bird, b.kind, &b.id));
-        // Errors are ignored: a failing store is reported as a separate problem, and an older nest has no inbox.
+        // Errors are ignored, because a failing store is reported as a separate problem.
         let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
         // Both actions change a row of the inbox, whatever it waits for.
@@ -106,7 +106,7 @@ mod tests {
     use crate::ops::inspector::failing::*;
 
     #[test]
-    fn what_work_waits_for_keeps_its_released_spelling() {
+    fn what_work_waits_for_keeps_its_spelling() {
         for (awaited, text) in [
             (Awaited::Bird, "its bird"),
             (Awaited::NextBird, "the next bird of this name"),

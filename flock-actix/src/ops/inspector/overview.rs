@@ -71,7 +71,7 @@ impl Reports {
         let mut problems: Vec<_> = dead.map(|nest| (&nest.name, Symptom::plain(DOWN))).collect();
         sort_by_key(&mut problems, |(nest, _)| *nest);
         for (nest, report) in self.fresh() {
-            problems.extend(report.symptoms().into_iter().map(|symptom| (nest, symptom)));
+            problems.extend(report.symptoms.iter().map(|symptom| (nest, symptom.clone())));
             if my_view.is_some_and(|view| view != report.view) {
                 let text = format!(
                     "this nest disagrees with {me} about the members. If that lasts, check the \
@@ -171,7 +171,7 @@ impl Inspector {
             birds: self.flock.count().await,
             species: species.into_iter().cloned().collect(),
             problems: texts.collect(),
-            causes: Some(causes::document(&problems)),
+            causes: causes::document(&problems),
             busiest: busiest.into_iter().cloned().collect(),
             waited_for,
         }))

@@ -41,19 +41,10 @@ pub(super) struct Report {
     pub(super) owned: usize,
     pub(super) species: Vec<String>,
     pub(super) by_species: AllSpecies,
-    /// The whole text of each problem. Nests of version 0.1.4 and older send and read only these.
-    problems: Vec<String>,
-    symptoms: Option<Vec<Symptom>>,
+    pub(super) symptoms: Vec<Symptom>,
     pub(super) busiest: Vec<Busy>,
     pub(super) waited_for: Vec<WaitedFor>,
     pub(super) moves: Vec<Move>,
-}
-
-impl Report {
-    pub(super) fn symptoms(&self) -> Vec<Symptom> {
-        let from_texts = || self.problems.iter().map(|text| Symptom::of_older_nest(text)).collect();
-        self.symptoms.clone().unwrap_or_else(from_texts)
-    }
 }
 
 impl StoreFigures {
@@ -136,9 +127,7 @@ impl Reporter {
                 self.last.insert((report, expires)).0.clone()
             }
         };
-        let problems = flock.health().problems;
-        report.symptoms = Some(problems.iter().map(Symptom::of).collect());
-        report.problems = problems.iter().map(ToString::to_string).collect();
+        report.symptoms = flock.health().problems.iter().map(Symptom::of).collect();
         let me = flock.plane().name.clone();
         flock.core().inspect_blocking(move |nest| with_moves(report, nest, &me))
     }
@@ -161,8 +150,8 @@ impl Reporter {
         report.species = plane.all_species().map(|species| species.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
-        figures.followers = Some(feeds.counts.followers.load(Relaxed));
-        figures.sockets = Some(feeds.streams.open_sockets.count());
+        figures.followers = feeds.counts.followers.load(Relaxed);
+        figures.sockets = feeds.streams.open_sockets.count();
         let published = Tally { count: feeds.counts.published.load(Relaxed), ..Tally::default() };
         figures.events_per_second = self.events.add(now, published).map(|rates| rates.per_second);
         figures.restarts = plane

@@ -51,14 +51,6 @@ impl Symptom {
     pub(super) fn plain(text: &str) -> Self {
         Self::new(Kind::Other.about(text), Wording::plain(text))
     }
-
-    /// A nest of version 0.1.4 or older sends only a problem's whole text.
-    pub(super) fn of_older_nest(text: &str) -> Self {
-        let Some((advice, error)) = text.split_once(" Last error: ") else {
-            return Self::plain(text);
-        };
-        Self::new(Kind::Other.about(advice), Wording::plain(advice).quoting(&error.to_owned()))
-    }
 }
 
 fn topic(problem: &Problem, text: String) -> Topic {

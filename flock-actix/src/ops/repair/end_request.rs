@@ -98,7 +98,7 @@ impl EndRequest {
                 let within = announce_within.min(self.time_left()? / 2);
                 let deletion =
                     Deletion { name: &self.name, species, request, deadline: self.deadline };
-                // This fails for a bird that is stuck, can't hatch or runs on an older nest.
+                // This fails for a bird that is stuck or can't hatch.
                 let _ =
                     deletions::announce(self.flock.plane(), &self.storage, deletion, within).await;
             }

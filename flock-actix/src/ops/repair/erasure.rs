@@ -130,8 +130,8 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
             let _ = timeout(left, storage.store.expire(&storage.flock, MARKER_LIFE)).await;
             flock.plane().side.pause(POLL_EVERY).await;
         } else {
-            // The deletion has already marked the items for removal, but an export by an older version loses these
-            // marks.
+            // The deletion has already marked the items for removal, but a store that was imported from an export
+            // of an earlier format may lack these marks.
             are_trashed = commit(request, &mut rewrite, row.as_ref(), changes).await?;
         }
     }

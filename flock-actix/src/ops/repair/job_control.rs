@@ -44,7 +44,6 @@ impl Inspector {
                 }
                 Ok(_) => return Ok(()),
                 Err(CallError::TimedOut | CallError::OutcomeUnknown) => return Err(RequestError::TimedOut.into()),
-                Err(CallError::NotHeard) => "the bird's nest runs a version of Flock that can't do this".into(),
                 Err(error) => error.to_string(),
             };
             Err(Refusal::Impossible(why))

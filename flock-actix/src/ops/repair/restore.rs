@@ -285,7 +285,7 @@ impl Restore {
         Report {
             done,
             changes: !plan.changes_nothing(),
-            loses_changes: Some(plan.loses_changes()),
+            loses_changes: plan.loses_changes(),
             differences: Differences::between(&now.content, &target.content, withheld),
             notes: target
                 .notes

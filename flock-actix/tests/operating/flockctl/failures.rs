@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::common::lone;
 use crate::fixtures::{TOKEN, file};
-use crate::flockctl::program::{Ctl, row};
+use crate::flockctl::program::Ctl;
 
 /// A server that gives one request this answer, and hangs up.
 fn server(answer: &str) -> Ctl {
@@ -98,52 +98,31 @@ fn json_server(status: &str, body: &Value) -> Ctl {
 }
 
 #[test]
-fn the_kind_of_an_error_decides_and_its_text_only_if_a_released_nest_sends_no_kind() {
+fn the_kind_of_an_error_decides_and_not_its_text() {
     for (body, code, words) in [
         (json!({ "kind": "unknown_path", "error": "reworded" }), 4, "isn't that of a nest"),
         (json!({ "kind": "unknown_action", "error": "reworded" }), 1, "doesn't know the action"),
         (json!({ "kind": "other", "error": "nothing is at home" }), 3, "at home"),
         (json!({ "kind": "of_a_later_version", "error": "it is gone" }), 3, "it is gone"),
-        (json!({ "error": "nothing is at /flock/api/nests" }), 4, "isn't that of a nest"),
-        (json!({ "error": "POST one of: stop, revive" }), 1, "doesn't know the action"),
-        (json!({ "error": "no bird of this name exists" }), 3, "no bird"),
+        (json!({ "error": "a proxy has no such page" }), 4, "isn't that of a nest"),
     ] {
         json_server("404 Not Found", &body).fails("nests", code, words);
     }
 }
 
 #[tokio::test]
-async fn a_nest_sends_the_kind_of_an_error_and_the_words_that_a_released_program_looks_for() {
+async fn a_nest_sends_the_kind_of_an_error() {
     let nest = lone("own").http("127.0.0.1:0").http_token(TOKEN).local().await.unwrap();
     let token = format!("Bearer {TOKEN}");
     let headers = [("authorization", &*token), ("content-type", "application/json")];
-    for (path, body, kind, words) in [
-        ("flock/api/nests", "", "unknown_path", "nothing is at"),
-        ("api/juggle", "{}", "unknown_action", "POST one of"),
-    ] {
+    for (path, body, kind) in
+        [("flock/api/nests", "", "unknown_path"), ("api/juggle", "{}", "unknown_action")]
+    {
         let url = format!("http://{}/{path}", nest.http_address().unwrap());
         let (status, answer) = flock_browser::fetch(&url, &headers, body);
         let answer: Value = serde_json::from_str(&answer).unwrap();
         assert_eq!((status, &answer["kind"]), (404, &json!(kind)));
-        assert!(answer["error"].as_str().unwrap().starts_with(words), "{answer}");
     }
-}
-
-#[test]
-fn the_jobs_of_a_nest_of_version_0_1_4_are_listed_without_the_counts_that_it_lacks() {
-    let mail = json!({ "name": "Mail", "paused": false, "running": 1, "waiting": 2, "keys": [] });
-    let list = json_server("200 OK", &json!({ "types": [mail], "silent": [] })).ok("jobs");
-    assert_eq!(row(&list, "Mail"), ["Mail", "1", "2", "-", "-", "-", "-", "-"]);
-}
-
-#[test]
-fn a_bird_of_a_nest_of_version_0_1_1_is_shown() {
-    let bird = json!({
-        "name": "ada", "state": "pending", "labels": [], "reminders": [], "instances": [],
-        "waits_for": [], "events": [],
-    });
-    let facts = json_server("200 OK", &bird).ok("bird ada");
-    assert_eq!(row(&facts, "durable"), ["durable", "no"]);
 }
 
 #[test]

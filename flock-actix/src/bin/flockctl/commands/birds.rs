@@ -14,15 +14,8 @@ use crate::output::{Field, Output, time};
 const PAGE: usize = 1000;
 
 pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result {
-    // Scripts for version 0.1.2 rely on each bird having a nest.
-    let with_store = search.stored || !output.is_json;
-    let all = match find(client, search, with_store) {
-        Err(failure) if with_store && failure.code == Code::Usage => {
-            let store_error = Some("this nest is too old to list them".into());
-            Page { store_error, ..find(client, search, false)? }
-        }
-        all => all?,
-    };
+    // Scripts may rely on each bird having a nest, so they get the stored birds only if they ask.
+    let all = find(client, search, search.stored || !output.is_json)?;
     if output.is_json {
         return output.json(&json!(all));
     }
@@ -89,7 +82,7 @@ pub(super) fn exists(client: &Client, name: &str) -> Result<bool> {
     };
     match bird.store_error {
         Some(why) => Err(Code::Unreachable.because(format!("the store can't be read: {why}"))),
-        None => Ok(bird.stored.is_some() || bird.durable != Some(true)),
+        None => Ok(bird.stored.is_some() || !bird.durable),
     }
 }
 
@@ -105,7 +98,7 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     output.facts([
         ("name", Field::text(&bird.name)),
         ("species", Field::optional(bird.species.as_ref())),
-        ("durable", Field::text(if *durable == Some(true) { "yes" } else { "no" })),
+        ("durable", Field::text(if *durable { "yes" } else { "no" })),
         ("nest", Field::text(bird.nest.as_ref().map_or("", |nest| nest.as_str()))),
         ("state", Field::state(&bird.state)),
         ("last crash", Field::optional(grounded.as_ref())),
@@ -135,7 +128,7 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     output.section("Events", &[], events.collect())?;
     if let Some(why) = &details.store_error {
         output.note(format!("the stored state and reminders can't be read: {why}"));
-    } else if details.reminders_complete == Some(false) {
+    } else if !details.reminders_complete {
         output.note("the store didn't answer in time, so reminders may be missing");
     }
     Ok(())

@@ -9,8 +9,6 @@ use crate::client::Client;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count, time};
 
-const TOO_OLD: &str = "check the bird's name, and that the nest isn't older than this command";
-
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("failing", &[])?;
     let Failing::<FailingWork> { species, work, more, silent } = client.read(&document)?;
@@ -78,7 +76,7 @@ fn post_action(
     let body = json!({ "bird": bird, "species": species, "kind": kind, "work": work, "all": all });
     let done = client
         .post_json(action, &body)
-        .map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
+        .map_err(|failure| failure.hint_for(Code::NotFound, "check the bird's name"))?;
     let (changed, is_done): (u64, bool) =
         (client.read(&done["changed"])?, client.read(&done["done"])?);
     let rest = match (is_done, changed) {

@@ -5,13 +5,11 @@ use serde_json::json;
 
 use crate::arguments::Unflag;
 use crate::client::Client;
-use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document =
-        client.get("flagged", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
+    let document = client.get("flagged", &[])?;
     let Flags { birds, more } = client.read(&document)?;
     let outcome = if birds.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) };
     if output.is_json || birds.is_empty() {
@@ -31,9 +29,7 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
 pub(super) fn lower(client: &Client, output: &Output, Unflag { name, species }: &Unflag) -> Result {
     let body =
         name.as_ref().map_or_else(|| json!({ "species": species }), |name| json!({ "name": name }));
-    let done = client
-        .post_json("unflag", &body)
-        .map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
+    let done = client.post_json("unflag", &body)?;
     match client.read(&done["lowered"])? {
         0 => Err(Code::NotFound
             .because("there is no such flag to lower")

@@ -5,14 +5,13 @@ use serde_json::{Value, json};
 
 use crate::arguments::Call;
 use crate::client::Client;
-use crate::commands::{TOO_OLD, birds, random_key};
+use crate::commands::{birds, random_key};
 use crate::failure::{Code, Result};
 use crate::output::option;
 use crate::output::{Field, Output, json_line, time};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document =
-        client.get("inbox", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
+    let document = client.get("inbox", &[])?;
     let methods: Vec<Method> = client.read(&document["methods"])?;
     if output.is_json || methods.is_empty() {
         return output.result(&document, "no row waits in the inbox");
@@ -28,8 +27,8 @@ pub(super) fn call(client: &Client, output: &Output, wanted: Call) -> Result {
     let Call { bird, method, args, key, if_exists, yes } = wanted;
     let key = key.unwrap_or_else(random_key);
     let mut body = json!({ "bird": bird, "method": method, "args": args, "key": key });
-    // A separate request checks whether the bird exists, because that also works with older nests. If it fails, the
-    // call is still made, so that scripts keep working.
+    // A separate request checks whether the bird exists, so that the operator can be asked first. If it fails, the
+    // call is still made.
     let existed = if if_exists { Ok(true) } else { birds::exists(client, &bird) };
     if if_exists {
         body["if_exists"] = true.into();
@@ -40,10 +39,7 @@ pub(super) fn call(client: &Client, output: &Output, wanted: Call) -> Result {
     let key = option("key", key);
     let repeat = format!("it may take effect; repeat the command with `{key}`, which is safe");
     let mut done = client.post_json("call", &body).map_err(|failure| {
-        failure.hint_for(Code::Unknown, &repeat).hint_for(
-            Code::NotFound,
-            "check the bird's name, and that the nest isn't older than this command",
-        )
+        failure.hint_for(Code::Unknown, &repeat).hint_for(Code::NotFound, "check the bird's name")
     })?;
     let warning = match existed {
         Ok(true) => None,

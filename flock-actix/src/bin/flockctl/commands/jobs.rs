@@ -4,13 +4,11 @@ use flock_actix::__private::documents::work::{JobTypes, LastError, Oldest};
 use serde_json::json;
 
 use crate::client::Client;
-use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document =
-        client.get("jobs", &[]).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?;
+    let document = client.get("jobs", &[])?;
     let JobTypes { types, silent } = client.read(&document)?;
     if !silent.is_empty() && !output.is_json {
         output.note(format!("the jobs of these nests are missing: {}", silent.join(", ")));
@@ -37,9 +35,7 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
             oldest(&job_type.oldest_running),
             oldest(&job_type.oldest_waiting),
         ];
-        let count =
-            |jobs: Option<u64>| Field::number(jobs.map_or("-".into(), |jobs| jobs.to_string()));
-        row.extend([job_type.put_off, job_type.retrying, job_type.given_up].map(count));
+        row.extend([job_type.put_off, job_type.retrying, job_type.given_up].map(Field::number));
         row
     });
     let heads = [
@@ -80,14 +76,11 @@ pub(super) fn pause(client: &Client, output: &Output, name: &str, is_paused: boo
     } else {
         ("resume-jobs", format!("resumed {name}"))
     };
-    output.result(
-        &client.post(action, name).map_err(|failure| failure.hint_for(Code::NotFound, TOO_OLD))?,
-        sentence,
-    )
+    output.result(&client.post(action, name)?, sentence)
 }
 
 pub(super) fn restart(client: &Client, output: &Output, name: &str, job: Option<&str>) -> Result {
-    let hint = "check the bird's name, that it is durable, and that the nest isn't older than this command";
+    let hint = "check the bird's name, and that it is durable";
     let done = client.post_json("restart", &json!({ "name": name, "job": job }));
     let what = job.map_or_else(|| name.into(), |job| format!("the job {job} of {name}"));
     output.result(

@@ -57,13 +57,10 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Patch) -> Result {
 
 pub(super) fn preview_request(name: &str, change: &Change) -> Value {
     let Change { changes, reason, entry, map, expect } = change;
-    let mut body =
-        json!({ "name": name, "changes": changes, "reason": reason, "entry": entry, "map": map });
-    // Version 0.1.7 would refuse the field.
-    if let Some(values) = expect {
-        body["expect_values"] = values.as_str().into();
-    }
-    body
+    json!({
+        "name": name, "changes": changes, "reason": reason, "entry": entry, "map": map,
+        "expect_values": expect,
+    })
 }
 
 /// The value before and after.

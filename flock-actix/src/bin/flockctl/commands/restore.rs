@@ -41,8 +41,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
         return if output.is_json { output.json(&plan).and(Err(refusal)) } else { Err(refusal) };
     }
     body["apply"] = true.into();
-    // Version 0.1.3 would refuse the field.
-    if let Some(receipts) = receipts.filter(|_| report.loses_changes.is_some()) {
+    if let Some(receipts) = receipts {
         body["export"]["receipts"] = receipts.into();
     }
     if !yes {
@@ -51,7 +50,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
     let hint = "run the command again to see the bird as it is now; --yes also restores one that keeps changing";
     let done = post(&body).map_err(|failure| failure.hint_for(Code::Refused, hint))?;
     let Report { undo, loses_changes, .. } = client.read(&done)?;
-    if loses_changes == Some(true) && !output.is_json {
+    if loses_changes && !output.is_json {
         output.note(AFTER_A_LOSS);
     }
     let undo = undo.map(|copy| how_to_undo(name, &copy));
@@ -75,7 +74,7 @@ fn show_and_confirm(
 ) -> Result {
     if !output.is_json {
         show(output, report)?;
-        if report.loses_changes == Some(true) {
+        if report.loses_changes {
             output.line(format!("{name} loses the answered changes since these values."))?;
             output.note(BEFORE_A_LOSS);
         }

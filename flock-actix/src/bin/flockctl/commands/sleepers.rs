@@ -13,7 +13,7 @@ use crate::output::{Field, Output, time};
 const COUNT_WITHIN: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns `null` if the nest is too old or the store fails, because the rest of the status needs neither.
+/// Returns `null` if the store fails, because the rest of the status doesn't need it.
 pub(super) fn fetch(client: &Client, output: &Output) -> Value {
     let begun = Instant::now();
     loop {

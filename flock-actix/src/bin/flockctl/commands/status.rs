@@ -24,12 +24,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
     let cluster: Cluster = client.read(&document)?;
     let flock: String = client.read(&client.get("config", &[])?["flock"])?;
     let nests: Vec<Nest> = client.read(&client.get("nests", &[])?)?;
-
-    // Older nests lack this route.
-    let calls = match client.get("species", &[]) {
-        Err(failure) if failure.code == Code::NotFound => json!([]),
-        calls => calls?,
-    };
+    let calls = client.get("species", &[])?;
     let all_species: Vec<Species> = client.read(&calls)?;
 
     let (mut nest_states, mut bird_states) = (BTreeMap::new(), BTreeMap::new());
@@ -90,10 +85,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
 
 fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
     let row = |nests: &str, text: &str| vec![Field::text(nests), Field::text(text)];
-    let Some(causes) = &cluster.causes else {
-        return cluster.problems.iter().map(|problem| row(&problem.nest, &problem.text)).collect();
-    };
-    let rows = causes.iter().map(|Cause { nests, text, error, effects, .. }| {
+    let rows = cluster.causes.iter().map(|Cause { nests, text, error, effects, .. }| {
         let nests = match nests.len() {
             ..=MAX_NAMED_NESTS => nests.join(", "),
             many => format!("{many} nests"),

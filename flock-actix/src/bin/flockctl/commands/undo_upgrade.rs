@@ -13,7 +13,7 @@ use crate::output::option;
 use crate::output::{Field, Output, count};
 
 /// What can be done for the birds that are left, by their cause.
-const HINTS: [(&str, &str); 5] = [
+const HINTS: [(&str, &str); 6] = [
     (
         "changed",
         "`flockctl restore` shows what one bird would lose; --changed includes all that have changed",
@@ -24,19 +24,18 @@ const HINTS: [(&str, &str); 5] = [
     ),
     ("new_entries", "--force removes the entries without a copy, and keeps them in a new one"),
     ("no_copy", "a bird without a copy needs a build that knows its version, or an export"),
+    ("stranded", "--stranded includes the birds that the old build may still be unable to hatch"),
     ("failed", "run the command again for those that have failed"),
 ];
 
 pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Result {
-    let UndoUpgrade { species, changed, yes, .. } = wanted;
+    let UndoUpgrade { species, yes, .. } = wanted;
     let mut all = pass(client, output, wanted, *yes, 0)?;
     if all.read == 0 {
         return Err(no_bird_of(species));
     }
     if !yes && all.undone > 0 {
         let losing = match all.losing.len() {
-            // Version 0.1.3 doesn't name them.
-            0 if *changed => " Those that have changed since lose these changes.".into(),
             0 => String::new(),
             losing => format!(" Answered changes are lost in {losing} of them."),
         };
@@ -65,22 +64,15 @@ fn pass(
     apply: bool,
     birds: u64,
 ) -> Result<Page> {
-    let UndoUpgrade { species, version, changed, force, .. } = wanted;
+    let UndoUpgrade { species, version, changed, force, stranded, .. } = wanted;
     let maps: BTreeMap<_, _> = wanted.maps.iter().cloned().collect();
     let (bar, mut all) =
         (output.progress(if apply { "undoing" } else { "reading" }, birds), Page::default());
     loop {
-        let mut body = json!({
+        let body = json!({
             "species": species, "version": version, "after": all.next,
-            "apply": apply, "changed": changed, "force": force,
+            "apply": apply, "changed": changed, "force": force, "maps": maps, "stranded": stranded,
         });
-        // After a rollback, the nest may be older than this program, and refuse these fields.
-        if !maps.is_empty() {
-            body["maps"] = json!(maps);
-        }
-        if wanted.stranded {
-            body["stranded"] = json!(true);
-        }
         let hint = "run the command again: it skips the birds that are undone";
         let answer = client
             .post_json("undo-upgrade", &body)

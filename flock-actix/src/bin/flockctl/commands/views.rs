@@ -1,7 +1,7 @@
 //! `views` and `views remove`.
 
 use flock_actix::__private::documents::work::{FailingBird, Version};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::arguments::Confirmed;
 use crate::client::Client;
@@ -9,7 +9,7 @@ use crate::failure::{Code, Result};
 use crate::output::{Field, Output};
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
-    let document = fetch(client)?;
+    let document = client.get("views", &[])?;
     let all: Vec<Version> = client.read(&document)?;
     if output.is_json || all.is_empty() {
         return output.result(&document, "the flock has no views");
@@ -25,7 +25,7 @@ pub(super) fn remove(
     output: &Output,
     Confirmed { name, yes }: &Confirmed,
 ) -> Result {
-    let all: Vec<Version> = client.read(&fetch(client)?)?;
+    let all: Vec<Version> = client.read(&client.get("views", &[])?)?;
     let is_in_use = all.iter().any(|view| view.name == *name && view.in_use);
     if is_in_use && !yes {
         output.note(format!(
@@ -46,15 +46,6 @@ pub(super) fn remove(
     };
     let refill = if is_in_use { "; a nest still has the view, and fills it again" } else { "" };
     output.result(&done, outcome + refill)
-}
-
-fn fetch(client: &Client) -> Result<Value> {
-    client.get("views", &[]).map_err(|failure| match failure.code {
-        Code::NotFound => Code::Refused
-            .because("this nest doesn't know views")
-            .hint("set --url to a nest with a newer version of Flock"),
-        _ => failure,
-    })
 }
 
 fn row(view: &Version) -> Vec<Field> {

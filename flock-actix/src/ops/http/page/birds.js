@@ -111,7 +111,7 @@ export async function birdView(name, config) {
   return [
     html("div", { class: "heading" }, html("h2", {}, name), html("span", {}, !config.read_only && actions)),
     facts(pairs.filter(([, value]) => value)),
-    ...(bird.stored?.jobs?.length ? jobsOf(name, bird.stored.jobs, config.read_only) : []),
+    ...(bird.stored?.jobs.length ? jobsOf(name, bird.stored.jobs, config.read_only) : []),
     ...storedParts(bird),
     html("h2", {}, "Last events"),
     bird.events.length ? html("ol", { class: "events" }, bird.events.reverse().map(eventItem)) : remark("No recent events."),

@@ -87,8 +87,7 @@ async function load() {
   document.title = `${cluster.problems.length ? "⚠ " : ""}${visible(config.flock)} · Flock`;
   show(byId("flock"), config.flock);
   show(byId("source"), `seen from ${cluster.nest}${config.read_only ? " · read-only" : ""}`);
-  // Behind a load balancer, a nest of version 0.1.4 or older may answer.
-  showBanners(cluster.causes ?? cluster.problems.map(({ nest, text }) => ({ nests: [nest], text })));
+  showBanners(cluster.causes);
   addSample(nests);
 }
 

@@ -20,7 +20,7 @@ export function showOverview(flock) {
   showNests(flock);
   showStore(flock.nests.filter((nest) => !nest.stale && nest.figures.store));
   showBusiest(flock.cluster.busiest.slice(0, 5));
-  showWaits(flock.cluster.waited_for?.slice(0, 5) ?? []);
+  showWaits(flock.cluster.waited_for.slice(0, 5));
   showMoves(flock.moves);
 }
 

@@ -29,7 +29,7 @@ export function storedParts({ stored, store_error }) {
     ["To", (it) => birdLink(it.to)],
     ["Messages", (it) => number(it.messages), "number"],
     ["Oldest", (it) => `${it.oldest}, ${new Date(it.sent_ms).toLocaleString()}`],
-    ["Its number", (it) => html("code", {}, it.next?.[0].number ?? "")],
+    ["Its number", (it) => html("code", {}, it.next[0].number)],
   ];
   return [
     (hasState || stored.withheld) && html("h2", {}, "Stored state"),
@@ -37,7 +37,7 @@ export function storedParts({ stored, store_error }) {
     stored.withheld ? remark(`It isn't shown: ${stored.withheld}.`) : hasState && json(stored.state),
     stored.entries && html("h2", {}, stored.more_entries ? `Map: ${stored.entries.length} of its entries` : "Map"),
     stored.entries && (stored.entries.length ? table(entries, stored.entries) : remark("It is empty.")),
-    ...(stored.logs ?? []).flatMap(logParts),
+    ...stored.logs.flatMap(logParts),
     stored.outbox_messages > 0 && html("h2", {}, `Outbox: ${number(stored.outbox_messages)} on the way`),
     stored.outbox_messages > 0 && table(outbox, stored.outbox),
   ];

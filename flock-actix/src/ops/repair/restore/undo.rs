@@ -279,10 +279,8 @@ impl Left {
             Refusal::Changed => ("changed", "it has changed since its upgrade".into()),
             Refusal::Effects(_) => ("effects", refusal.to_string()),
             Refusal::EntriesWithoutCopy(_) => ("new_entries", refusal.to_string()),
-            // This reuses the cause `no_copy`, because an older flockctl would take an unknown cause for a success. It
-            // fits, since items and arguments have no copies.
             Refusal::Stranded(_) => {
-                ("no_copy", format!("{refusal}; --stranded includes such birds"))
+                ("stranded", format!("{refusal}; --stranded includes such birds"))
             }
             Refusal::NoSuchCopy => {
                 ("no_copy", "it was created with this version, or its copy has expired".into())

@@ -16,9 +16,8 @@ use crate::output::option;
 
 /// The bytes `FlkR`.
 const APPLICATION: i32 = 0x466c_6b52;
-const FORMAT: i32 = 1;
-/// Only a run with `--expect` gets this format, so that an older flockctl can resume the others.
-const WITH_EXPECTED: i32 = 2;
+/// Format 1 has no `--expect`.
+const FORMAT: i32 = 2;
 
 const SCHEMA: &str = "
     CREATE TABLE run (key TEXT NOT NULL, flock TEXT NOT NULL, action TEXT NOT NULL);
@@ -90,7 +89,7 @@ impl Progress {
         let sql = "SELECT * FROM pragma_application_id, pragma_user_version";
         let marks = progress.db.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)));
         let why = match progress.checked(marks)? {
-            (APPLICATION, FORMAT | WITH_EXPECTED) => {
+            (APPLICATION, 1..=FORMAT) => {
                 progress.checked(progress.db.execute_batch("COMMIT"))?;
                 return Ok(progress);
             }
@@ -130,11 +129,10 @@ impl Progress {
 
     /// Commits the plan together with all names, so that no run has only a part of its list.
     pub(super) fn begin(mut self, key: &str, flock: &str, action: &Action) -> Result<Self> {
-        let format = if action.expected().is_some() { WITH_EXPECTED } else { FORMAT };
         let action = serde_json::json!(action).to_string();
         self.checked(self.db.execute("INSERT INTO run VALUES (?, ?, ?)", [key, flock, &action]))?;
         let sql = format!(
-            "PRAGMA application_id = {APPLICATION}; PRAGMA user_version = {format}; COMMIT"
+            "PRAGMA application_id = {APPLICATION}; PRAGMA user_version = {FORMAT}; COMMIT"
         );
         self.checked(self.db.execute_batch(&sql))?;
         self.is_draft = false;
@@ -158,7 +156,7 @@ impl Progress {
             Ok(Bird {
                 name: row.get("name")?,
                 json: row.get("json")?,
-                // A file of version 0.1.7 lacks this column.
+                // A file of format 1 may lack this column.
                 expected: row
                     .as_ref()
                     .column_index("expected")

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::arguments::repairs::Action;
 use crate::client::Client;
 use crate::commands::each::progress::{Bird, State};
-use crate::commands::{TOO_OLD, actions, birds, inbox, patch};
+use crate::commands::{actions, birds, inbox, patch};
 use crate::failure::{Code, Failure, Result};
 use crate::output::json_line;
 
@@ -58,10 +58,12 @@ impl<'a> Requests<'a> {
         key: &'a str,
         is_dry_run: bool,
     ) -> Result<Self> {
-        let of_calls = config["settings"]["keep_keys_for"].as_str();
-        let of_calls = of_calls.and_then(|time| humantime::parse_duration(time).ok());
-        let key_life = if action.json().is_some() { of_calls } else { Some(DELETION_KEY_LIFE) };
-        let key_life = key_life.ok_or_else(|| Code::Refused.because(TOO_OLD))?;
+        let key_life = if action.json().is_some() {
+            let time: String = client.read(&config["settings"]["keep_keys_for"])?;
+            humantime::parse_duration(&time).map_err(|why| client.not_a_nest(why))?
+        } else {
+            DELETION_KEY_LIFE
+        };
         Ok(Self { client, action, key, key_life, is_dry_run })
     }
 

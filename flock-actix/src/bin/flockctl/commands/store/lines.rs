@@ -16,7 +16,7 @@ use crate::output::count;
 /// it doesn't know.
 pub(super) const FORMAT: u32 = 3;
 
-/// An export without rows of the inbox has this format, so that version 0.1.3 can import it.
+/// An export without rows of the inbox has this format.
 const WITHOUT_INBOX: u32 = 2;
 
 /// The longest first line, which has room for tens of thousands of flocks.
