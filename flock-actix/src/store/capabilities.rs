@@ -65,9 +65,7 @@ impl Capabilities {
             .find(|(capability, _)| needs.contains(*capability) && !self.contains(*capability));
         missing.map_or(Ok(()), |(_, name)| {
             Err(format!(
-                "the store lacks `Capabilities::{name}`; on PostgreSQL, apply what `flockctl store schema` \
-                 prints or start one nest as a user with `CREATE` on the schema, and grant the \
-                 other users what that creates; in a store of your own, implement it, and declare it in `Store::capabilities`"
+                "the store lacks `Capabilities::{name}`; implement it in your store, and declare it in `Store::capabilities`"
             ))
         })
     }

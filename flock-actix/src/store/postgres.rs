@@ -10,7 +10,7 @@
 //! - `session`: prepares the frequent statements of a direct connection.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `migrations`: the list of the `.sql` files. `schema`: applies them, and checks the tables' format.
-//! - `script`: prints the DDL that is pending. `functions`: which optional functions a user can call.
+//! - `script`: prints the DDL that is pending. `functions`: which functions a user can call.
 //! - `location`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
@@ -54,19 +54,20 @@ mod url;
 mod views;
 
 use std::pin::pin;
-use std::sync::Once;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::timeout;
 
+use crate::base::runtime::lock;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::{Dialer, Purpose};
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::pool::{Lane, Pool};
-use crate::store::postgres::schema::{Migrator, SchemaContent};
+use crate::store::postgres::schema::SchemaContent;
 use crate::store::postgres::snapshots::SnapshotMonitor;
 use crate::store::postgres::supply::wait_queue::HoldTime;
 use crate::store::postgres::views::tables::ViewTables;
@@ -83,7 +84,8 @@ const SLOW_START: Duration = Duration::from_secs(1);
 pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
-    migrator: Migrator,
+    functions: Mutex<Functions>,
+    are_views_migrated: AtomicBool,
     view_tables: ViewTables,
     inbox: inbox::Upkeep,
     witnesses: WitnessMonitor,
@@ -97,7 +99,8 @@ impl PostgresStore {
         Ok(Self {
             pool,
             warnings: Once::new(),
-            migrator: Migrator::default(),
+            functions: Mutex::default(),
+            are_views_migrated: AtomicBool::new(false),
             view_tables: ViewTables::default(),
             inbox: inbox::Upkeep::default(),
             witnesses: WitnessMonitor::default(),
@@ -106,13 +109,13 @@ impl PostgresStore {
     }
 
     fn functions(&self) -> Functions {
-        self.migrator.functions()
+        *lock(&self.functions)
     }
 
-    /// Whether the store had this migration at the nest's last check. The nest keeps checking for the migrations that
-    /// it needs and lacks.
-    fn has(&self, migration: Migration) -> bool {
-        self.migrator.has(migration)
+    /// Never lowers them, because no capability may go away.
+    fn raise_functions(&self, found: Functions) {
+        let mut functions = lock(&self.functions);
+        *functions = found.max(*functions);
     }
 
     /// Waits for a first connection. Unlike an operation, this may take all of `connect_timeout`.
@@ -139,13 +142,12 @@ impl PostgresStore {
 impl Store for PostgresStore {
     fn capabilities(&self) -> Capabilities {
         match self.functions() {
-            Functions::Required => Capabilities::NONE,
-            Functions::ForNamedMaps | Functions::ForBatches => Capabilities::NAMED_MAPS,
-            Functions::ForCopies => Capabilities::NAMED_MAPS | Capabilities::COPIES,
-            Functions::ForLogs | Functions::ForWakes | Functions::ForWrites => {
+            Functions::Basic => Capabilities::NONE,
+            Functions::WithPreview => Capabilities::NAMED_MAPS,
+            Functions::WithLogs => {
                 Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
             }
-            Functions::ForGroups => {
+            Functions::All => {
                 Capabilities::NAMED_MAPS
                     | Capabilities::COPIES
                     | Capabilities::LOGS
@@ -168,7 +170,7 @@ impl Store for PostgresStore {
             let dialer = &self.pool.supply.dialer;
             let open = |db: session::Db| async move {
                 let opened = schema::open(&db, dialer.settings()).await?;
-                self.migrator.use_part(&db, SchemaPart::Core).await?;
+                self.raise_functions(Functions::All);
                 // A nest without views starts even if it can't use their tables.
                 let _ = self.view_tables.find(&db).await;
                 Ok(opened)
@@ -189,7 +191,7 @@ impl Store for PostgresStore {
                 }
                 Functions::for_reading(&db).await
             };
-            self.migrator.set_functions(self.pool.run(Lane::Read, find).await?);
+            self.raise_functions(self.pool.run(Lane::Read, find).await?);
             // A check only reads views, so it skips the test for the rights that a nest needs.
             let find = |db: session::Db| async move { views::catalog::are_readable(&db).await };
             if self.pool.run(Lane::Read, find).await? {
@@ -227,7 +229,7 @@ impl Store for PostgresStore {
     ) -> StoreFuture<'a, PreviewsWithKeys> {
         self.pool.run(Lane::Read, move |db| async move {
             match self.functions() {
-                Functions::ForWakes | Functions::ForWrites | Functions::ForGroups => {
+                Functions::All => {
                     bounded::preview_with_keys(&db, flock, names, bounds, most_keys).await
                 }
                 fewer => {
@@ -239,21 +241,12 @@ impl Store for PostgresStore {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        if writes.iter().any(|write| write.group.is_some())
-            && let Err(why) = self.capabilities().require(Capabilities::TRANSACTIONS)
-        {
-            return Box::pin(std::future::ready(Err(StoreError::misconfigured(why))));
-        }
         self.snapshots.on_commit(flock, writes);
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
-            let schema = changes::SchemaFeatures {
-                functions: self.functions(),
-                has_views: self.view_tables.for_commit(&db, writes).await?,
-                can_check_required_rows: self.has(Migration::TakenRows),
-            };
-            let result = queries::commit(&db, schema, flock, writes).await;
+            let has_views = self.view_tables.for_commit(&db, writes).await?;
+            let result = queries::commit(&db, has_views, flock, writes).await;
             result.inspect_err(|failure| self.view_tables.on_failure(failure))
         })
     }
@@ -357,12 +350,10 @@ impl Store for PostgresStore {
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        let expire = move |db: session::Db| async move {
-            queries::expire((&db, self.functions()), flock, older_than).await
-        };
+        let expire =
+            move |db: session::Db| async move { queries::expire(&db, flock, older_than).await };
         let check = move |db: session::Db| async move {
-            self.migrator.check(&db).await?;
-            self.check_inbox(&db).await?;
+            self.inbox.check(&db).await?;
             self.snapshots.check(&db).await
         };
         Box::pin(async move {
@@ -372,7 +363,7 @@ impl Store for PostgresStore {
     }
 
     fn warning(&self) -> Option<String> {
-        let warnings = [self.snapshots.warning(), self.migrator.warning(), self.inbox.warning()];
+        let warnings = [self.snapshots.warning(), self.inbox.warning()];
         warnings.into_iter().flatten().reduce(|first, second| format!("{first}. Also, {second}"))
     }
 }

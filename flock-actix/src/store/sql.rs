@@ -8,11 +8,11 @@ use crate::store::{DueQuery, Status, StoreError, StoreErrorKind, Write};
 
 /// The number in the store's format table: the oldest format that a build must understand to use
 /// the store. A store with a different number is refused. It is 1 for stores of format 2 as well,
-/// because that format only adds tables, which older builds can ignore.
+/// because that format only adds tables.
 pub(super) const FORMAT: i32 = 1;
 
-/// A further number in that table while all work is paused. Versions up to 0.1.6 would ignore the pause, and
-/// this makes them refuse the store.
+/// A further number in that table while all work is paused. It is part of the pause's stored format, so a
+/// store that has it must open.
 const PAUSED_FORMAT: i32 = 1001;
 
 /// How long an operation may go without progress, including every wait for a lock or a connection.

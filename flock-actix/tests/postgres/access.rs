@@ -59,7 +59,7 @@ async fn the_tables_of_a_later_format_go_beside_the_first() {
 async fn a_store_that_is_split_over_two_schemas_gets_no_second_tables() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("../stores/fixtures/format-1.sql")).unwrap();
-    // What version 0.1.2 does for a user with a schema of their own.
+    // What version 0.1.2 has stored for a user with a schema of their own.
     server.query("CREATE SCHEMA postgres").unwrap();
     server.query(include_str!("../../src/store/postgres/migrations/02-maps.sql")).unwrap();
     assert_refused(&format!("{}?schema=public", server.url()), "in the schema postgres").await;
@@ -125,11 +125,11 @@ async fn expiry_that_keeps_timing_out_is_reported() {
 }
 
 #[tokio::test]
-async fn a_user_without_the_function_for_cheap_commits_has_a_store_that_conforms() {
+async fn a_user_who_may_not_commit_is_refused_at_the_start() {
     let Some(server) = postgres("") else { return };
     server.query("CREATE USER ada; GRANT ALL ON SCHEMA public TO ada").unwrap();
     let url = url_of(&server, "ada");
     open(&url).await;
     server.query("REVOKE EXECUTE ON FUNCTION flock_write FROM PUBLIC, ada").unwrap();
-    flock_actix::store::conformance::check(|| &url).await.unwrap();
+    assert_refused(&url, "Grant the user ada: EXECUTE ON FUNCTION flock_write").await;
 }

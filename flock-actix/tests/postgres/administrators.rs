@@ -111,7 +111,7 @@ async fn a_start_that_waits_for_a_vacuum_names_it_and_holds_up_no_commit() {
     let running = open(&server.url()).await;
     let birds: Vec<_> = (0..5000).map(|n| write(&n.to_string(), None, 1)).collect();
     running.commit(FLOCK, &birds).await.unwrap();
-    // As in a store of version 0.1.2.
+    // This leaves a migration pending that adds a trigger.
     server.query("DROP FUNCTION flock_list_receipts, flock_remove_copies CASCADE").unwrap();
     let vacuum =
         Session::run(&server, "SET vacuum_cost_delay = 100; SET vacuum_cost_limit = 1").await;

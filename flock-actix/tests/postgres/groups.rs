@@ -1,10 +1,12 @@
 //! Groups of writes: their statements, locks and rights. The conformance checks cover which are accepted.
 
 use flock_actix::store::StoreErrorKind::{Misconfigured, Unavailable};
-use flock_actix::store::{Capabilities, MARKER_LIFE, Write};
+use flock_actix::store::Write;
 
 use crate::faults::{CAN_HOLD, hold, release};
-use crate::helpers::{FLOCK, assert_fails, in_group, name, open, postgres, put, stamp, write};
+use crate::helpers::{
+    FLOCK, assert_fails, assert_refused, in_group, name, open, postgres, put, stamp, write,
+};
 
 /// A rollback doesn't reset a sequence, so this counts all statements that insert birds.
 const COUNT_STATEMENTS: &str = "
@@ -68,20 +70,15 @@ async fn a_user_who_may_commit_gets_groups_with_their_migration() {
         ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC";
     server.query(before_the_migration).unwrap();
     let url = server.url().replace("//postgres@", "//ada@");
-    let store = open(&url).await;
-    let group = first_writes(1, ["a", "b"], 1);
-    assert_fails(store.commit(FLOCK, &group).await, Misconfigured, "Capabilities::TRANSACTIONS");
-    assert_eq!(put(&store, "c", None, 1).await, Ok(true));
-    assert!(store.warning().unwrap().contains("14-groups"));
+    assert_refused(&url, "the store lacks the migrations 14-groups, and").await;
 
     open(&server.url()).await;
-    store.expire(FLOCK, MARKER_LIFE).await.unwrap();
+    let store = open(&url).await;
+    let group = first_writes(1, ["a", "b"], 1);
     assert_eq!(store.commit(FLOCK, &group).await, Ok(vec![true; 2]));
 
     server.query("REVOKE EXECUTE ON FUNCTION flock_check_groups FROM ada").unwrap();
     let right = "EXECUTE ON FUNCTION flock_check_groups";
     assert_fails(store.commit(FLOCK, &group).await, Misconfigured, right);
-    let later = open(&url).await;
-    assert!(!later.capabilities().contains(Capabilities::TRANSACTIONS));
-    assert!(later.warning().unwrap().contains(right));
+    assert_refused(&url, right).await;
 }

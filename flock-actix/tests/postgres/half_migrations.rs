@@ -4,7 +4,7 @@ use flock_actix::Flock;
 use flock_actix::requests::RequestError;
 use harness::{PATIENCE, Postgres};
 
-use crate::helpers::{FLOCK, assert_refused, needs_attention, open, postgres, until};
+use crate::helpers::{FLOCK, assert_refused, open, postgres};
 use crate::shelf::*;
 
 /// All that the migrations create, one object a line.
@@ -90,7 +90,7 @@ async fn a_nest_completes_files_that_have_stopped_halfway() {
 }
 
 #[actix::test]
-async fn missing_triggers_are_reported_and_their_work_is_made_up_for() {
+async fn missing_triggers_refuse_a_start_and_their_work_is_made_up_for() {
     let Some(server) = postgres("") else { return };
     open(&server.url()).await;
     server.query("CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada").unwrap();
@@ -98,18 +98,17 @@ async fn missing_triggers_are_reported_and_their_work_is_made_up_for() {
     assert_eq!([count(&owner, 1).await, count(&owner, 2).await], [Ok(1), Ok(1)]);
     owner.leave().await.unwrap();
     server.query("REVOKE CREATE ON SCHEMA public FROM PUBLIC").unwrap();
-    server.query(&format!("{DROP_TRIGGERS}; {ADD_COPIES}")).unwrap();
 
     // This user has no rights for views, and so relies on their triggers.
     let url = server.url().replace("//postgres@", "//ada@");
     let clerk = nest(&url).await;
+    server.query(&format!("{DROP_TRIGGERS}; {ADD_COPIES}")).unwrap();
     assert_eq!(count(&clerk, 1).await, Ok(2));
     clerk.delete("shelf-2").deadline(PATIENCE).await.unwrap();
-    let words = ["only a part of the migrations 05-copies, 06-views", "`flockctl store schema`"];
-    until("it is reported", async || needs_attention(&clerk, &words)).await;
-    assert!(psql(&server, &pending(&url).await));
-    until("it is mended", async || !needs_attention(&clerk, &[])).await;
     clerk.leave().await.unwrap();
+    assert_refused(&url, "the migrations 05-copies (in part), 06-views (in part), and").await;
+    assert!(psql(&server, &pending(&url).await));
+    open(&url).await;
 
     assert_eq!(server.query(WITH_COPIES).unwrap(), "shelf-1");
     let owner = with_view(&server.url()).local().await.unwrap();

@@ -14,20 +14,11 @@ use crate::helpers::{open, postgres, until, until_logged};
 use crate::link::Link;
 use crate::shelf::*;
 
-/// Leaves out that the nest does without the migrations that a store of version 0.1.2 lacks.
-fn problems(nest: &Flock) -> Vec<Problem> {
-    let mut problems = nest.health().problems;
-    problems.retain(|problem| {
-        !problem.to_string().contains("does without the migrations 03-named-maps")
-    });
-    problems
-}
-
 /// Waits until the nest's only problem is that of this many birds. Returns the name of the first.
 async fn until_held_up(nest: &Flock, count: usize, words: &str) -> String {
     let mut name = String::new();
     until(&format!("{count} birds are held up by {words:?}"), async || {
-        let [Problem::CommitsHeldUp { birds, first, why, .. }] = &problems(nest)[..] else {
+        let [Problem::CommitsHeldUp { birds, first, why, .. }] = &nest.health().problems[..] else {
             return false;
         };
         name = first.to_string();
@@ -57,7 +48,7 @@ async fn assert_they_wait_alone(nest: &Flock, birds: u64, words: &str, mend: imp
 
     mend();
     assert_eq!(waiting.await, vec![Ok(2); birds as usize]);
-    assert_eq!(problems(nest), []);
+    assert_eq!(nest.health().problems, []);
     assert_eq!(count(nest, 0).await, Ok(3));
 }
 
@@ -75,19 +66,6 @@ async fn locked_rows_hold_up_only_their_birds() {
     let nest = warm_nest(&server.url()).await;
     hold(&server, LOCK_THREE);
     assert_they_wait_alone(&nest, 3, "holds the lock", || release(&server)).await;
-}
-
-#[actix::test]
-async fn locked_rows_hold_up_only_their_birds_on_a_store_of_0_1_2_without_the_right_to_create() {
-    let Some(server) = postgres(CAN_HOLD) else { return };
-    server.query(include_str!("../stores/fixtures/format-2.sql")).unwrap();
-    let user = "CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada;
-                REVOKE CREATE ON SCHEMA public FROM PUBLIC; TRUNCATE public.flock_birds, public.flock_nests";
-    server.query(user).unwrap();
-    let nest = warm_nest(&server.url().replace("//postgres@", "//ada@")).await;
-    hold(&server, LOCK_THREE);
-    assert_they_wait_alone(&nest, 3, "holds the lock", || release(&server)).await;
-    assert_eq!(server.query("SELECT to_regproc('flock_preview') IS NULL").unwrap(), "t");
 }
 
 #[actix::test]

@@ -38,7 +38,7 @@ async fn a_wrong_login_is_refused_with_the_cause() {
 
     // Tables that another user has made need only these grants.
     open(&server.url()).await;
-    let tables = "flock_birds, flock_nests, flock_entries, flock_receipts";
+    let tables = "flock_birds, flock_nests, flock_entries, flock_receipts, flock_trash";
     server.query(&format!("GRANT SELECT ON flock_format, {tables} TO ada")).unwrap();
     assert_refused(&url(ada, "postgres"), "DELETE, INSERT, UPDATE ON flock_nests").await;
     server.query(&format!("GRANT INSERT, UPDATE, DELETE ON {tables} TO ada")).unwrap();

@@ -7,7 +7,7 @@ use harness::{PATIENCE, TempDir};
 use crate::helpers::{FLOCK, name, open, postgres, with_changes, write};
 
 /// The conformance checks allow a store to return more.
-async fn assert_bounded(url: &str, has_entries: bool) {
+async fn assert_bounded(url: &str) {
     let store = open(url).await;
     let (mut small, mut large) = (with_changes(write("small", None, 1)), write("large", None, 1));
     small.row.record.truncate(8);
@@ -22,7 +22,7 @@ async fn assert_bounded(url: &str, has_entries: bool) {
         let found = store.preview(FLOCK, &[name(bird)], Bounds::new(entries, bytes)).await.unwrap();
         (found[0].omitted, found[0].entries.as_ref().map(Vec::len))
     };
-    assert_eq!(preview("small", 1, 8).await, (0, has_entries.then_some(1)));
+    assert_eq!(preview("small", 1, 8).await, (0, Some(1)));
     assert_eq!(preview("large", 9, 1023).await, (1024, None));
     assert_eq!(preview("large", 9, 1802).await, (0, None));
     assert_eq!(preview("large", 2, 9999).await, (0, None));
@@ -42,16 +42,12 @@ async fn assert_bounded(url: &str, has_entries: bool) {
 #[tokio::test]
 async fn sqlite_keeps_the_bounds_of_a_read() {
     let dir = TempDir::new().unwrap();
-    assert_bounded(&format!("sqlite:{}/flock.db", dir.path().display()), true).await;
+    assert_bounded(&format!("sqlite:{}/flock.db", dir.path().display())).await;
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn postgres_keeps_the_bounds_of_a_read_also_without_its_optional_functions() {
+async fn postgres_keeps_the_bounds_of_a_read() {
     let Some(server) = postgres("") else { return };
-    assert_bounded(&server.url(), true).await;
-    let user = "CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada;
-                REVOKE EXECUTE ON FUNCTION flock_try_change FROM PUBLIC; DELETE FROM flock_birds";
-    server.query(user).unwrap();
-    assert_bounded(&server.url().replace("//postgres@", "//ada@"), false).await;
+    assert_bounded(&server.url()).await;
 }

@@ -187,19 +187,19 @@ async fn a_postgres_database_of_format_2_takes_what_format_3_adds() {
 
 #[actix::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_user_without_create_runs_all_but_named_maps_on_a_database_of_format_2() {
+async fn a_user_without_create_runs_on_a_database_of_format_2_once_its_owner_has_migrated_it() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-2.sql")).unwrap();
     let grants = "CREATE USER ada; REVOKE CREATE ON SCHEMA public FROM PUBLIC;
                   GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO ada";
     server.query(grants).unwrap();
     let url = server.url().replace("postgres@", "ada@");
-    flock_actix::store::conformance::check(|| &url).await.unwrap();
     let refused = Flock::builder(FLOCK).store(&url).species::<Guest>().local().await;
     let error = refused.unwrap_err().to_string();
-    assert!(error.contains("NAMED_MAPS") && error.contains("`CREATE`"), "{error}");
+    assert!(error.contains("03-named-maps") && error.contains("CREATE on the schema"), "{error}");
 
     open(&server.url()).await;
+    server.query("GRANT ALL ON flock_trash TO ada").unwrap();
     fill(&url).await;
     check(&url).await;
 }

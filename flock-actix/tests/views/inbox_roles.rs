@@ -137,26 +137,28 @@ async fn an_upgrade_keeps_grants_and_dependent_views_and_opens_nothing(site: &Si
     assert_eq!(site.sql("SELECT count(*) FROM waiting").unwrap(), "0");
 }
 
-on!(postgres: an_open_transaction_delays_the_upgrade_but_no_start);
-async fn an_open_transaction_delays_the_upgrade_but_no_start(site: &Site) {
+on!(postgres: a_start_names_the_open_transaction_that_holds_up_the_upgrade);
+async fn a_start_names_the_open_transaction_that_holds_up_the_upgrade(site: &Site) {
     site.sql(RELEASED).unwrap();
     let report = hold(site, "LOCK flock_inbox_shop IN ACCESS SHARE MODE").await;
-    let nest = site.nest(with_view).await;
-    until_reported(&nest, &["lacks the guards of flock_inbox_shop", "lock timeout"]).await;
-    until_booked(&nest, 1, &[140, 141, 7]).await;
+    let error = with_view(site.builder()).local().await.unwrap_err().to_string();
+    assert!(error.contains("lacks the guards of flock_inbox_shop"), "{error}");
+    assert!(error.contains("the session"), "{error}");
     report.batch_execute("COMMIT").await.unwrap();
-    until_healthy(&nest).await;
+    let nest = site.nest(with_view).await;
+    until_booked(&nest, 1, &[140, 141, 7]).await;
     site.sql(&format!("{INSERT} VALUES {} RETURNING bird", booking(8))).unwrap();
 }
 
-on!(postgres: a_nest_that_may_not_upgrade_the_inbox_uses_it_and_says_so);
-async fn a_nest_that_may_not_upgrade_the_inbox_uses_it_and_says_so(site: &Site) {
+on!(postgres: a_nest_that_may_not_upgrade_the_inbox_says_so_and_does_not_start);
+async fn a_nest_that_may_not_upgrade_the_inbox_says_so_and_does_not_start(site: &Site) {
     site.sql(RELEASED).unwrap();
     let owner = || wallets(Flock::builder("other").store(site.source()));
     owner().local().await.unwrap().leave().await.unwrap();
     site.sql("CREATE ROLE clerk LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO clerk").unwrap();
     let clerk = site.builder().store(url(site).replace("//postgres@", "//clerk@"));
-    let nest = wallets(clerk).local().await.unwrap();
-    until_reported(&nest, &["lacks the view flock_calls_shop", "may not create"]).await;
-    until_booked(&nest, 1, &[140, 141, 7]).await;
+    let error = wallets(clerk).local().await.unwrap_err().to_string();
+    for words in ["lacks the view flock_calls_shop", "may not create", "`Builder::pending_ddl`"] {
+        assert!(error.contains(words), "{error}");
+    }
 }

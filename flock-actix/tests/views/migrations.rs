@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use flock_actix::store::Capabilities;
 use flock_actix::{Builder, Flock};
 use serde_json::Value;
 
@@ -249,8 +248,8 @@ async fn a_program_prints_only_the_parts_that_it_uses(site: &Site) {
     database.assert_has_all_features().await;
 }
 
-on!(postgres: flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up);
-async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up(site: &Site) {
+on!(postgres: a_nest_that_may_not_migrate_starts_only_after_the_script_of_flockctl);
+async fn a_nest_that_may_not_migrate_starts_only_after_the_script_of_flockctl(site: &Site) {
     let database = Guarded::new(site);
     let pending = || {
         let answer: Value = serde_json::from_str(&database.flockctl(&["--json"])).unwrap();
@@ -258,19 +257,15 @@ async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up
     };
     database.install("0.1.2");
     assert_eq!(pending()[..2], ["the migration 03-named-maps", "the migration 04-batches"]);
-    let store = flock_actix::store::StoreSource::from(database.url()).into_store().unwrap();
-    store.open().await.unwrap();
-    let nest = Flock::builder("shop").store(database.url()).local().await.unwrap();
+    let nest = || Flock::builder("shop").store(database.url());
     let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes, 13-writes, 14-groups";
-    until_reported(&nest, &[missing, "`flockctl store schema`"]).await;
+    let error = refusal(nest()).await;
+    assert!(error.contains(missing) && error.contains("`flockctl store schema`"), "{error}");
 
     database.try_to_apply(&database.flockctl(&[])).unwrap();
     assert_eq!(pending(), [""; 0]);
     assert!(database.flockctl(&[]).ends_with("-- Nothing is pending.\n"));
-    eventually(async || nest.health().problems.is_empty()).await;
-    assert_eq!(store.capabilities(), Capabilities::NONE);
-    store.expire("shop", flock_actix::store::MARKER_LIFE).await.unwrap();
-    assert!(store.capabilities().contains(Capabilities::LOGS | Capabilities::TRANSACTIONS));
+    assert_eq!(nest().local().await.unwrap().health().problems, []);
 }
 
 on!(postgres: each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own);
@@ -295,10 +290,14 @@ async fn each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own(sit
     }
 }
 
-on!(postgres: a_nest_runs_on_the_store_of_0_1_4_without_any_ddl);
-async fn a_nest_runs_on_the_store_of_0_1_4_without_any_ddl(site: &Site) {
+on!(postgres: a_nest_runs_on_the_store_of_the_last_release_without_any_ddl);
+async fn a_nest_runs_on_the_store_of_the_last_release_without_any_ddl(site: &Site) {
     let database = Guarded::new(site);
-    database.install("0.1.4");
+    database.install(RELEASES[RELEASES.len() - 1].0);
+    // The DDL of a flock isn't in the release's files.
+    let script = crate::wallets::wallets(database.builder()).pending_ddl().await.unwrap();
+    assert!(!script.contains("Pending: the migration"), "{script}");
+    database.try_to_apply(&script).unwrap();
     let nest = crate::wallets::wallets(database.builder()).local().await.unwrap();
     insert(site, &[["wallet-1", "book", r#"{"cents": 5}"#]]);
     until_booked(&nest, 1, &[5]).await;
@@ -326,30 +325,33 @@ async fn the_migrations_keep_all_that_a_release_calls_or_looks_for(site: &Site) 
     }
 }
 
-on!(postgres: health_names_a_migration_whose_objects_the_user_may_not_use);
-async fn health_names_a_migration_whose_objects_the_user_may_not_use(site: &Site) {
+on!(postgres: a_start_names_the_rights_on_later_migrations_that_the_user_lacks);
+async fn a_start_names_the_rights_on_later_migrations_that_the_user_lacks(site: &Site) {
     let database = Guarded::new(site);
     database.apply(no_views).await;
     site.sql(
         "REVOKE DELETE ON flock_trash FROM bank; REVOKE EXECUTE ON FUNCTION flock_wake FROM PUBLIC",
     )
     .unwrap();
-    let nest = database.builder().local().await.unwrap();
+    let error = refusal(database.builder()).await;
     let rights = "DELETE ON flock_trash; EXECUTE ON FUNCTION flock_wake";
-    until_reported(&nest, &["08-logs, 09-wakes", rights]).await;
+    assert!(error.contains(rights), "{error}");
     site.sql("GRANT DELETE ON flock_trash TO bank; GRANT EXECUTE ON FUNCTION flock_wake TO bank")
         .unwrap();
-    eventually(async || nest.health().problems.is_empty()).await;
+    database.builder().local().await.unwrap();
 }
 
-on!(postgres: a_migration_that_waits_for_a_reader_is_named_and_applied_later);
-async fn a_migration_that_waits_for_a_reader_is_named_and_applied_later(site: &Site) {
+on!(postgres: a_start_names_the_migration_that_waits_for_a_reader_and_gives_up);
+async fn a_start_names_the_migration_that_waits_for_a_reader_and_gives_up(site: &Site) {
     let database = Guarded::new(site);
     database.install("0.1.3");
     let report = hold(site, "SELECT * FROM flock_view_status").await;
-    let nest = all_views(database.as_owner()).local().await.unwrap();
-    until_reported(&nest, &["07-witnesses", "lock timeout"]).await;
+    let error = refusal(all_views(database.as_owner())).await;
+    for words in ["07-witnesses", "lock timeout", "the session"] {
+        assert!(error.contains(words), "{error}");
+    }
     report.batch_execute("COMMIT").await.unwrap();
+    let nest = all_views(database.as_owner()).local().await.unwrap();
     site.until_sql("SELECT count(*) FROM flock_view_gaps WHERE view_id = 0", "1").await;
     eventually(async || nest.health().problems.is_empty()).await;
 }

@@ -16,7 +16,7 @@ use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 
 const PREVIEW: &str = "SELECT * FROM flock_preview($1, $2, $3, $4)";
 
-/// The fallback for a store without `flock_preview`. It returns no entries, because a second function would read them
+/// For a check that reads a store without `flock_preview`. It returns no entries, because a second function would read them
 /// in a later snapshot than the rows.
 const PREVIEW_BY_LOAD: &str = "
     SELECT name, species, stamp, status, wake_at, CASE WHEN octet_length(record) <= $4 THEN record END,
@@ -56,7 +56,7 @@ pub(super) async fn preview(
         (&small(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    let sql = if functions >= Functions::ForBatches { PREVIEW } else { PREVIEW_BY_LOAD };
+    let sql = if functions >= Functions::WithPreview { PREVIEW } else { PREVIEW_BY_LOAD };
     birds(db, sql, values).await?.iter().map(read_preview).collect()
 }
 

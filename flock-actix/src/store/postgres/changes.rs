@@ -1,8 +1,4 @@
 //! The changes of a commit as columns, and the calls of the functions that apply them.
-//!
-//! - `older`: the same for a store whose user can't call `flock_write`.
-
-pub(super) mod older;
 
 use std::ops::Range;
 
@@ -13,31 +9,22 @@ use tokio_postgres::types::Type;
 use crate::store::inbox::RowId;
 use crate::store::postgres::expression::Expression;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::functions::Functions;
 use crate::store::postgres::session::{Argument, Session, Values};
 use crate::store::postgres::views::arguments::CommitArguments;
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};
 
-/// The optional parts of the schema that a commit can use.
-#[derive(Clone, Copy)]
-pub(super) struct SchemaFeatures {
-    pub(super) functions: Functions,
-    pub(super) has_views: bool,
-    /// Whether a commit can check that its required rows are still in the inbox.
-    pub(super) can_check_required_rows: bool,
-}
-
-/// Runs the statement that commits. `rows` are the first nine arguments of `flock_write`.
+/// Runs the statement that commits. `rows` are the first nine arguments of `flock_write`. `has_views` says whether
+/// this nest can use the tables for views.
 ///
 /// The accepted positions come as one row, so that they fit into the socket's buffer even if the nest freezes.
 pub(super) async fn send(
     db: &Session,
-    schema: SchemaFeatures,
+    has_views: bool,
     writes: &[&Write],
     rows: &Values<'_>,
 ) -> Result<Vec<Row>, Failure> {
-    let columns = Columns::of(writes, schema);
+    let columns = Columns::of(writes, has_views);
     let mut accepted = Expression::new(rows);
     accepted.push("flock_write($1, ");
     columns.add_birds(&mut accepted);
@@ -92,7 +79,7 @@ struct Ranges<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn of(writes: &[&'a Write], schema: SchemaFeatures) -> Self {
+    fn of(writes: &[&'a Write], has_views: bool) -> Self {
         let mut all = Self::default();
         for (position, Write { row, changes, group, .. }) in (1..).zip(writes.iter().copied()) {
             let bird = (position, row.name.as_str());
@@ -103,7 +90,7 @@ impl<'a> Columns<'a> {
                 all.cleared_ranges.add(bird, &[], LOG_KEYS);
             }
             all.trashed_ranges.add_all(bird, &changes.trashed_ranges);
-            all.deleted.extend((is_deleted && schema.has_views).then_some(bird));
+            all.deleted.extend((is_deleted && has_views).then_some(bird));
             for (key, value) in &changes.entries {
                 all.entry_positions.push(position);
                 all.entry_keys.push(key);
@@ -116,11 +103,9 @@ impl<'a> Columns<'a> {
                 all.receipt_lives.push(receipt.life.as_secs_f64());
             }
             all.taken.add_all(position, &changes.taken_rows);
-            if schema.can_check_required_rows {
-                all.required.add_all(position, &changes.required_rows);
-            }
+            all.required.add_all(position, &changes.required_rows);
         }
-        if schema.has_views {
+        if has_views {
             all.views = CommitArguments::of(writes.iter().copied());
         }
         all

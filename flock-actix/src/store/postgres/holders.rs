@@ -70,7 +70,7 @@ impl Blocker<'_> {
             }
             Self::Readers(views) => format!(
                 "relation IN (SELECT oid FROM pg_class WHERE relname = ANY ({})
-                     AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('flock_views')))",
+                     AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('flock_format')))",
                 array(views.iter().copied())
             ),
         }

@@ -1,7 +1,7 @@
 //! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`, and the triggers in `12-calls.sql`.
 //!
 //! - `calls`: the DDL of a flock's second view, and of the triggers that guard its first view.
-//! - `upkeep`: applies that DDL when it can, and warns while it can't.
+//! - `upkeep`: remembers which inbox is open, and its warning.
 //! - `exposure`: finds roles that are locked out of the table, but can still use it through a view.
 //!
 //! Logical replication copies no sequences. So on a subscriber, a trigger keeps the sequence of
@@ -28,8 +28,9 @@ use crate::store::inbox::sql::{self, FAILS, FORMAT, Names, Statement};
 use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback, encoding};
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::holders::Blocker;
 pub(super) use crate::store::postgres::inbox::upkeep::Upkeep;
-use crate::store::postgres::migrations::{Migration, SchemaPart};
+use crate::store::postgres::migrations::SchemaPart;
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::quoting::literal;
@@ -59,10 +60,6 @@ const RIGHTS: &str = "The first nest with an inbox method needs CREATE on the sc
     flock_inboxes, SELECT, UPDATE and DELETE on flock_inbox, and EXECUTE on the functions flock_inbox_…";
 
 impl PostgresStore {
-    pub(super) async fn check_inbox(&self, db: &Client) -> Result<(), Failure> {
-        self.inbox.check(db, self.has(Migration::Calls)).await
-    }
-
     /// Returns the default if no nest has created the table.
     fn on_inbox<'a, T: Default + Send, F>(
         &'a self,
@@ -87,10 +84,11 @@ impl InboxStore for PostgresStore {
         self.pool.run(Lane::Read, move |db| async move {
             let opened = async {
                 schema::add_part(&db, SchemaPart::Inbox).await?;
-                self.migrator.use_part(&db, SchemaPart::Inbox).await?;
+                schema::migrate(&db, SchemaPart::Inbox).await?;
                 create(&db, flock).await?;
+                complete(&db, flock).await?;
                 self.inbox.on_open(flock);
-                self.check_inbox(&db).await
+                self.inbox.check(&db).await
             };
             match opened.await {
                 Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
@@ -186,8 +184,7 @@ pub(super) fn steps(flock: &str) -> Result<Vec<DdlStep>, StoreError> {
     Ok([first_step(flock)?].into_iter().chain(calls::steps(flock)?).collect())
 }
 
-/// Creates the view into which users insert. Version 0.1.4 created only this, and no nest can use the inbox without
-/// it.
+/// Creates the view into which users insert.
 fn first_step(flock: &str) -> Result<DdlStep, StoreError> {
     let view = Names::of(flock)?.inbox;
     let name = literal(flock);
@@ -203,7 +200,7 @@ INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOT
     Ok(DdlStep { title: format!("the inbox {view}"), sql, is_done })
 }
 
-/// Leaves the later steps to [`Upkeep`].
+/// Applies only the first step, which is all that an import needs.
 pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
     let view = Names::of(flock)?.inbox;
     schema::add_part(db, SchemaPart::Inbox).await?;
@@ -220,6 +217,27 @@ pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
     let owner = owners.first().ok_or_else(|| sql::not_listed(&view))?;
     sql::check_owner(flock, owner.try_get(0)?, owner.try_get(1)?)?;
     Ok(db.batch_execute(TRY_PERMISSIONS).await?)
+}
+
+/// Applies the steps after the first.
+async fn complete(db: &Client, flock: &str) -> Result<(), Failure> {
+    let view = Names::of(flock)?.inbox;
+    for step in calls::steps(flock)? {
+        let Err(failure) = step.apply(db).await else { continue };
+        if failure.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
+            return Err(StoreError::misconfigured(format!(
+                "the store lacks {}, which the URL's user may not create: {}. As the inbox's \
+                 owner, apply the DDL that the program prints with `Builder::pending_ddl`",
+                step.title,
+                failure.text()
+            ))
+            .into());
+        }
+        return Err(
+            schema::explain_wait(db, &step.title, failure, Blocker::Readers(&[&view])).await
+        );
+    }
+    Ok(())
 }
 
 async fn exists(db: &Client, table: &str) -> Result<bool, Failure> {

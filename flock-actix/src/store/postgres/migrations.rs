@@ -1,7 +1,7 @@
 //! The list of migrations, whose SQL is in the folder of this name.
 //!
-//! No table records which of them a store has: a test suite's clean-up would empty it, and nests up to
-//! version 0.1.4 wouldn't keep it. Nor would it show that a file has stopped halfway. `schema::applied` asks the
+//! No table records which of them a store has: a test suite's clean-up would empty it.
+//! Nor would it show that a file has stopped halfway. `schema::applied` asks the
 //! catalog instead.
 
 macro_rules! migrations {
@@ -37,9 +37,8 @@ macro_rules! migrations {
 // - To complete a file, Flock runs it again without the `CREATE` statements whose objects exist. So all other
 //   statements must be repeatable. Each must also work outside a transaction. `schema::statements` splits the file.
 // - Never change what a released file creates. Write a changed function out in full, with its settings.
-// - Older nests go on using the store. So keep each name and signature, and never overload a function.
-// - A nest may have to do without it, for lack of the right or of a lock. Its health then says so. Code that needs
-//   the migration asks `PostgresStore::has(Migration::Name)`.
+// - The release before must still open the store. So keep each name and signature, and never overload a function.
+// - A nest that needs its part doesn't start without it. Only a check reads a store that may lack it.
 // - What belongs to one flock is no migration, but a `DdlStep`: see `inbox::steps` and `database_views::pending`.
 migrations! {
     Birds: "01-birds", Core, [ChangeCheck::Settings("flock_expire")];

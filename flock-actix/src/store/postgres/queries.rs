@@ -6,9 +6,8 @@ use flock_proto::BirdName;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::store::postgres::changes::{self, SchemaFeatures, older};
+use crate::store::postgres::changes;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::session::{Db, Session, Values};
@@ -30,13 +29,13 @@ const LOAD: &str = "
 
 pub(super) async fn commit(
     db: &Session,
-    schema: SchemaFeatures,
+    has_views: bool,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
-    match write(db, schema, flock, writes).await {
+    match write(db, has_views, flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
-            let Ok(birds) = locks::locked_birds((db, schema.has_views), flock, writes).await else {
+            let Ok(birds) = locks::locked_birds((db, has_views), flock, writes).await else {
                 return Err(failure);
             };
             let blocker = Blocker::RowLocks { flock, birds: &birds };
@@ -51,7 +50,7 @@ pub(super) async fn commit(
 /// Sends the batch, and again without the groups that have made the server roll it back.
 async fn write(
     db: &Session,
-    schema: SchemaFeatures,
+    has_views: bool,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
@@ -59,7 +58,7 @@ async fn write(
     let mut sorted: Vec<_> = writes.iter().enumerate().collect();
     sorted.sort_unstable_by_key(|(_, write)| &write.row.name);
     let positions = loop {
-        let failure = match send(db, schema, flock, &sorted).await {
+        let failure = match send(db, has_views, flock, &sorted).await {
             Ok(positions) => break positions,
             Err(failure) => failure,
         };
@@ -86,7 +85,7 @@ async fn write(
 /// Runs one statement. Returns the accepted positions in `sorted`, counted from 1.
 async fn send(
     db: &Session,
-    schema: SchemaFeatures,
+    has_views: bool,
     flock: &str,
     sorted: &[(usize, &Write)],
 ) -> Result<Vec<i64>, Failure> {
@@ -102,11 +101,7 @@ async fn send(
         (&column(sorted, |(_, write)| &write.row.record[..]), Type::BYTEA_ARRAY),
     ];
     let writes = column(sorted, |(_, write)| *write);
-    let rows = if schema.functions >= Functions::ForWrites {
-        changes::send(db, schema, &writes, values).await?
-    } else {
-        older::send(db, schema, &writes, values).await?
-    };
+    let rows = changes::send(db, has_views, &writes, values).await?;
     Ok(read_rows(&rows, |row| Ok(row.try_get(0)?))?.pop().unwrap_or_default())
 }
 
@@ -247,7 +242,7 @@ pub(super) async fn nests(db: Db, flock: &str) -> Result<Vec<ListedNest>, Failur
 
 /// Returns whether rows may be left.
 pub(super) async fn expire(
-    (db, functions): (&Client, Functions),
+    db: &Client,
     flock: &str,
     older_than: Duration,
 ) -> Result<bool, Failure> {
@@ -259,9 +254,6 @@ pub(super) async fn expire(
         (&i64::from(EXPIRED_AT_ONCE), Type::INT8),
     ];
     let has_more: bool = db.query_typed_one(sql, values).await?.try_get(0)?;
-    if functions < Functions::ForLogs {
-        return Ok(has_more);
-    }
     // A transaction of its own, so that it holds a bird's lock for no longer than it must.
     let values: &Values<'_> = &[(&flock, Type::TEXT), (&SWEPT_AT_ONCE, Type::INT8)];
     Ok(db.query_typed_one("SELECT flock_sweep($1, $2)", values).await?.try_get(0)? || has_more)

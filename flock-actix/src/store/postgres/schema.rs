@@ -2,7 +2,7 @@
 //!
 //! - `step`: one transaction of DDL.
 //! - `applied`: how much of each migration a store has. `statements`: what a migration's file creates.
-//! - `migrator`: applies the migrations that a nest can do without, and tells of those that it lacks.
+//! - `migrator`: applies the migrations that a store lacks, or says why that fails.
 //! - `content`: tells a store in use from tables that were emptied.
 
 mod applied;
@@ -15,16 +15,16 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use crate::store::StoreError;
-use crate::store::postgres::access;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::location::StoreLocation;
 use crate::store::postgres::migrations::{Migration, SchemaPart};
 pub(super) use crate::store::postgres::schema::applied::AppliedMigrations;
 pub(super) use crate::store::postgres::schema::content::SchemaContent;
-pub(super) use crate::store::postgres::schema::migrator::Migrator;
+pub(super) use crate::store::postgres::schema::migrator::{explain_wait, migrate};
 pub(super) use crate::store::postgres::schema::step::DdlStep;
 use crate::store::postgres::settings::Settings;
+use crate::store::postgres::{access, functions};
 use crate::store::sql::{log_opening, only_tables};
 
 /// Ends the error of a nest that can't start without some DDL.
@@ -83,7 +83,7 @@ pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Fa
     Err(error.into())
 }
 
-/// Creates the tables that are missing, and logs where they are.
+/// Applies the migrations that every nest needs, and logs where the tables are.
 pub(super) async fn open(db: &Client, settings: &Settings) -> Result<StoreLocation, Failure> {
     let url_names_schema = is_named(db, settings).await?;
     check_has_functions(db).await?;
@@ -103,10 +103,8 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<StoreLocati
         content::seed(db).await?;
     }
     db.batch_execute(TRY_PERMISSIONS).await?;
-    // If the user may not apply the remaining migrations, the nest still has all features of version 0.1.2.
-    if let Err(failure) = migrator::catch_up(db, SchemaPart::Core).await {
-        return Err(holders::explain(db, failure, Blocker::Maintenance).await);
-    }
+    migrate(db, SchemaPart::Core).await?;
+    functions::check_rights(db).await?;
     log_opening(is_new, format_args!("{settings}, {location}"));
     if !location.others.is_empty() && (is_new || !url_names_schema) {
         tracing::warn!(
@@ -151,7 +149,7 @@ pub(super) async fn check_has_functions(db: &Client) -> Result<(), Failure> {
     }
 }
 
-/// Applies a migration without which no nest runs. Returns whether the store had nothing of it.
+/// Applies a migration that creates the first tables. Returns whether the store had nothing of it.
 async fn require(db: &Client, migration: Migration, guard: &str) -> Result<bool, Failure> {
     let applied = AppliedMigrations::find(db).await?;
     if applied.has(migration) {

@@ -17,6 +17,7 @@ pub(super) mod statistics;
 pub(super) mod tables;
 pub(super) mod witnesses;
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use flock_proto::BirdName;
@@ -26,9 +27,10 @@ use crate::store::StoreFuture;
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::migrations::{Migration, SchemaPart};
+use crate::store::postgres::migrations::SchemaPart;
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
+use crate::store::postgres::schema;
 use crate::store::postgres::session::{Db, Values};
 use crate::store::postgres::views::arguments::PutArguments;
 use crate::store::postgres::views::indexes::FoundIndex;
@@ -72,8 +74,9 @@ impl ViewStore for PostgresStore {
                 catalog::create_tables(&db).await?;
                 self.view_tables.on_found();
             }
-            if !self.migrator.uses(SchemaPart::Views) {
-                self.migrator.use_part(&db, SchemaPart::Views).await?;
+            if !self.are_views_migrated.load(Relaxed) {
+                schema::migrate(&db, SchemaPart::Views).await?;
+                self.are_views_migrated.store(true, Relaxed);
             }
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
@@ -84,11 +87,7 @@ impl ViewStore for PostgresStore {
                 (&LEASE.as_secs_f64(), Type::FLOAT8),
             ];
             db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
-            if self.has(Migration::Witnesses) {
-                self.witnesses.check_if_due(&db).await
-            } else {
-                Ok(())
-            }
+            self.witnesses.check_if_due(&db).await
         })
     }
 
@@ -147,7 +146,7 @@ impl ViewStore for PostgresStore {
     }
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
-        let function = if self.functions() >= Functions::ForLogs {
+        let function = if self.functions() >= Functions::WithLogs {
             "flock_read_without_trash"
         } else {
             "flock_view_read"

@@ -87,7 +87,7 @@ pub(super) fn create(db: &Connection) -> Result<FileContent, Failure> {
     db.execute_batch("BEGIN IMMEDIATE")?;
     let content = inspect(db)?;
     if content == FileContent::Nothing {
-        // Version 0.1.2 opens a file only with this header.
+        // Tools such as `file` recognise the store by this header.
         db.pragma_update(None, "application_id", APPLICATION_ID)?;
         db.pragma_update(None, "user_version", FORMAT)?;
     }

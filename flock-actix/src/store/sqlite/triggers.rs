@@ -1,7 +1,7 @@
 //! Turns the triggers off for a nest's own writes, where that is safe.
 //!
-//! A trigger slows each write even if it does nothing. Flock's triggers serve older builds and other
-//! programs, and this build does their work itself. But SQLite can only turn all triggers off, and the
+//! A trigger slows each write even if it does nothing. Flock's triggers serve other
+//! programs, and a nest does their work itself. But SQLite can only turn all triggers off, and the
 //! application's must run.
 
 use rusqlite::Connection;

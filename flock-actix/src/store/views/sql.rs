@@ -65,7 +65,7 @@ impl Dialect {
             .iter()
             .flat_map(|column| [", ".into(), self.select_item(column)])
             .collect();
-        // Versions up to 0.1.5 take the first id for the one that is shown, and so leave the view alone.
+        // This condition is always true. Stored definitions have it, so leaving it out would replace unchanged views.
         let earlier =
             view.extends.last().map(|oldest| format!("(r.view_id = {} OR 1 = 1) AND ", oldest.0));
         let earlier = earlier.unwrap_or_default();

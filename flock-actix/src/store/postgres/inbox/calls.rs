@@ -1,4 +1,4 @@
-//! The DDL that version 0.1.4 didn't give an inbox: the view `flock_calls_…`, and the guards of the first view.
+//! The DDL that follows an inbox's first view: the view `flock_calls_…`, and the guards of the first view.
 //!
 //! The first view keeps its rule, and so takes no `COPY`. With a trigger instead, a large insert would be ten times
 //! slower, and a session that runs no triggers would lose its rows without an error.

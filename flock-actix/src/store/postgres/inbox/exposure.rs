@@ -28,7 +28,7 @@ const EXPOSED: &str = "
         FROM pg_class WHERE oid IN (to_regclass($1), to_regclass($2))),
     ways AS (
         SELECT * FROM views, (VALUES ('INSERT', 'a'), ('DELETE', 'd')) AS changes (privilege, command)
-        WHERE NOT CASE command WHEN 'a' THEN $3 AND (SELECT bool_or(is_locked) FROM views) ELSE is_locked END),
+        WHERE NOT CASE command WHEN 'a' THEN (SELECT bool_or(is_locked) FROM views) ELSE is_locked END),
     judged AS (
         SELECT id, rolname,
             t.relrowsecurity AND NOT rolbypassrls AND (
@@ -52,15 +52,12 @@ const EXPOSED: &str = "
         bool_or(by_policy)
     FROM judged WHERE by_policy OR by_revoke HAVING count(*) > 0";
 
-/// Returns the warning, if there is such a role. `checks_users` says whether the store has the migration `12-calls`.
-/// Without that, `security_invoker` on a view stops no insert.
+/// Returns the warning, if there is such a role.
 pub(super) async fn find(
     db: &Client,
     Names { inbox, calls }: &Names,
-    checks_users: bool,
 ) -> Result<Option<String>, Failure> {
-    let values: &Values<'_> =
-        &[(inbox, Type::TEXT), (calls, Type::TEXT), (&checks_users, Type::BOOL)];
+    let values: &Values<'_> = &[(inbox, Type::TEXT), (calls, Type::TEXT)];
     let Some(row) = db.query_typed(EXPOSED, values).await?.pop() else { return Ok(None) };
     let all: Vec<&[u8]> = row.try_get(0)?;
     let mut roles: Vec<_> =

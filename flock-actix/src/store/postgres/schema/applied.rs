@@ -3,8 +3,8 @@
 //! A file that ran outside a transaction may have stopped at any statement, and a tool that copies a schema may leave
 //! out the triggers. So this looks for each object that the file creates, and runs each of its change checks.
 //!
-//! A missing index doesn't count, and a disabled trigger is left alone. Nests use a partial migration if it has all
-//! its tables, views and functions. To complete one, Flock runs the rest of its file:
+//! A missing index doesn't count, and a disabled trigger is left alone. To complete a partial migration,
+//! Flock runs the rest of its file:
 //!
 //! | what is missing | what happens |
 //! |---|---|
@@ -50,7 +50,7 @@ impl AppliedMigrations {
         Ok(Self(db.query_typed_one(&sql, &[]).await?.try_get(0)?))
     }
 
-    /// Whether a nest can use the migration: it has all its tables, views and functions, even if it is incomplete.
+    /// Whether the store has all tables, views and functions of the migration. It may still be incomplete.
     pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
         let can_do_without = |object: Object| object.is_trigger() || object.kind == Kind::Index;
         self.is_begun(migration) && self.missing(migration).all(can_do_without)
@@ -76,6 +76,17 @@ impl AppliedMigrations {
                 parts.contains(&migration.part()) || partial.contains(&migration.part())
             })
             .collect()
+    }
+
+    /// The migrations that must be complete before a nest uses this part, in their order. The core part also needs
+    /// the views' triggers, if the store has views. Without them, a nest that has no views would leave wrong rows there.
+    pub(super) fn needed_for(&self, part: SchemaPart) -> Vec<Migration> {
+        let lacks_triggers = self.has(Migration::Views) && !self.is_complete(Migration::Views);
+        let adds_views = part == SchemaPart::Core && lacks_triggers;
+        let is_needed = |migration: &Migration| {
+            migration.part() == part || (adds_views && migration.part() == SchemaPart::Views)
+        };
+        Migration::ALL.iter().copied().filter(is_needed).collect()
     }
 
     /// The step that applies the migration, or the rest of it.

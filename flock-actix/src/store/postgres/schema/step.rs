@@ -6,7 +6,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::quoting::literal;
 
 /// Puts the schema of Flock's first tables at the front of `search_path`. Without this, later tables would go to the
-/// first schema that the user searches. Version 0.1.2 has put some there, so the other schemas stay in the path.
+/// first schema that the user searches. Version 0.1.2 has stored some there, so the other schemas stay in the path.
 const PREFER_STORE_SCHEMA: &str = "
     SELECT set_config('search_path', relnamespace::regnamespace::text || ',' || current_setting('search_path'), true)
     FROM pg_class WHERE oid = to_regclass('flock_format');";

@@ -14,7 +14,7 @@ type Owners<'a> = (Vec<i64>, Vec<i64>, Vec<&'a str>);
 
 /// The arguments of `flock_view_put`.
 #[derive(Default)]
-pub(in crate::store::postgres) struct PutArguments<'a> {
+pub(super) struct PutArguments<'a> {
     parts: Owners<'a>,
     part_sources: Vec<Option<&'a [u8]>>,
     part_kept: Vec<i32>,
@@ -26,13 +26,13 @@ pub(in crate::store::postgres) struct PutArguments<'a> {
     columns: Vec<&'a str>,
 }
 
-/// The arguments of `flock_view_commit`, and of the `flock_view_put` after it.
+/// The arguments of `flock_write` for views.
 #[derive(Default)]
 pub(in crate::store::postgres) struct CommitArguments<'a> {
-    pub(in crate::store::postgres) kinds: Vec<i64>,
+    kinds: Vec<i64>,
     kind_species: Vec<&'a str>,
     kept: (Vec<i64>, Vec<i64>),
-    pub(in crate::store::postgres) put: PutArguments<'a>,
+    put: PutArguments<'a>,
 }
 
 impl<'a> PutArguments<'a> {
@@ -63,10 +63,6 @@ impl<'a> PutArguments<'a> {
         }
     }
 
-    pub(in crate::store::postgres) const fn is_empty(&self) -> bool {
-        self.part_kept.is_empty()
-    }
-
     /// Returns the call, with these expressions as its first arguments. They may refer to `values`.
     pub(super) fn after<'v>(
         &'v self,
@@ -76,13 +72,8 @@ impl<'a> PutArguments<'a> {
     ) -> Expression<'v> {
         let mut call = Expression::new(values);
         call.push(&format!("{views}, {accepted}"));
-        self.wrap(&mut call);
+        call.wrap("flock_view_put(", self.arguments());
         call
-    }
-
-    /// Wraps the expression, which has the function's first two arguments, in the call.
-    pub(in crate::store::postgres) fn wrap<'v>(&'v self, first: &mut Expression<'v>) {
-        first.wrap("flock_view_put(", self.arguments());
     }
 
     fn arguments(&self) -> [Argument<'_>; 13] {
@@ -146,7 +137,7 @@ impl<'a> CommitArguments<'a> {
         call.add_arrays(self.put.arguments(), self.put.part_kept.len());
     }
 
-    pub(in crate::store::postgres) fn arguments(&self) -> [Argument<'_>; 4] {
+    fn arguments(&self) -> [Argument<'_>; 4] {
         [
             (&self.kinds, Type::INT8_ARRAY),
             (&self.kind_species, Type::TEXT_ARRAY),

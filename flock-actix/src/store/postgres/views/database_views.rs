@@ -134,8 +134,8 @@ fn versions(view: &Declaration) -> Vec<i64> {
     view.versions().map(|id| id.0).collect()
 }
 
-/// The suffix of the database view's comment. With a `+`, versions 0.1.4 and 0.1.5 take the comment for an
-/// administrator's, and keep the columns that they don't know.
+/// The suffix of the database view's comment. Stored comments have it, so another suffix would make a start
+/// replace an unchanged view.
 const fn suffix(view: &Declaration) -> &'static str {
     if view.extends.is_empty() { "" } else { "+" }
 }

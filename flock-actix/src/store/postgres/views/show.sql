@@ -9,7 +9,7 @@ DECLARE
     is_checked boolean := (wanted ->> 'is_checked')::boolean;
     source text := wanted ->> 'source';
     query text := wanted ->> 'query';
-    -- Version 0.1.3 knows a view only by this comment, so it is kept up until somebody replaces it.
+    -- The comment tells whether the view is current. It is kept up until somebody replaces it.
     signature text := (wanted ->> 'mark') || md5(wanted ->> 'signed') || (wanted ->> 'suffix');
     any_signature text := '^' || (wanted ->> 'mark') || '[0-9a-f]{32}[+]?$';
     remark text := obj_description(to_regclass(target), 'pg_class');

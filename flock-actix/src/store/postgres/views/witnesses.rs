@@ -34,7 +34,7 @@ pub(in crate::store::postgres) struct WitnessMonitor {
 pub(in crate::store::postgres) enum WitnessStatus {
     Present,
     Lost,
-    /// The store lacks their migration.
+    /// The store lacks their migration. Only an export reads such a store.
     NeverAdded,
 }
 
