@@ -18,7 +18,7 @@
 use flock_actix::BirdRef;
 use flock_actix::calls::CallError;
 use flock_actix::transactions::Transact;
-use flock_actix::transactions::TransactionRefusal::{OldNest, StoreLacks};
+use flock_actix::transactions::TransactionRefusal::StoreLacks;
 use serde::{Deserialize, Serialize};
 
 use crate::account::{Account, AccountCalls, Outcome};
@@ -58,7 +58,7 @@ impl Transfer {
     /// Calls and transactions share a bird's keys, so at most one of the two takes effect.
     pub(crate) async fn make(&self) -> Result<Outcome, CallError> {
         match self.transact().await {
-            Err(CallError::KeyReused | CallError::Transaction(OldNest(_) | StoreLacks(_))) => {
+            Err(CallError::KeyReused | CallError::Transaction(StoreLacks(_))) => {
                 self.payer.pay(self.payee_id, self.cents).once(&self.key).await
             }
             outcome => outcome,

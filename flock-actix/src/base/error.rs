@@ -642,10 +642,6 @@ pub enum OutboxError {
         "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReturnHandler(&'static str),
-    /// The named nest uses the store and runs an older version. It can neither keep a message that never gives
-    /// up, nor return one after an `Err`.
-    #[error("the nest {} runs a version of Flock without `deliver`, whose outbox also ignores an `Err`; upgrade all nests", Shown(.0.as_str()))]
-    OldNest(NestName),
 }
 
 /// Why a checkpoint failed. After any of these errors, the bird's new state has no confirmed copy

@@ -155,11 +155,6 @@ impl Directory {
         lock(&self.written).elapsed()
     }
 
-    /// The running nests on this store that read only records of an older format than this one.
-    pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
-        self.listing().nests_before_format(format, &lock(&self.members))
-    }
-
     /// The rows' ids of the nests that have left or died, or have lost the flock or the store, within this span.
     /// `None` stands for a nest whose row is unknown.
     pub(crate) fn lost_nests(&self, span: Duration) -> Vec<Option<u64>> {

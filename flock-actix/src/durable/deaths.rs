@@ -48,8 +48,7 @@ pub(crate) struct Deaths {
     pub(crate) pause_ends: PauseEnds,
 }
 
-/// The crash marker of an outbox message or a wake-up, stored as the field `suspicion`. An older build drops it,
-/// which only restarts the count.
+/// The crash marker of an outbox message or a wake-up, stored as the field `suspicion`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CrashMarker {
     /// How many deaths and starts of nests the work has outlasted.

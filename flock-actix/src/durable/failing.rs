@@ -31,11 +31,11 @@ pub(crate) enum WorkKind {
     Message,
     /// An outbox message on its way back to its sender.
     Return,
-    /// A row of the inbox. Nests never send each other this kind, which older ones don't know.
+    /// A row of the inbox.
     Inbox,
 }
 
-/// What work waits for, if not for a time. Released nests and their pages compare these spellings.
+/// What work waits for, if not for a time. The HTTP API shows these spellings, and the live page compares them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Awaited {
     /// The bird can't wake.
@@ -167,7 +167,7 @@ impl FailingWork {
             error: reminder
                 .error
                 .as_ref()
-                .map_or("an older nest hasn't stored why", Cause::text)
+                .map_or("an earlier version of Flock hasn't stored why", Cause::text)
                 .into(),
             since_ms: reminder.due / 1000,
             next_attempt_ms: Some(reminder.fires_at() / 1000),

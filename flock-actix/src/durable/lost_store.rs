@@ -7,7 +7,6 @@
 //! - `policy`: decides when that begins and ends.
 
 mod policy;
-mod probes;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,6 +20,7 @@ use crate::base::collections::{SortedMap, SortedSet};
 use crate::base::runtime::lock;
 use crate::cluster::control::core_handle::Core;
 use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::service::HAS_STORE;
 use crate::durable::lost_store::policy::WithholdPolicy;
 use crate::durable::storage::Storage;
 
@@ -58,7 +58,7 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
         if wanted != withheld {
             plane.nest.submit(Input::Withhold(wanted));
         }
-        for (&species, hosts) in &hosts {
+        for hosts in hosts.values() {
             // A host that has confirmed that it can use the store is asked again. The others are asked round-robin.
             let (with_store, rest): (Vec<_>, Vec<_>) =
                 hosts.iter().partition(|host| policy.has_store(**host));
@@ -68,13 +68,16 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
                 with_store.iter().chain(rotated).take(ASKED).filter(|host| asked.insert(**host))
             {
                 let plane = plane.clone();
-                let storage = storage.clone();
-                probes.spawn(
-                    async move { (peer, probes::ask(&plane, &storage, peer, species).await) },
-                );
+                probes.spawn(async move { (peer, has_store(&plane, peer).await) });
             }
         }
     }
+}
+
+/// Whether `peer` can use the store. `None` if it doesn't answer.
+async fn has_store(plane: &Arc<DataPlane>, peer: NestId) -> Option<bool> {
+    const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+    plane.call_service(peer, HAS_STORE, &[], ANSWER_WITHIN).await.ok()
 }
 
 /// For each durable species of this nest, the other members that could take its birds.

@@ -44,7 +44,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{Event, NestName, Time};
+use flock_proto::{Event, Time};
 
 use crate::base::runtime::threads::Executor;
 use crate::cluster::control::observer::ClusterObserver;
@@ -157,18 +157,6 @@ impl Storage {
         }
         self.rollback_detector.start(loads_on);
         self.reads.start(near_birds, loads_on);
-    }
-
-    /// Returns a nest on this store that can't read records of this format, if there is one. That nest couldn't run a
-    /// bird with such a record, and would lose the bird's outbox when deleting it.
-    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
-        self.nests_before_format(format).into_iter().next()
-    }
-
-    pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
-        self.directory
-            .as_ref()
-            .map_or_else(Vec::new, |directory| directory.nests_before_format(format))
     }
 
     pub(crate) fn random(&self) -> u64 {

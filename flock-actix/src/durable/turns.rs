@@ -135,7 +135,7 @@ impl Turns {
     }
 
     /// Call this when Flock refuses the bird's code something that a later turn may get. For example, the bird's
-    /// outbox is full for now, or a nest of an older version is still running.
+    /// outbox is full for now.
     pub(crate) fn note_transient_refusal(&self) {
         self.transient_refusal.note(self.machine().discards.turn());
     }

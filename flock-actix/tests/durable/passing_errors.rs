@@ -6,9 +6,8 @@ use flock_actix::calls::CallError;
 use flock_actix::from_flock_errors;
 use flock_actix::jobs::{Ask, Done};
 use flock_actix::prelude::*;
-use flock_actix::reminders::{Cron, Reminder, Schedule};
+use flock_actix::reminders::{Reminder, Schedule};
 use flock_actix::state::Undelivered;
-use flock_actix::store::{NestRow, Store as _};
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
 use flock_actix::web::HttpError;
@@ -30,7 +29,6 @@ enum Work {
     Message,
     Reminder,
     PeriodicReminder,
-    Cron,
 }
 
 impl Work {
@@ -70,7 +68,6 @@ impl Stall {
                 Work::PeriodicReminder => {
                     self.begun.remind(&name, Schedule::after(HOUR).every(HOUR))?;
                 }
-                Work::Cron => self.begun.remind(&name, Cron::new("0 3 * * *", "UTC")?)?,
             }
         }
         Ok(())
@@ -168,26 +165,6 @@ async fn a_key_stays_unused_while_its_bird_has_no_room() {
             assert_eq!(stall.begin(work, 1).once("key").await, Ok(Ok(())), "{work:?}");
         }
         assert_eq!(stall.begun().await, Ok(work.room() + 1));
-    }
-}
-
-#[simulated::test]
-async fn a_key_stays_unused_while_a_nest_is_too_old() {
-    let mut market = Market::new().await;
-    // The id of a nest that reads records up to format 2.
-    let old = NestRow { id: 7, name: "old".into(), address: None };
-    market.flock.store().announce("test", &old).await.unwrap();
-    market.flock.restart_all().await;
-    let stall = market.flock.nests().next().unwrap().by_id::<Stall>(1).unwrap();
-    let begin = async |work: Work| stall.begin(work, 1).once(format!("{work:?}")).await;
-    let needs_newer_nests = [Work::Job, Work::Message, Work::Cron];
-    for work in needs_newer_nests {
-        let refused = begin(work).await;
-        assert!(matches!(refused, Err(CallError::TryLater { .. })), "{work:?}: {refused:?}");
-    }
-    market.flock.store().withdraw("test", old.id).await.unwrap();
-    for work in needs_newer_nests {
-        eventually(async || begin(work).await == Ok(Ok(()))).await;
     }
 }
 

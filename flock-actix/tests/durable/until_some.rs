@@ -128,7 +128,7 @@ async fn a_wait_for_a_result_goes_on_at_ok_none_and_ends_with_a_value_or_an_erro
     }
 }
 
-/// Compiles with the bounds that `until_some` had in version 0.1.4.
+/// Generic code needs no further bounds than these.
 fn _wait<B, M, T>(call: flock_actix::calls::Outgoing<B, M>) -> flock_actix::calls::UntilSome<T>
 where
     B: flock_actix::birds::Hears<M> + flock_actix::state::Durable,

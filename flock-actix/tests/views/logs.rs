@@ -65,13 +65,13 @@ async fn items_commit_or_are_undone_with_their_turn(site: &Site) {
 on!(memory, sqlite, postgres: pages_go_in_both_directions_and_have_bounds);
 async fn pages_go_in_both_directions_and_have_bounds(site: &Site) {
     let nest = site.nest(wallets).await;
-    assert_eq!(ledger(&nest, 1).newest(9).await.unwrap().all, 0..0);
+    assert_eq!(ledger(&nest, 1).last_page(9).await.unwrap().all, 0..0);
     book_all(&nest, 1, 0..1500).await;
     wallet(&nest, 1).trim(10, false).await.unwrap().unwrap();
     let log = ledger(&nest, 1);
     for (page, positions) in [
         (log.last_page(50).await, 1450..1500),
-        (log.newest(50).await, 1450..1500),
+        (log.last_page(50).await, 1450..1500),
         (log.last_page(usize::MAX).await, 500..1500),
         (log.before(13, 50).await, 10..13),
         (log.before(0, 50).await, 10..10),
@@ -88,9 +88,9 @@ async fn pages_go_in_both_directions_and_have_bounds(site: &Site) {
         wallet(&nest, 1).note(1_000_000).deadline(PATIENCE).await.unwrap();
     }
     let notes = LogReader::<String>::new(&wallet(&nest, 1), "notes");
-    assert_eq!(notes.newest(12).await.unwrap().positions, 4..12);
+    assert_eq!(notes.last_page(12).await.unwrap().positions, 4..12);
     assert!(notes.from(0, 12).await.unwrap().positions.end < 12);
-    let misread = async |name| LogReader::<bool>::new(&wallet(&nest, 1), name).newest(1).await;
+    let misread = async |name| LogReader::<bool>::new(&wallet(&nest, 1), name).last_page(1).await;
     assert!(matches!(misread("legder").await, Err(LogError::UnknownLog(_))));
     assert!(
         matches!(misread("ledger").await, Err(LogError::Unreadable(why)) if why.contains("1499"))
@@ -204,6 +204,6 @@ async fn old_items_are_upgraded_and_the_check_reads_them_all(site: &Site) {
     let nest = site.builder().species::<InCents>().local().await.unwrap();
     let till = nest.by_id::<InCents>(1).unwrap();
     till.sell(Cents(5)).await.unwrap();
-    let page = LogReader::<Cents>::new(&till, "sales").newest(2).await.unwrap();
+    let page = LogReader::<Cents>::new(&till, "sales").last_page(2).await.unwrap();
     assert_eq!(page.items, [Cents(100), Cents(5)]);
 }

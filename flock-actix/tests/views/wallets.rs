@@ -52,7 +52,6 @@ impl Wallet {
 
     /// The length of the ledger, and its newest items.
     pub(crate) fn newest(&self) -> (u64, Vec<i64>) {
-        assert!(self.ledger.newest().eq(self.ledger.newest_first()));
         (self.ledger.len(), self.ledger.newest_first().collect())
     }
 

@@ -137,9 +137,7 @@ impl ForClient for CallError {
             }
             Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
             Self::Transaction(
-                TransactionRefusal::OldNest(_)
-                | TransactionRefusal::NoNestForClaims
-                | TransactionRefusal::Abandoned,
+                TransactionRefusal::NoNestForClaims | TransactionRefusal::Abandoned,
             ) => HttpError::UNAVAILABLE,
             Self::Transaction(
                 TransactionRefusal::TooManyBirds | TransactionRefusal::TooManyCalls,

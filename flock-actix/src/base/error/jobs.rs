@@ -1,6 +1,6 @@
 //! Why a bird couldn't start a job.
 
-use flock_proto::{NameError, NestName, Shown};
+use flock_proto::{NameError, Shown};
 
 /// Why [`Stored::run`](crate::Stored::run) has refused a job. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,7 +21,4 @@ pub enum JobError {
     /// The job's name is invalid.
     #[error("the job's name is invalid")]
     BadName(#[from] NameError),
-    /// The named nest uses the store and runs an older version, which couldn't run the bird.
-    #[error("the nest {} runs a version of Flock without jobs; upgrade all nests", Shown(.0.as_str()))]
-    OldNest(NestName),
 }

@@ -63,9 +63,6 @@ pub enum TransactionRefusal {
         "the job is so old that its transaction's key may be forgotten; check whether an earlier attempt has taken effect"
     )]
     KeyTooOld,
-    /// This nest runs a version of Flock without transactions, or without claims that birds own.
-    #[error("the nest {} runs a version of Flock that is too old for this transaction; upgrade all nests first", Shown(.0))]
-    OldNest(Box<str>),
     /// The calling nest has no store, or one without [`TRANSACTIONS`](crate::store::Capabilities::TRANSACTIONS).
     /// Or a bird has views, and the calling nest's database user lacks the rights for them.
     #[error("transactions are unavailable: {}", Shown(.0))]
@@ -87,8 +84,10 @@ pub enum TransactionRefusal {
     /// The owner of a claim is empty or too long, or begins with `flock.bird.1:`.
     #[error("the owner of a claim is a bird, or an id of 1 to 255 bytes")]
     BadClaimOwner,
-    /// All nests with durable species run a version without claims.
-    #[error("no nest can keep claims; upgrade Flock on a nest that has a durable species")]
+    /// All nests with durable species have a species of their own named `flock.claim`, and so keep no claims.
+    #[error(
+        "no nest can keep claims; rename your species `flock.claim`, because Flock needs that name"
+    )]
     NoNestForClaims,
     /// The transaction has used `Flock::owner_of`.
     #[error("`flock.owner_of` can't be part of the transaction; write `tx.owner_of`")]

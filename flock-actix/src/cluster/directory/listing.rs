@@ -58,37 +58,11 @@ impl Listing {
         self.rows.contains_key(&id)
     }
 
-    /// Whether the reading began no longer ago than this.
-    pub(crate) fn is_within(&self, span: Duration) -> bool {
-        self.begun.is_some_and(|begun| begun.elapsed() <= span)
-    }
-
-    /// Whether a nest of this name had written its row within `span` before the reading.
-    pub(crate) fn has_written(&self, nest: &NestName, span: Duration) -> bool {
-        self.rows.values().any(|listed| listed.row.name == nest.as_str() && listed.age < span)
-    }
-
     /// The rows that were certainly written after `time`. In a copy of a store, the rows of the
     /// original's nests only grow older.
     pub(crate) fn written_after(&self, time: Instant) -> impl Iterator<Item = &NestRow> {
         let span = self.begun.map_or(Duration::ZERO, |begun| begun.saturating_duration_since(time));
         self.rows.values().filter(move |listed| listed.age < span).map(|listed| &listed.row)
-    }
-
-    /// The running nests that read only records of an older format than this one. After an outage no row
-    /// is fresh, so the newest row of each of these `members` counts, too.
-    pub(super) fn nests_before_format(&self, format: u8, members: &[NestName]) -> Vec<NestName> {
-        let older = self.rows.values().filter(|listed| row_id::format_of(listed.row.id) < format);
-        let runs = |listed: &&ListedNest| {
-            let is_newest = || {
-                self.rows
-                    .values()
-                    .all(|other| other.row.name != listed.row.name || other.age >= listed.age)
-            };
-            listed.age < FRESH_FOR
-                || (members.iter().any(|name| name.as_str() == listed.row.name) && is_newest())
-        };
-        older.filter(runs).filter_map(|listed| NestName::new(&listed.row.name).ok()).collect()
     }
 
     /// The ids of the rows that were written within `span`, and are stale or aren't those of these `members`. A
@@ -154,22 +128,6 @@ mod tests {
         let names: Vec<_> = listing.names.iter().map(NestName::as_str).collect();
         assert_eq!(names, ["nest-2", "nest-5", "nest-6", "nest-7", "nest-8", "nest-3"]);
         assert!(listing.has(4) && !listing.has(1));
-    }
-
-    #[test]
-    fn a_stale_row_shows_an_older_nest_until_that_is_gone_or_upgraded() {
-        let (old, mut new) = (row(2, None, 9000), row(2, None, 8000));
-        new.row.id = row_id::new(u64::MAX, 3);
-        let name = NestName::new("nest-2").ok();
-        let older = |rows, members| {
-            Listing::new(rows, &row(1, None, 0).row, Instant::now())
-                .nests_before_format(3, members)
-                .pop()
-        };
-        assert_eq!(older(vec![row(2, None, 0)], &[]), name);
-        assert_eq!(older(vec![old.clone()], name.as_slice()), name);
-        assert_eq!(older(vec![old.clone()], &[]), None);
-        assert_eq!(older(vec![old, new], name.as_slice()), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::base::runtime::tasks::spawn_local;
 use crate::cluster::delivery::reply::AnswerTo;
 use crate::durable::calls::deduplication::{PendingReceipt, RunningHandler};
 use crate::durable::calls::methods::note_stop;
-use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::refusal;
 use crate::durable::calls::waiters::Waiters;
 use crate::durable::transactions::held_bird;
 use crate::durable::turns::Turns;
@@ -124,7 +124,7 @@ impl Answers {
             // A temporary error must not become the transaction's result, because its key would store that for good.
             // So the call fails instead, which ends the transaction without a result.
             if let Some(why) = error.as_deref().filter(|_| is_transient && !is_stopping) {
-                return reply.take().fail(Refusal::transient(why).into());
+                return reply.take().fail(refusal::transient(why));
             }
             return held_bird::answer_method(
                 turns,

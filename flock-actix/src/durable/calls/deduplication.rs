@@ -24,7 +24,7 @@ use crate::base::error::CallError;
 use crate::base::error::amounts::Size;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::cluster::delivery::reply::ReplyTo;
-use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::refusal::{self, encode_is_handled};
 use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{CallMode, Wrapped};
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, ShortFormsReceipt};
@@ -35,9 +35,6 @@ use crate::durable::turns::receipts::KnownReceipt;
 use crate::engine::bird::handlers::Handlers;
 use crate::store::Receipt;
 use crate::store::inbox::RowId;
-
-/// The answers `false` and `true`, encoded.
-const IS_HANDLED: [&[u8]; 2] = [&[0xc2], &[0xc3]];
 
 /// An answer without its type.
 pub(crate) trait Encode {
@@ -80,6 +77,9 @@ pub(crate) enum Decision {
 }
 
 /// Decides whether the handler runs. The bird must know the message's receipt.
+///
+/// Fails with `Overloaded`, after which the sender tries again, while the handler of an earlier attempt still runs, or
+/// the message before this one in its outbox hasn't arrived.
 pub(crate) fn decide(
     wrapped: &Wrapped<'_>,
     handlers: &Handlers,
@@ -88,7 +88,7 @@ pub(crate) fn decide(
 ) -> Result<Decision, CallError> {
     let Some(key) = wrapped.mode.receipt_key() else { return Ok(Decision::Handle(None)) };
     let Some(KnownReceipt::Value(receipt)) = turns.parts().receipts.get(&key) else {
-        return Err(Refusal::NotYet.into());
+        return Err(CallError::Overloaded);
     };
     let counters = &turns.gate().storage().client.counters;
     let (number, after) = match wrapped.mode {
@@ -132,16 +132,12 @@ pub(crate) fn decide(
         (None, Some(after)) if receipt.allows(after) => {
             Ok(Decision::Handle(Some(PendingReceipt::Outbox { key, number })))
         }
-        (None, Some(_)) => Err(Refusal::NotYet.into()),
+        (None, Some(_)) => Err(CallError::Overloaded),
         (None, None) => {
             put(turns, key, OutboxReceipt { number, is_withdrawn: true }.encode());
             Ok(Decision::Answer(Ok(encode_is_handled(false))))
         }
     }
-}
-
-const fn encode_is_handled(is_handled: bool) -> Bytes {
-    Bytes::from_static(IS_HANDLED[is_handled as usize])
 }
 
 fn put(turns: &Turns, key: Bytes, receipt: Receipt) {
@@ -214,12 +210,13 @@ impl RunningHandler {
         is_transient: bool,
     ) -> bool {
         let has_failed = error.is_some();
+        let needs_receipt = !has_failed || matches!(self.pending_receipt, PendingReceipt::Call(_));
         let urgency = match self.pending_receipt {
             PendingReceipt::Outbox { .. } => Urgency::CanWait,
             PendingReceipt::Call(_) | PendingReceipt::Inbox(_) => Urgency::Urgent,
         };
         let mut outcome = match (&self.pending_receipt, error) {
-            (_, Some(why)) if is_transient => Err(Refusal::transient(&why).into()),
+            (_, Some(why)) if is_transient => Err(refusal::transient(&why)),
             (PendingReceipt::Call(call), _) => {
                 call.rules.encode(result, "the call is undone, because")
             }
@@ -227,13 +224,13 @@ impl RunningHandler {
                 Ok(encode_is_handled(true))
             }
             (PendingReceipt::Outbox { .. } | PendingReceipt::Inbox(_), Some(why)) => {
-                Err(Refusal::Undone(why).into())
+                refusal::encode_undone(&why)
             }
         };
         if has_failed || outcome.is_err() {
             outcome = turns.end_call(End::Undo).and(outcome);
         }
-        if outcome.is_ok() {
+        if needs_receipt && outcome.is_ok() {
             self.pending_receipt.write(turns, outcome.clone());
             outcome = turns.end_call(End::KeepOrUndo).and(outcome);
         }

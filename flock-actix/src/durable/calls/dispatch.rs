@@ -27,7 +27,7 @@ use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::rewrite::PAUSE;
 use crate::durable::signals::wake::CHECK;
 use crate::durable::transactions::hold_request::HoldRequest;
-use crate::durable::transactions::wire::{Dialect, RoundRequest};
+use crate::durable::transactions::wire::RoundRequest;
 use crate::durable::turns::Turns;
 use crate::engine::bird::any_actor::AnyActor;
 use crate::engine::bird::handlers::Handlers;
@@ -88,7 +88,6 @@ impl Dispatch<'_> {
                 entry: self.entry.clone(),
                 handlers,
                 in_flight: in_flight.clone(),
-                dialect: Dialect::of(wrapped.payload),
                 round: RoundRequest::of(wrapped.payload),
                 last_stop,
             };
@@ -146,7 +145,7 @@ impl Dispatch<'_> {
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
         let is_crash_exempt = match wrapped.mode {
             CallMode::Outbox { .. } | CallMode::Inbox(_) => true,
-            // A nest of version 0.1.3 doesn't set `is_repeat` on each retry of an `ask`.
+            // An `ask` is a stored message, like that of an outbox, so none of its attempts counts.
             CallMode::Once { key, is_repeat } => {
                 is_repeat || key.starts_with(ASK_PREFIX.as_bytes())
             }

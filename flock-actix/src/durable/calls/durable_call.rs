@@ -196,9 +196,6 @@ impl<R> DurableCall<R> {
 
     /// Lets the call fail with [`NoSuchBird`](CallError::NoSuchBird) unless the store has the bird, awake or asleep.
     /// So a mistyped id creates no bird, and neither does that of a deleted or stopped one.
-    ///
-    /// If the bird's nest runs version 0.1.6 or older, the call fails with [`NotHeard`](CallError::NotHeard). Such a
-    /// nest runs no handler, but it does run `hatch`.
     pub fn if_exists(mut self) -> Self {
         if let State::Ready(Ok(call)) = &mut self.0 {
             call.must_exist = true;

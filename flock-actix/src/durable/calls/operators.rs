@@ -89,7 +89,7 @@ pub(crate) async fn erase_page(
     Ok(Some((changes, last)))
 }
 
-/// Whether the bird has a receipt for an outbox or an ask. An older build notes these nowhere else.
+/// Whether the bird has a receipt for an outbox or an ask. A stored record without `effects` notes these nowhere else.
 pub(crate) async fn may_have_received(
     storage: &Storage,
     name: &BirdName,

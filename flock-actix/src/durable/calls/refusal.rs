@@ -1,55 +1,55 @@
-//! Why a bird hasn't taken a wrapped message.
+//! What a bird answers to a message from an outbox or the inbox, and why it hasn't taken one.
 //!
-//! On the wire, each refusal is a [`CallError`] to which nests of version 0.1.2 react in the right way. Only this
-//! file knows which.
+//! The answer is a boolean that says whether the bird has handled the message, or the text of its method's error.
 
+use bytes::Bytes;
+
+use crate::base::codec;
 use crate::base::error::CallError;
 
 /// The text of a method's error is cut to this many bytes, because its sender may store it.
 const MAX_REASON: usize = 1000;
 
-/// Marks a `NotEncodable` as [`Refusal::Undone`]. Released nests look for these bytes, so they must stay.
-const UNDONE_ON_THE_WIRE: &str = "its method has returned an error: ";
+/// The answers `false` and `true`, encoded.
+const IS_HANDLED: [&[u8]; 2] = [&[0xc2], &[0xc3]];
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    /// The handler of an earlier attempt still runs, or the message before it in its outbox hasn't arrived, or
-    /// the receiver is overloaded. The sender tries again.
-    #[error("{}", CallError::Overloaded)]
-    NotYet,
-    /// The method for a message from an outbox or the inbox has returned this error. The sender may give up.
+    /// The method has returned this error. The sender may give up.
     #[error("its method has returned an error: {0}")]
     Undone(String),
     #[error(transparent)]
-    Other(CallError),
+    Failed(#[from] CallError),
 }
 
 impl Refusal {
-    /// The method has returned this error after Flock had refused it something for a temporary reason.
-    pub(crate) fn transient(why: &str) -> Self {
-        Self::Other(CallError::try_later(cut(why)))
-    }
-
-    pub(crate) fn of(error: &CallError) -> Self {
-        match error {
-            CallError::Overloaded => Self::NotYet,
-            CallError::NotEncodable(text)
-                if let Some(why) = text.strip_prefix(UNDONE_ON_THE_WIRE) =>
-            {
-                Self::Undone(why.into())
-            }
-            error => Self::Other(error.clone()),
+    /// The outcome that a span shows.
+    pub(crate) const fn label(&self) -> &'static str {
+        match self {
+            Self::Undone(_) => "undone",
+            Self::Failed(error) => error.label(),
         }
     }
 }
 
-impl From<Refusal> for CallError {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::NotYet => Self::Overloaded,
-            Refusal::Undone(why) => Self::NotEncodable([UNDONE_ON_THE_WIRE, cut(&why)].concat()),
-            Refusal::Other(error) => error,
-        }
+/// The error of a method that has failed after Flock had refused it something for a temporary reason.
+pub(crate) fn transient(why: &str) -> CallError {
+    CallError::try_later(cut(why))
+}
+
+pub(crate) const fn encode_is_handled(is_handled: bool) -> Bytes {
+    Bytes::from_static(IS_HANDLED[is_handled as usize])
+}
+
+pub(crate) fn encode_undone(why: &str) -> Result<Bytes, CallError> {
+    Ok(codec::encode(&cut(why).to_owned())?.into())
+}
+
+/// Returns whether the bird has handled the message.
+pub(crate) fn read_answer(answer: &[u8]) -> Result<bool, Refusal> {
+    match IS_HANDLED.iter().position(|encoded| *encoded == answer) {
+        Some(at) => Ok(at == 1),
+        None => Err(Refusal::Undone(codec::decode(answer).map_err(CallError::from)?)),
     }
 }
 
@@ -62,19 +62,13 @@ mod tests {
     use crate::durable::calls::refusal::*;
 
     #[test]
-    fn each_refusal_has_its_released_code_and_text() {
-        let quoted = "till: its method has returned an error: no";
-        for (refusal, code, text) in [
-            (Refusal::NotYet, 9, ""),
-            (Refusal::Undone("no".into()), 12, "its method has returned an error: no"),
-            (Refusal::Other(CallError::NotEncodable(quoted.into())), 12, quoted),
-            (Refusal::transient("full"), 23, "its method has failed for now: full"),
-            (Refusal::Other(CallError::Erased), 21, ""),
-            (Refusal::Other(CallError::Discarded), 24, ""),
-        ] {
-            assert_eq!(Refusal::of(&CallError::from_code(code, text)), refusal);
-            let error = CallError::from(refusal);
-            assert_eq!((error.code(), error.text()), (code, text));
+    fn each_answer_is_read_back_and_a_long_error_is_cut() {
+        for is_handled in [false, true] {
+            assert_eq!(read_answer(&encode_is_handled(is_handled)), Ok(is_handled));
         }
+        let undone = |why: &str| read_answer(&encode_undone(why).unwrap());
+        assert_eq!(undone("no"), Err(Refusal::Undone("no".into())));
+        assert_eq!(undone(&"€".repeat(400)), Err(Refusal::Undone("€".repeat(333))));
+        assert!(matches!(read_answer(&[]), Err(Refusal::Failed(CallError::NotDecodable(_)))));
     }
 }

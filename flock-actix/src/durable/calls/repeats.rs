@@ -80,7 +80,7 @@ impl<'a> KeyedMessage<'a> {
     /// - from before some fields were left out of the comparison,
     /// - or as this build would write it.
     ///
-    /// Version 0.1.4 stores no [`ShortFormsReceipt`], so its receipts need this search.
+    /// Version 0.1.4 has stored no [`ShortFormsReceipt`], so its receipts need this search.
     #[cold]
     fn was_sent_as(&self, own: &AcceptedMessage, stored: u64) -> bool {
         let is_stored =

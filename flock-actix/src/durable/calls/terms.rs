@@ -1,6 +1,5 @@
 //! The message `flock.terms`, which wraps a message to a durable bird together with the [`CallMode`] for handling it,
-//! such as "only once for this key". A nest that doesn't know this message answers `NotHeard`, so no nest can ignore
-//! the mode. `docs/internals/wire.md` specifies the format.
+//! such as "only once for this key". `docs/internals/wire.md` specifies the format.
 
 use bytes::Bytes;
 use flock_proto::MessageId;

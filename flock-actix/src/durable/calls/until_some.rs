@@ -198,11 +198,9 @@ impl Wait {
 
 impl Waiting<'_> {
     /// Sends one call, at once.
-    fn ask(
-        &self,
-        mode: CallMode<'_>,
-    ) -> impl Future<Output = Result<Option<AnyAnswer>, CallError>> + use<> {
+    fn ask(&self) -> impl Future<Output = Result<Option<AnyAnswer>, CallError>> + use<> {
         let Self { wait, plane, made, deadline } = *self;
+        let mode = CallMode::Reading(wait.pending);
         let body = Wrapped { mode, message: wait.message, payload: &wait.payload }.write();
         let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, WRAPPED_CALL) };
         let within = deadline.since(plane.now()).min(RENEW_EVERY + OVERLAP);
@@ -212,7 +210,7 @@ impl Waiting<'_> {
     /// Keeps a call open at the bird by sending a new one at intervals. Returns when the newest is answered, or when
     /// the one before it has an answer that ends the wait.
     async fn watch(&self) -> Result<Option<AnyAnswer>, CallError> {
-        let ask = || Box::pin(self.ask(CallMode::Reading(self.wait.pending)));
+        let ask = || Box::pin(self.ask());
         let mut newest = ask();
         let mut previous = None;
         loop {
@@ -230,18 +228,6 @@ impl Waiting<'_> {
         }
     }
 
-    /// Asks an older nest, which answers at once. Version 0.1.4 doesn't wait for a `Result`, but refuses a method
-    /// that writes. Version 0.1.3 does neither.
-    async fn ask_older_nest(&self) -> Result<Option<AnyAnswer>, CallError> {
-        if self.wait.pending == Pending::OkNone {
-            match self.ask(CallMode::Reading(Pending::None)).await {
-                Err(CallError::NotHeard) => {}
-                answer => return answer,
-            }
-        }
-        self.ask(CallMode::Fresh).await
-    }
-
     async fn wait_with_retries(&self) -> Result<AnyAnswer, CallError> {
         let Self { plane, deadline, .. } = *self;
         let mut backoff = Backoff::CALLS;
@@ -250,10 +236,6 @@ impl Waiting<'_> {
             let error = match self.watch().await {
                 Ok(Some(outcome)) => return Ok(outcome),
                 Ok(None) | Err(CallError::TimedOut) => None,
-                Err(CallError::NotHeard) => match self.ask_older_nest().await {
-                    Ok(Some(outcome)) => return Ok(outcome),
-                    outcome => Some(outcome.err().unwrap_or(CallError::TimedOut)),
-                },
                 Err(error) => Some(error),
             };
             crashes = if error == Some(CallError::Crashed) { crashes + 1 } else { 0 };

@@ -1,7 +1,7 @@
 //! What a flag is about, and how that is spelled.
 //!
-//! The spelling is part of the flag's key in the store, and of the API. Nests of version 0.1.4 parse and
-//! compare it, so it must never change. No other file may rely on it.
+//! The spelling is part of the flag's key in the store, and of the API. So it must never change.
+//! No other file may rely on it.
 
 use std::fmt;
 

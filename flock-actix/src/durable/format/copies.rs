@@ -2,7 +2,7 @@
 //! overwritten. `docs/internals/formats.md` specifies it.
 //!
 //! A copy is stored as receipts: one [`Head`] with its metadata, and one [`Part`] for each value. So it commits with
-//! the change, expires by the store's clock, is exported, and needs no table that an older nest would lack.
+//! the change, expires by the store's clock, is exported, and needs no table of its own.
 //!
 //! - `read`: reads copies for operators.
 
@@ -45,8 +45,7 @@ pub(crate) struct Head {
     pub(crate) reason: Reason,
     /// The bird's effects at the time when it had these values. `None` if its record was damaged.
     pub(crate) effects: Option<Effects>,
-    /// Set if a patch has made the copy. Its `reason` is then `Restore`, because version 0.1.6 can't list any
-    /// copy of a bird if one has a reason that it doesn't know.
+    /// Set if a patch has made the copy. Its `reason` is then stored as `Restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) patch: Option<Patched>,
 }

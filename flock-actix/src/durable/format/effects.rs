@@ -49,14 +49,14 @@ impl Effects {
     #[cfg(feature = "http")]
     pub(crate) fn since(self, earlier: Self) -> Since {
         match self {
-            // Only `transaction` differs, so an older build has dropped that field. A real transaction would also have
+            // Only `transaction` differs, so a version of Flock without that field has stored the record. A real transaction would also have
             // changed `nonce`.
             _ if self == (Self { transaction: self.transaction, ..earlier }) => Since::None,
             Self { transaction: Some(last), .. } if earlier.transaction != Some(last) => {
                 Since::Transaction
             }
             _ if self.creation_id != earlier.creation_id => Since::Unknown,
-            // An older build has written the record.
+            // A version of Flock without `effects` has stored the record.
             Self { nonce: None, .. } if self.unfinished == earlier.unfinished => Since::Unknown,
             _ => Since::Some,
         }
@@ -68,7 +68,7 @@ mod tests {
     use crate::durable::format::effects::*;
 
     #[test]
-    fn an_older_build_that_drops_the_transaction_neither_hides_nor_invents_an_effect() {
+    fn a_record_without_the_transaction_neither_hides_nor_invents_an_effect() {
         let effects = |nonce, transaction| Effects {
             creation_id: CreationId::Call(1),
             nonce: Some(nonce),

@@ -1,6 +1,6 @@
 //! How the maps and logs of a bird share its entries in the store. `docs/internals/formats.md` specifies the format.
 //!
-//! They aren't in a table of their own, so that a deletion by an older nest erases them, too.
+//! They aren't in a table of their own, so that a deletion erases them with the other entries.
 
 use std::fmt;
 use std::ops::Range;

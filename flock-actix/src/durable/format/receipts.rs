@@ -54,8 +54,7 @@ pub(crate) struct CallReceipt {
 /// A second receipt of a keyed call, by which builds with other fields or wire names recognise a repeat. It has the
 /// digests of the message's short form, which is the message without the fields that have their default.
 ///
-/// To older versions it looks like the receipt of an erased call. So their erasures blank its digests, too,
-/// and their restores don't count it.
+/// It is stored in the form of an erased call's receipt.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ShortFormsReceipt {
     /// The digest in the call's own receipt.
@@ -148,7 +147,7 @@ impl CallReceipt {
     }
 
     /// What is left after an erasure. The digest goes, too, since it could confirm a guess at the
-    /// message. So older builds answer a repeat with `KeyReused`.
+    /// message.
     pub(crate) const ERASED: Self = Self { digest: 0, outcome: Some(Err(CallError::Erased)) };
 
     /// What is left after a restore has gone back to before the call.

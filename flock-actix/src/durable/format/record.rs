@@ -23,26 +23,16 @@ pub(crate) const FORMAT: u8 = WITH_CLAIMS;
 const WITH_MAPS: u8 = 2;
 
 /// The first format with named maps, and with messages that never give up.
-pub(crate) const WITH_NAMED_MAPS: u8 = 3;
+const WITH_NAMED_MAPS: u8 = 3;
 
 /// The first format with jobs, and with cron schedules.
-pub(crate) const WITH_JOBS: u8 = 4;
-
-/// What a nest announces in its row if it knows the limits, keys and pauses of jobs. No record has this
-/// format.
-pub(crate) const WITH_LIMITS: u8 = 5;
+const WITH_JOBS: u8 = 4;
 
 /// The first format with logs.
 pub(crate) const WITH_LOGS: u8 = 6;
 
-/// What a nest announces in its row if it knows transactions. No record has this format.
-pub(crate) const WITH_TRANSACTIONS: u8 = 7;
-
-/// What a nest announces in its row if its birds can serve a round of several transactions.
-pub(crate) const WITH_ROUNDS: u8 = 8;
-
 /// The first format with the claims that a bird owns.
-pub(crate) const WITH_CLAIMS: u8 = 9;
+const WITH_CLAIMS: u8 = 9;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,10 +65,10 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) claims: Option<Box<OwnedClaims>>,
     /// A random number that changes whenever the bird's jobs do, when it takes a message from an outbox, and
-    /// when a transaction changes it. Older builds drop it, which only makes a restore more careful.
+    /// when a transaction changes it. A stored record may lack it, which only makes a restore more careful.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effects: Option<u64>,
-    /// The value of `effects` after the last transaction that has changed the bird. Older builds drop it.
+    /// The value of `effects` after the last transaction that has changed the bird. A stored record may lack it.
     /// A restore then still needs force, but can't name the transaction as the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) transaction: Option<u64>,
@@ -176,8 +166,8 @@ impl Record {
         bytes.into()
     }
 
-    /// The lowest format that has all these fields, so that older builds can run other birds.
-    pub(crate) fn format(&self) -> u8 {
+    /// The lowest format that has all these fields, which keeps a record's bytes the same in every release.
+    fn format(&self) -> u8 {
         match &self.outbox {
             _ if self.claims.is_some() => WITH_CLAIMS,
             _ if !self.logs.is_empty() => WITH_LOGS,
@@ -194,15 +184,6 @@ impl Record {
 
     pub(crate) fn has_map(bytes: &[u8]) -> bool {
         bytes.first() >= Some(&WITH_MAPS) && Self::decode(bytes).is_ok_and(|record| record.has_map)
-    }
-
-    /// Reads the field `transaction`, and skips the others.
-    pub(crate) fn transaction_in(bytes: &[u8]) -> Option<u64> {
-        #[derive(Deserialize)]
-        struct Part {
-            transaction: Option<u64>,
-        }
-        rmp_serde::from_slice::<Part>(bytes.get(1..)?).ok()?.transaction
     }
 
     /// Decodes a record. The error says what to do.

@@ -12,7 +12,6 @@ use crate::base::spans::Parent;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::species::Species;
-use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::{WRAPPED_CALL, Wrapped};
 use crate::durable::patches::wire::PATCH;
 use crate::durable::storage::Storage;
@@ -113,10 +112,7 @@ pub(crate) fn explain(error: &CallError) -> String {
         CallError::NoSuchBird => {
             "no bird has this name, and no species with inbox methods has such an id".into()
         }
-        CallError::NotHeard => {
-            "the bird runs on a nest of version 0.1.3 or older; finish the deploy".into()
-        }
         CallError::NotDecodable(why) => why.clone(),
-        error => Refusal::of(error).to_string(),
+        error => error.to_string(),
     }
 }

@@ -26,7 +26,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::spans;
 use crate::cluster::delivery::DataPlane;
-use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::refusal::{self, Refusal};
 use crate::durable::calls::terms::CallMode;
 use crate::durable::format::sentinels::Cause;
 use crate::durable::format::time::micros;
@@ -255,11 +255,12 @@ async fn deliver(
     let body = json::wrap(CallMode::Inbox(row.id), &row.method, &row.args);
     let span = spans::inbox_row(&row.bird, &row.method, row.id.number);
     let outcome = call::send(plane, Some(storage), &bird, &body).instrument(span.clone()).await;
-    spans::finish(&span, outcome.as_ref().err().map(CallError::label));
-    outcome.map(drop).map_err(|error| match Refusal::of(&error) {
-        Refusal::Other(CallError::NoQuorum) => Failure::NotHere,
-        Refusal::Other(CallError::Leaving) if plane.is_closed() => Failure::NotHere,
-        Refusal::Undone(_) => Failure::Permanent(call::explain(&error)),
-        _ => Failure::Transient(call::explain(&error)),
+    let outcome = outcome.map_err(Refusal::Failed).and_then(|answer| refusal::read_answer(&answer));
+    spans::finish(&span, outcome.as_ref().err().map(Refusal::label));
+    outcome.map(drop).map_err(|refusal| match &refusal {
+        Refusal::Failed(CallError::NoQuorum) => Failure::NotHere,
+        Refusal::Failed(CallError::Leaving) if plane.is_closed() => Failure::NotHere,
+        Refusal::Failed(error) => Failure::Transient(call::explain(error)),
+        Refusal::Undone(_) => Failure::Permanent(refusal.to_string()),
     })
 }

@@ -19,7 +19,7 @@ use crate::durable::jobs::policy::JobPolicy;
 /// isolation before it kills its process.
 const EXEMPT_DEATHS: u32 = 8;
 
-/// Stored as the job's field `cuts`. An older build drops it, and counts each attempt.
+/// Stored as the job's field `cuts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Interruptions {

@@ -15,7 +15,6 @@ use crate::base::spans;
 use crate::cluster::delivery::field_rules::{Decoder, RejectedValue};
 use crate::cluster::delivery::payloads::DecodeAs;
 use crate::durable::format::receipts::ASK_PREFIX;
-use crate::durable::format::record::{WITH_JOBS, WITH_LIMITS};
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
 use crate::durable::jobs::checkpoint::{self, CheckpointType};
 use crate::durable::jobs::interruptions::Interruptions;
@@ -202,10 +201,6 @@ impl<T> Stored<T> {
             self.entry.species().map_or(&[][..], |species| storage.jobs.kinds_of(species.name));
         let kind = kinds.iter().find(|kind| kind.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
-        if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
-            self.turns.note_transient_refusal();
-            return Err(JobError::OldNest(nest));
-        }
         let limit_key = job.limit_key();
         if limit_key.as_ref().is_some_and(|key| key.len() > MAX_KEY) {
             return Err(JobError::NotEncodable(format!(
@@ -229,7 +224,7 @@ impl<T> Stored<T> {
             stage: Stage::Ready { since: now },
             interruptions: Interruptions::default(),
             waits_for_move: false,
-            has_own_queue: limit_key.is_some() && storage.nest_before_format(WITH_LIMITS).is_none(),
+            has_own_queue: limit_key.is_some(),
             limit_key,
             put_offs: None,
             put_off_because: None,

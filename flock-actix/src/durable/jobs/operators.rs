@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use flock_proto::{BirdName, NestId, NestName};
+use flock_proto::{BirdName, NestId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use crate::base::collections::SortedMap;
 use crate::base::documents::stored::Job;
 use crate::cluster::delivery::DataPlane;
 use crate::durable::failing::FailingWork;
-use crate::durable::format::record::{Record, WITH_LIMITS};
+use crate::durable::format::record::Record;
 use crate::durable::format::time::rfc3339;
 pub(crate) use crate::durable::jobs::backlog::{Backlog, Pending};
 use crate::durable::jobs::limits::service;
@@ -111,10 +111,9 @@ pub(crate) fn outages(storage: &Storage) -> impl Iterator<Item = (&'static str, 
         .filter_map(move |slots| Some((slots.name, slots.counts.streak.outage(now)?)))
 }
 
-/// The paused types, each with a nest that is too old to know of pauses.
-pub(crate) fn paused(storage: &Storage) -> impl Iterator<Item = (&'static str, Option<NestName>)> {
-    let paused = storage.jobs.types().iter().filter(|slots| slots.is_paused());
-    paused.map(|slots| (slots.name, storage.nest_before_format(WITH_LIMITS)))
+/// The names of the paused types.
+pub(crate) fn paused(storage: &Storage) -> impl Iterator<Item = &'static str> {
+    storage.jobs.types().iter().filter(|slots| slots.is_paused()).map(|slots| slots.name)
 }
 
 /// The types whose limits this nest grants, each with a nest that ignores them.

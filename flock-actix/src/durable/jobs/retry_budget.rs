@@ -12,7 +12,7 @@ const NOTABLE_WAIT: i64 = 60_000_000;
 /// This many blocked attempts without progress don't count. If there are more, the job itself may be the cause.
 const EXEMPT_BLOCKED_ATTEMPTS: u32 = 8;
 
-/// Stored as the job's field `patience`. Times are in microseconds. An older build drops all this.
+/// Stored as the job's field `patience`. Times are in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct RetryBudget {

@@ -267,7 +267,7 @@ pub(super) fn postponed_for_isolation(
     Some(job)
 }
 
-/// Adds the `limit_key` to a job that an older build has stored without one. `None` unless the policy limits keys.
+/// Adds the `limit_key` to a job that an earlier build has stored without one. `None` unless the policy limits keys.
 pub(super) fn with_key(
     job: &StoredJob,
     job_type: &JobType,

@@ -38,7 +38,7 @@ pub(crate) struct JobList {
     /// If the bird's jobs wait for slots of several types, it wakes at this time in any case. Its row is in the queue
     /// of only one job's type, so a free slot of another type wouldn't wake it.
     pub(crate) look_again: i64,
-    /// The key of that job, if it isn't the oldest that waits. An older build drops this.
+    /// The key of that job, if it isn't the oldest that waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) queues_for: Option<String>,
 }
@@ -74,14 +74,14 @@ pub(crate) struct StoredJob {
     #[serde(rename = "cuts")]
     pub(crate) interruptions: Interruptions,
     /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. Health shows
-    /// that. An older build drops it.
+    /// that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits_for_move: bool,
-    /// What `Job::limit_key` has returned. An older build drops this field, and all that follow.
+    /// What `Job::limit_key` has returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) limit_key: Option<String>,
-    /// Whether the row waits in the queue of that key. It doesn't if an older nest used the store when the job was
-    /// started, because that nest would keep waking the bird there.
+    /// Whether the row waits in the queue of that key. It doesn't if the job was stored without this field, or has
+    /// got its key later.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_own_queue: bool,
     /// How many attempts were put off. They aren't in `attempts`.

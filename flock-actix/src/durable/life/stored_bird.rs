@@ -12,7 +12,7 @@
 //! - If the receipt is there, this very bird has ended, and the instance ends, too.
 //! - If it is missing, an earlier bird of the name has ended, and the instance creates the new one.
 //!
-//! Version 0.1.2 writes no receipts for start requests. So later versions write an extra receipt with each deletion
+//! Version 0.1.2 has stored no receipts for start requests. So Flock writes an extra receipt with each deletion
 //! marker, which shows that the start's receipt can be relied on. A marker without that extra receipt may be this
 //! bird's own. An instance that finds such a marker ends, unless this is the bird's first hatch.
 

@@ -58,8 +58,6 @@ impl Hatching {
     /// Items are never rewritten, so `T` must go on reading all that it has ever stored. A new field
     /// only needs `#[serde(default)]`. For other changes, make `T` [`Versioned`](crate::state::Versioned).
     ///
-    /// A bird's first append fails while a nest of version 0.1.3 or older uses the store.
-    ///
     /// # Errors
     /// One of the newest items isn't a `T`. The name doesn't have 1 to 64 bytes, or is used twice in one
     /// `hatch`. The species isn't durable, or the store lacks [`Capabilities::LOGS`].
@@ -137,11 +135,6 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
             Ok((item, _)) => item,
             Err(why) => panic!("an item of a log can no longer be read: {why}"),
         })
-    }
-
-    /// The older name of [`newest_first`](Self::newest_first).
-    pub fn newest(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + use<T> {
-        self.newest_first()
     }
 
     /// Appends the first entries of a map in the order of their keys, and removes them from it. Returns

@@ -52,7 +52,7 @@ pub(crate) async fn newest(
 
 /// Whether the bird's logs may have stranded items of this version.
 ///
-/// The heads of the logs normally list such versions, but version 0.1.4 drops that list. If it is empty, this goes by
+/// The heads of the logs normally list such versions, but version 0.1.4 has stored no such list. If it is empty, this goes by
 /// the version numbers of the newest items, and can't compare their type.
 pub(crate) fn may_have_version(
     record: Option<&Record>,

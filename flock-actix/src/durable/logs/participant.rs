@@ -13,7 +13,7 @@ use crate::base::error::UNDONE;
 use crate::base::error::amounts::Size;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Record, WITH_LOGS};
+use crate::durable::format::record::Record;
 use crate::durable::logs::items::PAGE_BYTES;
 use crate::durable::logs::stored::{Log, LogHead};
 use crate::durable::storage::gate::Gate;
@@ -140,7 +140,7 @@ impl Logs {
         )
     }
 
-    fn check(&self, gate: &Gate) -> Result<(), String> {
+    fn check(&self) -> Result<(), String> {
         let open = || self.0.iter().filter_map(|log| log.open.as_deref());
         if let Some(error) = open().find_map(|turn| turn.error.clone()) {
             return Err(error);
@@ -153,13 +153,7 @@ impl Logs {
                 Size(bytes)
             ));
         }
-        let is_first = !self.0.iter().any(|log| log.is_stored);
-        match is_first.then(|| gate.storage().nest_before_format(WITH_LOGS)).flatten() {
-            Some(nest) => Err(format!(
-                "the nest {nest} runs a version of Flock without logs; upgrade all nests"
-            )),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 
@@ -282,7 +276,7 @@ impl Participant for Logs {
         if !self.has_changes() || turn.deletes {
             return Ok(());
         }
-        self.check(turn.gate).map_err(|why| {
+        self.check().map_err(|why| {
             Unsealed::Unstorable(format!(
                 "the bird's log can't be stored, and {UNDONE}, because {why}"
             ))

@@ -95,11 +95,6 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         self.before(u64::MAX, count).await
     }
 
-    /// The older name of [`last_page`](Self::last_page).
-    pub async fn newest(&self, count: usize) -> Result<LogPage<T>, LogError> {
-        self.last_page(count).await
-    }
-
     /// Reads the last `count` items before this position.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ pub(crate) struct LogHead {
     /// Whether a map has moved into the log in part.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_moving: bool,
-    /// Version 0.1.4 drops this field when it writes the record.
+    /// A record that version 0.1.4 has stored lacks this field.
     #[serde(default, skip_serializing_if = "StrandedItems::is_empty")]
     pub(crate) stranded: StrandedItems,
 }

@@ -23,7 +23,7 @@ use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::species::Species;
-use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::refusal::{self, Refusal};
 use crate::durable::calls::terms::{CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::deaths::{PAUSE_REASON, RunDecision};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
@@ -52,7 +52,7 @@ const WARM_UP: Duration = Duration::from_secs(60);
 const WRITES: usize = 3;
 
 /// Whether the receiver has handled the message.
-pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
+pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<bool, Refusal>> + Send>>;
 
 /// The way from one outbox to one receiver.
 pub(crate) struct Route<'a> {
@@ -175,7 +175,7 @@ impl Route<'_> {
         &self,
         first: &Arc<OutboxMessage>,
         others: &[Arc<OutboxMessage>],
-    ) -> Result<DeliveryOutcome, CallError> {
+    ) -> Result<DeliveryOutcome, Refusal> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
         let detector = &self.storage.rollback_detector;
@@ -191,7 +191,7 @@ impl Route<'_> {
         let mut answer = answer.await;
         let mut attempts = 1;
         if let Some(before) = before
-            && answer.as_ref().is_err_and(|error| Refusal::of(error) == Refusal::NotYet)
+            && answer == Err(CallError::Overloaded.into())
         {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
@@ -205,7 +205,7 @@ impl Route<'_> {
                 _ => {}
             }
         }
-        while answer == Err(CallError::Crashed)
+        while answer == Err(CallError::Crashed.into())
             && attempts < ATTEMPTS_THAT_CRASH
             && !first.never_gives_up
         {
@@ -225,7 +225,7 @@ impl Route<'_> {
                 )));
             }
             Err(error) if self.should_give_up(first, &error) => {
-                let may_run = error != CallError::NoSuchBird;
+                let may_run = error != CallError::NoSuchBird.into();
                 return Ok(self.give_up(first, failure(explain(first, &error)), may_run).await);
             }
             Err(error) => return Err(error),
@@ -293,14 +293,17 @@ impl Route<'_> {
         let info =
             CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, WRAPPED_CALL) };
         let within = plane.settings.call_deadline;
-        Box::pin(plane.call_encoded(self.to.as_str(), info, &wrapped.write(), within))
+        let read = |_: &Arc<DataPlane>, answer: &[u8]| Ok(refusal::read_answer(answer));
+        let answer = plane.call_decoding(self.to.as_str(), info, &wrapped.write(), within, read);
+        Box::pin(async move { answer.await? })
     }
 
     pub(super) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
         self.storage.clocks.system_time().saturating_sub(message.sent_at) >= micros(age)
     }
 
-    fn should_give_up(&self, message: &OutboxMessage, error: &CallError) -> bool {
+    fn should_give_up(&self, message: &OutboxMessage, refusal: &Refusal) -> bool {
+        let Refusal::Failed(error) = refusal else { return !message.never_gives_up };
         let time_limit = self.plane.settings.deliver_within;
         let opened = self.storage.clocks.opened;
         match error {
@@ -348,8 +351,8 @@ impl Route<'_> {
         let answer = if may_run { Some(self.call(message, mode, &[]).await) } else { None };
         match answer {
             Some(Ok(is_handled)) => Some(is_handled),
-            // The receiver runs on a nest of an older version, and may not be durable there.
-            Some(Err(CallError::NotHeard)) => None,
+            // The receiver runs in a build in which it isn't durable, and so has no receipts to stop the message.
+            Some(Err(Refusal::Failed(CallError::NotHeard))) => None,
             _ => self.withdraw_in_store(message, number).await,
         }
     }
@@ -378,12 +381,14 @@ impl Route<'_> {
 }
 
 /// Why an attempt at this message has failed, with the remedy if the receiver's build is the cause.
-fn explain(message: &OutboxMessage, error: &CallError) -> String {
+fn explain(message: &OutboxMessage, error: &Refusal) -> String {
     match error {
-        CallError::NotHeard => {
+        Refusal::Failed(CallError::NotHeard) => {
             format!("{error}; if {:?} was renamed, add that as an `alias`", compact(&message.name))
         }
-        CallError::NotDecodable(why) => unreadable("the message", &message.name, why),
-        error => Refusal::of(error).to_string(),
+        Refusal::Failed(CallError::NotDecodable(why)) => {
+            unreadable("the message", &message.name, why)
+        }
+        _ => error.to_string(),
     }
 }

@@ -7,7 +7,6 @@ use actix::Message;
 use crate::base::codec;
 use crate::base::error::OutboxError;
 use crate::base::error::amounts::check_size;
-use crate::durable::format::record::WITH_NAMED_MAPS;
 use crate::durable::outbox::stored::{MAX_MESSAGE, OutboxMessage};
 use crate::durable::outbox::undelivered::Undelivered;
 use crate::durable::state::stored::Stored;
@@ -72,8 +71,7 @@ impl<T> Stored<T> {
     /// until an operator [decides](crate::Flock::resume_outbox), so it never takes effect twice.
     ///
     /// # Errors
-    /// The outbox is full, the message can't be stored, or a nest of version 0.1.2 uses the store.
-    /// Nothing has changed then.
+    /// The outbox is full, or the message can't be stored. Nothing has changed then.
     pub fn deliver<B, M>(&mut self, to: &BirdRef<B>, message: M) -> Result<(), OutboxError>
     where
         B: Hears<M> + Durable,
@@ -98,12 +96,6 @@ impl<T> Stored<T> {
                 "an outbox would ignore the `Err` of a hand-written handler; make the receiver's \
                  handler a method, or let it return `()`"
             );
-        }
-        if (returns_as.is_none() || <M::Result as NoAnswer>::MAY_FAIL)
-            && let Some(nest) = self.turns.gate().storage().nest_before_format(WITH_NAMED_MAPS)
-        {
-            self.turns.note_transient_refusal();
-            return Err(OutboxError::OldNest(nest));
         }
         codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
         let body = codec::encode_args(B::NAME, message);

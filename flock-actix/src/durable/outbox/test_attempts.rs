@@ -35,15 +35,18 @@ impl<'a> TestAttempt<'a> {
         Self { route, began: began.unwrap_or_default() }
     }
 
-    pub(super) fn on_error(&self, message: &OutboxMessage, error: &CallError) {
-        let Some(now) = self.began.frozen_at.filter(|_| !holds_time_up(error)) else { return };
-        let is_slow = matches!(error, CallError::NotHatched { .. } | CallError::Crashed);
+    pub(super) fn on_error(&self, message: &OutboxMessage, cause: &refusal::Refusal) {
+        let error = if let refusal::Refusal::Failed(error) = cause { Some(error) } else { None };
+        let Some(now) = self.began.frozen_at.filter(|_| !error.is_some_and(holds_time_up)) else {
+            return;
+        };
+        let is_slow = matches!(error, Some(CallError::NotHatched { .. } | CallError::Crashed));
         let age = self.route.storage.clocks.system_time().saturating_sub(message.sent_at);
         let age = Duration::from_micros(age.try_into().unwrap_or(0));
         let grown = (age * if is_slow { GROWTH_IF_SLOW } else { GROWTH }).max(age + FIRST_PAUSE);
         let limits = [self.route.plane.settings.deliver_within, OUTBOX_RECEIPT_LIFE / 2];
         let next = limits.into_iter().filter(|limit| *limit > age).fold(grown, Duration::min);
-        self.note(refusal::Refusal::of(error).to_string(), now + next.saturating_sub(age), is_slow);
+        self.note(cause.to_string(), now + next.saturating_sub(age), is_slow);
     }
 
     pub(super) fn on_parked(&self) {

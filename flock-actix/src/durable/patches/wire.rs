@@ -31,8 +31,7 @@ pub(crate) struct Patch {
     pub(crate) reason: String,
     /// The digest of an earlier report, which the differences must still have.
     pub(crate) expect: Option<String>,
-    /// Another patch, which must change nothing. It is left out unless it is set, because version 0.1.7 refuses it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Another patch, which must change nothing.
     pub(crate) expect_values: Option<String>,
 }
 

@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use crate::base::codec;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::reminders::declared::DeclaredSchedule;
-use crate::durable::format::record::WITH_JOBS;
 use crate::durable::reminders::changed_times::ScheduleChange;
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::stored::{DECLARED, ReminderList, StoredReminder, Value};
@@ -89,13 +88,7 @@ impl Schedules {
         if turns.parts().reminders.is_firing() {
             return;
         }
-        let mut changes =
-            self.changes(turns.parts().reminders.list(), storage.clocks.system_time());
-        // A nest of version 0.1.2 couldn't read a record with a cron schedule, so only removals are made while one
-        // runs.
-        if !changes.is_empty() && storage.nest_before_format(WITH_JOBS).is_some() {
-            changes.retain(|(_, new)| new.is_none());
-        }
+        let changes = self.changes(turns.parts().reminders.list(), storage.clocks.system_time());
         if !changes.is_empty() {
             turns.change(|parts, turn| {
                 for (name, new) in changes {

@@ -88,8 +88,6 @@ impl Reminders {
     /// - [`BadReminderValue`](RequestError::BadReminderValue): the value is too large or can't be
     ///   encoded.
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
-    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without reminders, or
-    ///   without their values.
     /// - The errors of [`cancel_reminder`](Self::cancel_reminder).
     pub fn remind(&self, name: impl Into<String>, at: SystemTime) -> Remind {
         Remind {

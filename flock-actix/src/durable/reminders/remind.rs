@@ -9,7 +9,6 @@ use crate::base::error::RequestError;
 use crate::cluster::delivery::reminders::due::encode_value;
 use crate::cluster::delivery::reminders::reminder::Reminder;
 use crate::durable::absence::expectation::Expectation;
-use crate::durable::format::record::WITH_JOBS;
 use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::{Times, When};
 use crate::durable::reminders::stored::{PendingChange, ReminderList, StoredReminder, Value};
@@ -40,7 +39,6 @@ impl<T> Stored<T> {
     /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks the message.
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
     /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
-    /// - [`OldNests`](RequestError::OldNests): a nest on the store is too old for a `Cron`.
     pub fn remind(&mut self, name: &str, when: impl When) -> Result<(), RequestError> {
         self.entry
             .species()
@@ -86,10 +84,6 @@ impl<T> Stored<T> {
         let now = storage.clocks.system_time();
         let reminder = match when {
             Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
-            Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
-                self.turns.note_transient_refusal();
-                return Err(RequestError::OldNests);
-            }
             Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
                 .map_err(RequestError::BadReminderValue)?,
         };

@@ -43,13 +43,13 @@ pub(crate) struct StoredReminder {
     /// Set in place of `every` for a reminder that follows the calendar.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cron: Option<Box<Cron>>,
-    /// The error that has set `retry`. It needs no format of its own, because an older build may drop it.
+    /// The error that has set `retry`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<Cause>,
-    /// Set if `hatch` or `started` has set this repeating reminder. An older build may drop this.
+    /// Set if `hatch` or `started` has set this repeating reminder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_hatch: bool,
-    /// When a declared schedule has last fired. An older build may drop this.
+    /// When a declared schedule has last fired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fired_at: Option<i64>,
     #[serde(skip)]

@@ -63,8 +63,7 @@ impl<'a> Rewrite<'a> {
         }
     }
 
-    /// Asks the bird to pause. Call this before another attempt. It wakes and starts no bird. A bird on an older nest
-    /// doesn't know the message, and goes on.
+    /// Asks the bird to pause. Call this before another attempt. It wakes and starts no bird.
     pub(crate) async fn pause_bird(&mut self, species: SpeciesId) -> Result<(), RequestError> {
         let Self { plane, name, backoff, .. } = *self;
         let within = self.deadline.since(plane.now()).min(BACKOFF.longest);

@@ -60,11 +60,7 @@ pub(crate) fn ping_even_if_held(
     within: Duration,
 ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
     let info = CallInfo { made, ..CallInfo::new(plane.me(), species, PING_EVEN_IF_HELD) };
-    let answer = plane.call_encoded(name.as_str(), info, NIL, within);
-    // A bird of version 0.1.5 doesn't know this message. But it has to wake to say so, which is all that is needed.
-    async {
-        answer.await.or_else(|error| if error == CallError::NotHeard { Ok(()) } else { Err(error) })
-    }
+    plane.call_encoded(name.as_str(), info, NIL, within)
 }
 
 /// Sends a plain `Chirp`. It wakes or starts the bird as any call that was `made` then.

@@ -64,8 +64,6 @@ impl Hatching {
     /// Like [`map`](Self::map), for one of up to 32 maps that each have their own types. The name is
     /// stored with the entries, so it must never change.
     ///
-    /// A bird's first change to a named map fails while a nest of version 0.1.2 uses the store.
-    ///
     /// # Errors
     /// Those of `map`. The name doesn't have 1 to 64 bytes, or the store lacks
     /// [`Capabilities::NAMED_MAPS`].

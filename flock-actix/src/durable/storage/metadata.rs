@@ -1,7 +1,7 @@
 //! Small values that belong to the whole flock, such as flags and the pauses of jobs.
 //!
-//! They are stored as the receipts of one name that has no bird. So they need no table, an older nest leaves them
-//! alone, and exports have them. They need a store that can list receipts.
+//! They are stored as the receipts of one name that has no bird. So they need no table, and exports have them.
+//! They need a store that can list receipts.
 
 use std::time::Duration;
 

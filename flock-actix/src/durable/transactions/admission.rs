@@ -116,8 +116,6 @@ fn reason_to_dismiss(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
     for bird in &plan.birds {
         match holds.iter().find(|hold| hold.bird == *bird) {
             None => lacking.push(bird.clone()),
-            // A nest of version 0.1.5 has just joined.
-            Some(hold) if hold.sharing.is_none() => return Some(Reply::BirdOnOldNest),
             Some(hold) if hold.is_too_new_for(plan) => {
                 return Some(Reply::Failed(CallError::NoSuchBird));
             }

@@ -120,7 +120,7 @@ impl Transaction {
         body: &(impl Serialize + Sync),
     ) -> R {
         let payload = wire::encode(body).into();
-        let call = MethodCall { message: message.0, payload, trace: None, is_excused: true };
+        let call = MethodCall { message: message.0, payload, trace: None };
         let bird = BirdTarget { target: target.clone(), species };
         let answer = self.0.send(&bird, call).await;
         self.0.or_interrupt(answer.and_then(|answer| Ok(codec::decode(&answer)?))).await
@@ -140,7 +140,7 @@ impl Transaction {
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
         let trace = span.as_ref().and_then(|span| span.in_scope(spans::current));
         names::note(B::ID, B::NAME);
-        let call = MethodCall { message: B::ID.0, payload, trace, is_excused: true };
+        let call = MethodCall { message: B::ID.0, payload, trace };
         let bird =
             BirdTarget { target: to.into_target(), species: const { SpeciesId::of(B::SPECIES) } };
         let answer = self.0.send(&bird, call).await;
@@ -182,15 +182,13 @@ impl Calls {
             self.check_share()?;
             lock(&self.state).begin(call.payload.len())?;
             lock(&self.stopwatch).on_call(plane.now());
-            let take =
-                || self.unnamed_birds.clone().take(bird.clone(), self.round_state.is_shared());
+            let take = || self.unnamed_birds.clone().take(bird.clone());
             let answered = self.round_state.call(self.member, bird, call, take);
             let MethodAnswer { answer, is_err, micros } = answered.await?;
             if is_err {
                 lock(&self.state).failed.get_or_insert_with(|| bird.name().clone());
             }
-            lock(&self.stopwatch)
-                .on_answer(Duration::from_micros(micros.unwrap_or(0)), plane.now());
+            lock(&self.stopwatch).on_answer(Duration::from_micros(micros), plane.now());
             Ok(answer)
         })
     }

@@ -12,7 +12,6 @@ use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::runtime::tasks::BoxFuture;
 use crate::cluster::overload::shedder::CallPermit;
 use crate::durable::format::receipts::CallReceipt;
-use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::transactions::acquire::Acquired;
 use crate::durable::transactions::attempt_error::AttemptError;
 use crate::durable::transactions::body::Transaction;
@@ -119,9 +118,6 @@ impl Coordinator {
             return Err(TransactionRefusal::TooManyBirds.into());
         }
         self.plan.refuse_own_bird(&self.plan.names)?;
-        if let Some(nest) = storage.nest_before_format(WITH_TRANSACTIONS) {
-            return Err(TransactionRefusal::OldNest(nest.as_str().into()).into());
-        }
         if key.is_none() {
             return Ok(());
         }

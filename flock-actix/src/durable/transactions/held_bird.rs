@@ -30,8 +30,8 @@ use crate::durable::transactions::members::MemberOutcomes;
 use crate::durable::transactions::pending_write::PendingWrite;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, Form, Handed, KeyedAnswer, MethodAnswer, MethodCall, PendingReply,
-    STEP_REFUSED, SentWrite, Step, Verdict, not_stored,
+    self, Checked, Handed, KeyedAnswer, MethodAnswer, MethodCall, PendingReply, STEP_REFUSED,
+    SentWrite, Step, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::Halt;
@@ -42,8 +42,8 @@ use crate::engine::in_flight::{InFlight, InFlightGuard};
 use crate::store::Write;
 
 tokio::task_local! {
-    /// Set if the coordinator reads how long the running method takes.
-    static METHOD_BEGAN: Option<Time>;
+    /// When the running method began.
+    static METHOD_BEGAN: Time;
 }
 
 pub(super) struct HeldBird {
@@ -51,7 +51,6 @@ pub(super) struct HeldBird {
     pub(super) entry: Arc<BirdEntry>,
     pub(super) handlers: &'static Handlers,
     pub(super) in_flight: Rc<InFlight>,
-    pub(super) dialect: Dialect,
     pub(super) steps: StepReceiver,
     pub(super) held: HeldTurns,
     pub(super) hold_guard: HoldGuard,
@@ -68,8 +67,8 @@ pub(crate) fn answer_method(
     is_err: bool,
     is_stopping: bool,
 ) {
-    let began = METHOD_BEGAN.try_with(|began| *began).ok().flatten();
-    let micros = began.map(|began| reply.plane.now().since(began).as_micros() as u64);
+    let took = METHOD_BEGAN.try_with(|began| reply.plane.now().since(*began));
+    let micros = took.map_or(0, |took| took.as_micros() as u64);
     let returned = if is_stopping {
         Err(TransactionRefusal::Stopped(turns.gate().name().as_str().into()).into())
     } else {
@@ -91,13 +90,11 @@ impl HeldBird {
                     reply.send(Ok(Box::pin(keys::look_up(&self.turns, &keys)).await));
                     self.serve()
                 }
-                Step::Call { member, outcomes, call, .. } => {
-                    self.call(member, outcomes, call, reply)
+                Step::Call { member, outcomes, call } => self.call(member, outcomes, call, reply),
+                Step::HandOver { outcomes, receipts, is_shared } => {
+                    Box::pin(self.hand_over(outcomes, receipts, is_shared, reply)).await
                 }
-                Step::HandOver { outcomes, receipts, form } => {
-                    Box::pin(self.hand_over(outcomes, receipts, form, reply)).await
-                }
-                Step::Check { outcomes, form } => self.check(outcomes, form, reply),
+                Step::Check { outcomes, is_shared } => self.check(outcomes, is_shared, reply),
                 // A bird that must end doesn't wait with its coordinator.
                 Step::Renew if self.entry.phase() == BirdPhase::Running => {
                     wire::answer(reply, Ok(()));
@@ -166,7 +163,7 @@ impl HeldBird {
             self.held.enter(member, outcomes)?;
             self.turns.change(|parts, _| parts.claims.apply(change))?
         };
-        Ok(MethodAnswer { answer: wire::encode(&owner).into(), is_err: false, micros: None })
+        Ok(MethodAnswer { answer: wire::encode(&owner).into(), is_err: false, micros: 0 })
     }
 
     /// The method's answer goes to [`answer_method`].
@@ -178,7 +175,7 @@ impl HeldBird {
         mut reply: PendingReply,
         actor: &mut dyn AnyActor,
     ) {
-        let Self { entry, handlers, in_flight, dialect, held, steps, .. } = self;
+        let Self { entry, handlers, in_flight, held, steps, .. } = self;
         let message = MessageId(call.message);
         let payload = (PayloadKind::Message(call.message), &call.payload[..]);
         // The bird moves when this round has freed it, and the next attempt finds it there.
@@ -208,8 +205,7 @@ impl HeldBird {
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
-        let began = (*dialect >= Dialect::Second).then(|| entry.home.now());
-        METHOD_BEGAN.sync_scope(began, || turn.deferred.collect(method));
+        METHOD_BEGAN.sync_scope(entry.home.now(), || turn.deferred.collect(method));
     }
 
     fn abort(self) -> Script {
@@ -218,17 +214,18 @@ impl HeldBird {
     }
 
     /// Ends a round that only reads.
-    fn check(mut self, outcomes: MemberOutcomes, form: Form, reply: ReplyTo) -> Script {
+    fn check(mut self, outcomes: MemberOutcomes, is_shared: bool, reply: ReplyTo) -> Script {
         let mut reply = PendingReply(Some(reply));
         if let Err(error) = self.held.end_reading(outcomes) {
-            form.send_failure(&mut reply, self.held.failed_member.map(Checked::FailedBy), error);
+            let at_fault = self.held.failed_member.filter(|_| is_shared);
+            reply.send(at_fault.map(Checked::FailedBy).ok_or(error));
             return self.abort();
         }
         self.held.restart_if_tainted();
-        let Self { turns, steps, held: HeldTurns { deferred, .. }, dialect, .. } = self;
+        let Self { turns, steps, held: HeldTurns { deferred, .. }, .. } = self;
         let rest = go_on(&turns);
         let has_sent = !deferred.is_empty();
-        let checked = spawn_local(ReadCheck { turns, steps, deferred, dialect }.run(reply));
+        let checked = spawn_local(ReadCheck { turns, steps, deferred }.run(reply));
         if !has_sent {
             return rest;
         }
@@ -243,7 +240,7 @@ impl HeldBird {
         mut self: Box<Self>,
         outcomes: MemberOutcomes,
         receipts: Vec<KeyedAnswer>,
-        form: Form,
+        is_shared: bool,
         reply: ReplyTo,
     ) -> Script {
         let turns = self.turns.clone();
@@ -251,7 +248,8 @@ impl HeldBird {
         let write = match self.seal(outcomes, receipts).await {
             Ok(write) => write,
             Err(error) => {
-                form.send_failure(&mut reply, self.held.failed_member.map(Handed::FailedBy), error);
+                let at_fault = self.held.failed_member.filter(|_| is_shared);
+                reply.send(at_fault.map(Handed::FailedBy).ok_or(error));
                 return self.abort();
             }
         };
@@ -261,7 +259,7 @@ impl HeldBird {
             PendingWrite { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
         let write = Some(SentWrite::new(write)).filter(|write| write.size() <= MAX_BYTES);
         let write = write.ok_or(TransactionRefusal::TooLarge.into());
-        form.send_write(&mut reply, write, self.held.changed_by);
+        reply.send(write.map(|write| Handed::Write(write, self.held.changed_by)));
         self.held.restart_if_tainted();
         // A task of its own, because the write must be settled even if the actor ends.
         let settled = spawn_local(self.settle(pending_write));

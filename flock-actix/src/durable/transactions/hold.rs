@@ -14,7 +14,6 @@ use serde::de::DeserializeOwned;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::{CallInfo, HOLD, TRY_HOLD};
-use crate::cluster::delivery::pending_calls::DecodeAnswer;
 use crate::durable::calls::terms::{CallMode, WRAPPED_CALL, Wrapped};
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{
@@ -23,7 +22,7 @@ use crate::durable::transactions::limits::{
 use crate::durable::transactions::members::MemberOutcomes;
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, Form, Handed, KeyedAnswer, RoundRequest, Sharing, Step, Taken, Verdict,
+    self, Address, Handed, KeyedAnswer, RoundRequest, Sharing, Step, Taken, Verdict,
 };
 
 /// Dropping this frees the bird.
@@ -32,7 +31,7 @@ pub(super) struct Hold {
     pub(super) bird: BirdTarget,
     pub(super) purpose: Purpose,
     pub(super) address: Address,
-    /// Set if the bird can serve several members.
+    /// Set unless one transaction has acquired the bird for itself.
     pub(super) sharing: Option<Sharing>,
     /// What the bird is told on a drop.
     verdict: Option<Verdict>,
@@ -91,7 +90,7 @@ fn ask(
         Wrapped { mode: CallMode::Hold { key }, message: HOLD, payload }.write()
     };
     let body = match purpose {
-        Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |key| &key.bytes), Dialect::OWN),
+        Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |key| &key.bytes), &[]),
         _ => wrap(&[], &RoundRequest { only_reads: plan.key.is_none(), keys }.payload()),
     };
     let info =
@@ -119,17 +118,9 @@ pub(super) fn send<R: DeserializeOwned + Send + 'static>(
     step: Step,
     within: Duration,
 ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-    send_decoding(plane, to, step, within, |_, answer| wire::read_answer(answer))
-}
-
-fn send_decoding<R: Send + 'static>(
-    plane: &Arc<DataPlane>,
-    to: Address,
-    step: Step,
-    within: Duration,
-    decode: DecodeAnswer<R>,
-) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-    step.with_encoded(to.ticket, |body| plane.send_step(to.nest, to.bird, body, within, decode))
+    step.with_encoded(to.ticket, |body| {
+        plane.send_step(to.nest, to.bird, body, within, |_, answer| wire::read_answer(answer))
+    })
 }
 
 /// Awaits calls that are all under way.
@@ -157,10 +148,9 @@ impl Hold {
         &self,
         outcomes: MemberOutcomes,
         receipts: Vec<KeyedAnswer>,
-        form: Form,
+        is_shared: bool,
     ) -> impl Future<Output = Result<Handed, CallError>> + Send + use<> {
-        let step = Step::HandOver { outcomes, receipts, form };
-        send_decoding(&self.plane, self.address, step, LEASE, form.handed_decoder())
+        self.send(Step::HandOver { outcomes, receipts, is_shared }, LEASE)
     }
 
     /// Whether the members' keys need no look-up. The request for a bird with a queue has no keys, because the

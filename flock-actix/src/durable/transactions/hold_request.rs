@@ -17,7 +17,7 @@ use crate::durable::transactions::held_turns::HeldTurns;
 use crate::durable::transactions::keys;
 use crate::durable::transactions::limits::ANSWER_MARGIN;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, PendingReply, RoundRequest, STEP_REFUSED, Sharing, Taken,
+    self, Address, PendingReply, RoundRequest, STEP_REFUSED, Sharing, Taken,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -31,7 +31,6 @@ pub(crate) struct HoldRequest {
     pub(crate) entry: Arc<BirdEntry>,
     pub(crate) handlers: &'static Handlers,
     pub(crate) in_flight: Rc<InFlight>,
-    pub(crate) dialect: Dialect,
     pub(crate) round: Option<RoundRequest>,
     /// When an earlier bird of this name was stopped.
     pub(crate) last_stop: Option<Hlc>,
@@ -70,14 +69,13 @@ impl HoldRequest {
             let held_birds = &self.turns.gate().storage().transactions.held_birds;
             let steps = held_birds.open(self.entry.home.clone(), info.origin);
             reply.send(Ok(self.grant(steps.ticket)));
-            let Self { turns, entry, handlers, in_flight, dialect, round, .. } = self;
+            let Self { turns, entry, handlers, in_flight, round, .. } = self;
             let held = HeldTurns::begin(turns.clone(), round.is_some_and(|round| round.only_reads));
             let bird = HeldBird {
                 turns,
                 entry,
                 handlers,
                 in_flight,
-                dialect,
                 steps,
                 held,
                 hold_guard,

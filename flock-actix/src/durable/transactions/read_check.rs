@@ -10,7 +10,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::durable::transactions::held_birds::StepReceiver;
 use crate::durable::transactions::wire::{
-    self, Checked, Dialect, PendingReply, STEP_REFUSED, Step, Verdict, not_stored,
+    self, Checked, PendingReply, STEP_REFUSED, Step, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::engine::calls::deferred_casts::DeferredCastsGuard;
@@ -19,7 +19,6 @@ pub(super) struct ReadCheck {
     pub(super) turns: Rc<Turns>,
     pub(super) steps: StepReceiver,
     pub(super) deferred: Vec<DeferredCastsGuard>,
-    pub(super) dialect: Dialect,
 }
 
 impl ReadCheck {
@@ -27,8 +26,7 @@ impl ReadCheck {
         if let Err(error) = self.check_row().await {
             return reply.send::<()>(Err(error));
         }
-        if self.deferred.is_empty() || self.dialect < Dialect::Second {
-            self.deferred.iter().for_each(DeferredCastsGuard::release);
+        if self.deferred.is_empty() {
             return reply.send(Ok(()));
         }
         reply.send(Ok(Checked::AwaitsVerdict));

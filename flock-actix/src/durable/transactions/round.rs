@@ -196,8 +196,9 @@ impl Closing {
     /// Ends a round that only reads. No rival had changed a row when the last bird was acquired.
     async fn check(self) -> Result<(), AttemptError> {
         let Self { round_state, outcomes, needed, idle, .. } = self;
-        let form = round_state.form();
-        let ask = |(hold, _): &(Hold, _)| hold.send(Step::Check { outcomes, form }, ACQUIRE_WITHIN);
+        let is_shared = round_state.is_shared();
+        let ask =
+            |(hold, _): &(Hold, _)| hold.send(Step::Check { outcomes, is_shared }, ACQUIRE_WITHIN);
         let checks = needed.iter().map(ask).collect();
         drop(idle);
         let answers: Vec<Option<Checked>> = all(checks).await?;
@@ -243,7 +244,7 @@ impl Closing {
     async fn hand_over(&self) -> Result<Vec<(SentWrite, Members)>, AttemptError> {
         let Self { round_state, outcomes, needed, .. } = self;
         let ask = |(hold, used): &(Hold, BirdUsage)| {
-            hold.hand_over(*outcomes, round_state.receipts(*used), round_state.form())
+            hold.hand_over(*outcomes, round_state.receipts(*used), round_state.is_shared())
         };
         let answers = Vec::from_iter(needed.iter().map(ask));
         let mut sent = Vec::with_capacity(answers.len());

@@ -10,7 +10,6 @@ use tokio::sync::oneshot;
 use crate::base::error::CallError;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::cluster::overload::shedder::CallPermit;
-use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::acquire::{
     Acquired, acquire_all, wait_until_free, wait_until_later_birds_are_free,
@@ -120,7 +119,7 @@ impl RoundEntry {
                     self.mode.note_failed_attempt();
                     return Err(AttemptError::Evicted);
                 }
-                Reply::UnknownKey | Reply::BirdOnOldNest => self.mode = Mode::Unqueued,
+                Reply::UnknownKey => self.mode = Mode::Unqueued,
                 Reply::Failed(error) => return Err(error.into()),
             }
         }
@@ -154,11 +153,9 @@ impl RoundEntry {
         !matches!(self.mode, Mode::SharedRound { .. }) || self.misses.next_attempt_waits()
     }
 
-    /// Whether the transaction may use the steps that came with rounds: tries and queues.
+    /// Whether the transaction may use tries and queues.
     fn may_use_rounds(&self) -> bool {
-        self.mode != Mode::Unqueued
-            && !planted(Bug::UnorderedTakes)
-            && self.plan.storage.nest_before_format(WITH_ROUNDS).is_none()
+        self.mode != Mode::Unqueued && !planted(Bug::UnorderedTakes)
     }
 
     /// Whether to ask for all birds at once. Only a first attempt does, and with one bird it would save nothing.

@@ -15,7 +15,7 @@ use crate::durable::transactions::limits::RUN_WITHIN;
 use crate::durable::transactions::members::{MemberOutcomes, Members};
 use crate::durable::transactions::plan::{BirdTarget, Plan};
 use crate::durable::transactions::round_birds::{BirdUsage, MemberAccess, Next, RoundBirds};
-use crate::durable::transactions::wire::{Form, KeyedAnswer, MethodAnswer, MethodCall, Step};
+use crate::durable::transactions::wire::{KeyedAnswer, MethodAnswer, MethodCall, Step};
 
 pub(super) struct RoundState {
     /// One for each member.
@@ -62,10 +62,6 @@ impl RoundState {
         self.plans.len() > 1
     }
 
-    pub(super) const fn form(&self) -> Form {
-        if self.is_shared() { Form::SeveralMembers } else { Form::OneMember }
-    }
-
     pub(super) fn plan(&self, member: usize) -> &Arc<Plan> {
         &self.plans[member]
     }
@@ -97,7 +93,7 @@ impl RoundState {
                 Next::Miss => return Err(missed(bird)),
             }
         };
-        let step = Step::Call { member, outcomes: self.outcomes(), call, form: self.form() };
+        let step = Step::Call { member, outcomes: self.outcomes(), call };
         let answer = hold::send(&plan.plane, address, step, RUN_WITHIN);
         drop(permit);
         Ok(answer.await.inspect_err(|_| lock(&self.state).evicted.add(member))?)

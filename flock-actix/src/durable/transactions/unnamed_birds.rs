@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::base::runtime::lock;
-use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
 use crate::durable::transactions::lease_timer::LeaseTimer;
@@ -84,23 +83,18 @@ impl UnnamedBirds {
     }
 
     /// `None` is a miss.
-    pub(super) async fn take(
-        self: Arc<Self>,
-        bird: BirdTarget,
-        is_shared: bool,
-    ) -> Result<Option<Hold>, CallError> {
+    pub(super) async fn take(self: Arc<Self>, bird: BirdTarget) -> Result<Option<Hold>, CallError> {
         let plan = &*self.plan;
         let time_limit = self.misses.stretch(hold::time_limit_of_try(&plan.plane, &plan.storage));
         let mut timer = LeaseTimer::new(plan.plane.clone(), plan.plane.now() + time_limit);
-        let granted = match self.approach(&bird, is_shared) {
+        let granted = match self.approach(&bird) {
             Approach::Try => timer.wait(try_or_wake(plan, &bird)).await,
             Approach::Wait => timer.wait(hold::acquire(plan, &bird, Purpose::Alone)).await,
             Approach::Miss => return Ok(None),
         };
         match granted {
             Ok(Granted::Hold(hold)) => Ok(Some(hold)),
-            // A nest of version 0.1.5 knows no tries, and may have just joined.
-            Err(error) if !error.is_transient() && error != CallError::NotHeard => Err(error),
+            Err(error) if !error.is_transient() => Err(error),
             Err(CallError::TimedOut | CallError::NotStored { .. }) => {
                 plan.plane.spawn(avoid_while_stuck(self.plan.clone(), bird));
                 Ok(None)
@@ -109,19 +103,14 @@ impl UnnamedBirds {
         }
     }
 
-    fn approach(&self, bird: &BirdTarget, is_shared: bool) -> Approach {
+    fn approach(&self, bird: &BirdTarget) -> Approach {
         let storage = &self.plan.storage;
         if lock(&storage.transactions.stuck).contains(&bird.hash()) {
             Approach::Miss
         } else if self.misses.next_attempt_waits() {
             Approach::Wait
-        } else if is_shared || storage.nest_before_format(WITH_ROUNDS).is_none() {
-            Approach::Try
-        } else if self.misses.0 == 0 && !storage.transactions.wait_queues.is_named(bird) {
-            // An old nest knows no tries, and without contention a cycle is unlikely.
-            Approach::Wait
         } else {
-            Approach::Miss
+            Approach::Try
         }
     }
 }

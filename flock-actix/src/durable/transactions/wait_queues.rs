@@ -86,8 +86,6 @@ pub(super) enum Reply {
     BirdsWereBusy(Vec<BirdTarget>),
     /// Its bird couldn't look up the key.
     UnknownKey,
-    /// One of its birds runs on a nest of version 0.1.5, which can't serve several members.
-    BirdOnOldNest,
     Failed(CallError),
 }
 
@@ -147,10 +145,6 @@ impl WaitQueues {
         shared
             .max_by_key(|(_, demand)| (demand.transactions, demand.has_queue))
             .map(|(bird, _)| bird.clone())
-    }
-
-    pub(super) fn is_named(&self, bird: &BirdTarget) -> bool {
-        lock(&self.0).demands.contains_key(&bird.hash())
     }
 
     pub(super) fn note_held<'a>(&self, birds: impl Iterator<Item = &'a BirdTarget>, now: Time) {

@@ -1,6 +1,6 @@
 //! What a coordinator and its birds send each other. `docs/internals/wire.md` specifies it.
 //!
-//! Structs travel as arrays, so a later version may only append fields, and only for a [`Dialect`] that has them.
+//! Structs travel as arrays.
 //!
 //! - `step`: what a held bird is told to do. `sent_write`: the write that it hands over.
 
@@ -19,29 +19,13 @@ use crate::base::error::{CallError, TransactionRefusal};
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::durable::transactions::members::Members;
 pub(super) use crate::durable::transactions::wire::sent_write::SentWrite;
-pub(super) use crate::durable::transactions::wire::step::{Form, Step};
+pub(super) use crate::durable::transactions::wire::step::Step;
 
 /// A bird's answer to a request or a step that it can't serve now. For example, its hold has ended, or it takes no
 /// further member in this round. The transaction then tries again.
 pub(super) const STEP_REFUSED: CallError = CallError::Interrupted;
 
-/// Which answers a coordinator can read. It says so in the payload of its request for a bird.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Dialect {
-    /// That of version 0.1.5, which sends no payload.
-    First,
-    Second,
-}
-
-impl Dialect {
-    pub(super) const OWN: &[u8] = &[2];
-
-    pub(crate) const fn of(payload: &[u8]) -> Self {
-        if payload.is_empty() { Self::First } else { Self::Second }
-    }
-}
-
-/// Follows the dialect in a round's request for a bird.
+/// The payload of a round's request for a bird. A transaction that acquires the bird for itself sends none.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RoundRequest {
     pub(super) only_reads: bool,
@@ -51,11 +35,11 @@ pub(crate) struct RoundRequest {
 
 impl RoundRequest {
     pub(super) fn payload(&self) -> Vec<u8> {
-        [Dialect::OWN, &encode(self)].concat()
+        encode(self)
     }
 
     pub(crate) fn of(payload: &[u8]) -> Option<Self> {
-        decode(payload.get(Dialect::OWN.len()..).filter(|rest| !rest.is_empty())?).ok()
+        if payload.is_empty() { None } else { decode(payload).ok() }
     }
 }
 
@@ -74,7 +58,7 @@ pub(super) enum Taken {
     Held(Address),
     /// The key has this receipt, so the bird stays free.
     Receipt(Bytes),
-    /// The answer to a [`RoundRequest`]. Only such a bird gets the steps for several members.
+    /// The answer to a [`RoundRequest`].
     Shared(Address, Sharing),
 }
 
@@ -100,7 +84,7 @@ pub(super) enum Handed {
     /// With the members that have changed the bird.
     Write(SentWrite, Members),
     /// This member's turn can't be stored. The bird has undone all turns.
-    #[serde(rename = "SpoiltBy")]
+    /// Only a round with several members gets this answer.
     FailedBy(usize),
 }
 
@@ -109,17 +93,14 @@ pub(super) struct MethodCall {
     pub(super) message: u64,
     pub(super) payload: Bytes,
     pub(super) trace: Option<Bytes>,
-    /// Always true. Otherwise a bird of version 0.1.6 would count a panic towards its restart limit.
-    pub(super) is_excused: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct MethodAnswer {
     pub(super) answer: Bytes,
     pub(super) is_err: bool,
-    /// How long the method has run. Since [`Dialect::Second`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) micros: Option<u64>,
+    /// How long the method has run.
+    pub(super) micros: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -129,14 +110,13 @@ pub(super) struct KeyedAnswer {
     pub(super) answer: Bytes,
 }
 
-/// Since [`Dialect::Second`].
+/// The answer to [`Step::Check`], unless the bird is simply free.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Checked {
     /// The bird is free, but defers its messages until [`Step::End`].
     AwaitsVerdict,
     /// The member with this number has changed the bird in a round that may only read.
     /// Only a round with several members gets this answer.
-    #[serde(rename = "SpoiltBy")]
     FailedBy(usize),
 }
 

@@ -213,8 +213,8 @@ impl Watched {
             _ if parts.is_empty() => {}
             Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
             Ok(()) => {
-                // The record and the copy get the same mark. Older builds drop it from the record, so a restore can
-                // tell whether one of them has written the record since.
+                // The record and the copy get the same mark. If the record lacks it later, a version of Flock
+                // without marks has stored it since.
                 mark.get_or_insert(
                     *self.effects.nonce.get_or_insert(turn.gate.id().cast_unsigned()),
                 );

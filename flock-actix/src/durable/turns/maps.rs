@@ -13,7 +13,7 @@ use crate::base::error::amounts::Size;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
+use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
 use crate::durable::patches::editor::Editor;
 use crate::durable::storage::gate::Gate;
@@ -196,16 +196,9 @@ impl Maps {
         self.has_named || self.open.iter().any(|map| map.is_changed && map.space.name().is_some())
     }
 
-    fn check_format(&self, gate: &Gate) -> Result<(), String> {
+    fn check_store(&self, gate: &Gate) -> Result<(), String> {
         if self.will_have_named() {
             gate.storage().store.capabilities().require(Capabilities::NAMED_MAPS)?;
-            if let Some(nest) =
-                gate.storage().nest_before_format(WITH_NAMED_MAPS).filter(|_| !self.has_named)
-            {
-                return Err(format!(
-                    "the nest {nest} runs a version of Flock without named maps; upgrade all nests"
-                ));
-            }
         }
         Ok(())
     }
@@ -232,7 +225,7 @@ impl Participant for Maps {
         if !self.is_changed || turn.deletes {
             return Ok(());
         }
-        self.check_format(turn.gate).map_err(unstorable)?;
+        self.check_store(turn.gate).map_err(unstorable)?;
         let mut usage = self.usage;
         let mut written = Usage::default();
         for map in self.open.iter_mut().filter(|map| map.is_changed) {

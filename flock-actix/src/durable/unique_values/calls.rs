@@ -8,7 +8,6 @@ use crate::base::error::{CallError, RequestError, Taken, TransactionRefusal};
 use crate::base::runtime::lock;
 use crate::base::runtime::tasks::BoxFuture;
 use crate::cluster::delivery::send::Target;
-use crate::durable::format::record::WITH_CLAIMS;
 use crate::durable::storage::warned::Pattern;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::scope;
@@ -51,9 +50,6 @@ impl Transaction {
     /// # Errors
     /// After [`Taken`], the transaction must end with an `Err`. To choose among several values, ask
     /// [`owner_of`](Self::owner_of) first.
-    ///
-    /// No bird can own a claim while a nest of version 0.1.6 runs. `run` then fails with
-    /// [`OldNest`](TransactionRefusal::OldNest).
     pub async fn claim(
         &self,
         kind: &'static str,
@@ -201,9 +197,6 @@ async fn change_list(
     bird: &BirdId,
     change: &Change,
 ) -> Option<String> {
-    if let Some(nest) = tx.storage().nest_before_format(WITH_CLAIMS) {
-        return tx.or_fail(Err(TransactionRefusal::OldNest(nest.as_str().into()).into())).await;
-    }
     tx.call_built_in(target, bird.species, CHANGE_CLAIMS, change).await
 }
 
@@ -242,14 +235,14 @@ fn bird_of(
     value: impl Serialize,
 ) -> Result<Option<BirdRef<ClaimBird>>, CallError> {
     let Some(name) = name::of(kind, value)? else { return Ok(None) };
-    if has_only_older_hosts(&tx.plane().view()) {
+    if has_only_hosts_without_claims(&tx.plane().view()) {
         return Err(TransactionRefusal::NoNestForClaims.into());
     }
     Ok(Some(BirdRef::new(name, Some(tx.plane().clone()))))
 }
 
 // With no host at all, the transaction waits for one as usual.
-fn has_only_older_hosts(view: &View) -> bool {
+fn has_only_hosts_without_claims(view: &View) -> bool {
     let mut profiles = view.members().iter().flat_map(|member| &member.profile);
     !view.is_durable(SpeciesId::of(ClaimBird::SPECIES))
         && profiles.any(|profile| !profile.durable.is_empty())

@@ -83,7 +83,7 @@ async fn optional_columns(
     let mut backfills = versions_of(&backfill::name_for(table.name), listed);
     backfills.retain(|other| table.backfill(location).is_some_and(|own| own.id != *other));
     if !backfills.is_empty() {
-        // Version 0.1.7 leaves the nested fields out of the id.
+        // The ids that version 0.1.7 has stored leave the nested fields out.
         let with_nested = table.with_nested_fields();
         let is_listed = |shape| {
             [with_nested(shape), shape]

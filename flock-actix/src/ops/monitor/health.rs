@@ -204,8 +204,6 @@ pub enum Problem {
     JobsPaused {
         /// The name of the type.
         job_type: &'static str,
-        /// A nest of version 0.1.3 or older, which doesn't know of the pause.
-        ignored_by: Option<NestName>,
     },
     /// A nest may run a type of job without its limits for the whole flock, because it has an older version
     /// of Flock, or a build without them. One nest reports it.
@@ -602,8 +600,8 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
             error: outage.last_error,
         });
     }
-    for (job_type, ignored_by) in jobs::paused(storage) {
-        all.push(Problem::JobsPaused { job_type, ignored_by });
+    for job_type in jobs::paused(storage) {
+        all.push(Problem::JobsPaused { job_type });
     }
     for (job_type, nest) in jobs::ignored_limits(storage) {
         let nest = plane.view().member(nest).map(|member| member.name.clone());

@@ -241,8 +241,8 @@ impl Restore {
         self.storage.store.capabilities().require(Capabilities::COPIES)
     }
 
-    fn check(&self, Plan { now, target, .. }: &Plan) -> Result<(), Refusal> {
-        target.check_format(&self.storage, now)?;
+    fn check(&self, Plan { target, .. }: &Plan) -> Result<(), Refusal> {
+        target.check_store(&self.storage)?;
         match (target.effects, self.keeps_copies()) {
             _ if self.is_forced => Ok(()),
             (Since::None, kept) => kept.map_err(Refusal::NoUndo),

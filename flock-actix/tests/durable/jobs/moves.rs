@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job};
-use flock_actix::store::{NestRow, Store};
+use flock_actix::store::Store;
 use flock_actix::{Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, HOUR, SOON, eventually, is_held, until_told};
 use crate::buyer::{Act, Buyer, BuyerCalls, Kind, Op, job};
 use crate::jobs::results::failure;
-use crate::reminders::cron::{Nightly, NightlyCalls};
 
 async fn buyers_on<const N: usize>(bench: &Bench, nest: &str) -> [u64; N] {
     bench.flock.agree().await;
@@ -307,21 +306,4 @@ async fn a_sleeping_bird_that_waits_for_a_slot_of_an_unknown_type_is_found() {
     is_other.store(true, Ordering::SeqCst);
     bench.flock.restart_all().await;
     until_told(&mut bench.nest(0).events(), "the job waits of buyer-2 failed").await;
-}
-
-#[simulated::test]
-async fn jobs_and_cron_are_refused_while_an_older_nest_has_the_store() {
-    let mut bench = Bench::with_buyers(1, |nest| nest.species::<Nightly>()).await;
-    // The id of a nest that reads records up to format 3.
-    let old = NestRow { id: 0xf10c_4b30_0000_0007, name: "old".into(), address: None };
-    bench.store.announce("test", &old).await.unwrap();
-    bench.flock.restart_all().await;
-    let start =
-        async || bench.buyer(1).apply(vec![job(Kind::Usual, "a", [Act::Succeed])]).await.unwrap();
-    let error = start().await.unwrap_err().to_string();
-    assert!(error.contains("the nest old runs a version of Flock without jobs"), "{error}");
-    let nightly = bench.nest(0).by_id::<Nightly>(2).unwrap();
-    assert!(nightly.plan().await.unwrap().unwrap_err().to_string().contains("upgrade all nests"));
-    bench.store.withdraw("test", old.id).await.unwrap();
-    eventually(async || start().await.is_ok()).await;
 }

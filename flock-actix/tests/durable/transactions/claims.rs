@@ -304,7 +304,7 @@ async fn a_nest_that_loses_the_store_leaves_its_claims_to_the_others() {
     assert!(bench.nest(1).local_birds().await.is_empty());
 }
 
-/// A nest with this species runs no claims, just like one of an older version.
+/// A nest with this species runs no claims.
 #[derive(Hatch)]
 struct Namesake {}
 
@@ -325,7 +325,7 @@ async fn claims_need_one_nest_that_knows_them_and_has_durable_birds() {
     };
     let mut flock = TestFlock::with(2, describe).await;
     assert_eq!(claim_many(flock.nest(1)).await, Err(TransactionRefusal::NoNestForClaims.into()));
-    flock.start_nest("newer").await;
+    flock.start_nest("keeper").await;
     flock.kill(0).await;
     flock.agree().await;
     assert_eq!(claim_many(flock.nest(1)).await, Ok(Ok(())));

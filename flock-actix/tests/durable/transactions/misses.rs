@@ -125,16 +125,6 @@ async fn a_rush_on_a_found_bird_is_shed_without_an_effect() {
 }
 
 #[simulated::test(virtual_only)]
-async fn birds_are_found_beside_a_nest_of_version_0_1_5() {
-    let shop = shop(1).await;
-    shop.announce_version_0_1_5().await;
-    assert_eq!(fill(shop.nest(0), 0, |_| 0..20).await, Ok(1));
-    let crossing = (1..9).map(|n| fill(shop.nest(0), n, move |_| [n % 2, 1 - n % 2]));
-    assert!(join_all(crossing).await.iter().all(Result::is_ok));
-    assert_eq!(shop.stored_coins(0).await, Some(9));
-}
-
-#[simulated::test(virtual_only)]
 async fn only_the_first_finder_of_a_stuck_bird_holds_others_for_it() {
     let shop = shop(1).await;
     shop.purse(2).doze(3 * SECOND).await.unwrap();

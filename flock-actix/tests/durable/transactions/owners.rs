@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::prelude::*;
-use flock_actix::store::{NestRow, Store as _};
+use flock_actix::store::Store as _;
 use flock_actix::transactions::{ClaimOwner, Taken, Transact as _, TransactionRefusal};
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -184,18 +184,6 @@ async fn a_bird_owns_at_most_256_claims_and_has_the_new_format_only_meanwhile() 
             assert!(refusal.contains("at most 256 claims"), "{refusal}");
         }
     }
-}
-
-#[simulated::test(virtual_only)]
-async fn no_bird_owns_a_claim_beside_a_nest_of_version_0_1_6() {
-    let shop = shop(1).await;
-    let old = NestRow { id: 0xf10c_4b80_0000_0007, name: "old".into(), address: None };
-    shop.store.announce("test", &old).await.unwrap();
-    // A nest reads the table every 2 s.
-    sleep(Duration::from_millis(2500)).await;
-    let refused = shop.transact(async |tx| tx.claim(MAIL, ADA, &shop.purse(1)).await).await;
-    assert_eq!(refused, Err(TransactionRefusal::OldNest("old".into()).into()));
-    assert_eq!(shop.own(ADA, 1).await, Ok(()));
 }
 
 #[simulated::test]

@@ -215,14 +215,6 @@ async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
     }
 }
 
-#[simulated::test(virtual_only)]
-async fn there_are_no_rounds_beside_a_nest_of_version_0_1_5() {
-    let shop = shop(1).await;
-    shop.announce_version_0_1_5().await;
-    assert_eq!(successes(&shop.round(&[&[SELL][..]; 3]).await), [1, 2, 3]);
-    assert_eq!(shop.rounds().await, (0, 0));
-}
-
 #[simulated::test]
 async fn what_a_member_has_spawned_runs_although_the_next_one_declines() {
     let shop = shop(2).await;

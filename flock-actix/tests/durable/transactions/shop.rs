@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use flock_actix::prelude::*;
-use flock_actix::store::{NestRow, Store as _};
 use flock_actix::transactions::{Transact as _, Transaction};
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -126,15 +125,6 @@ impl Bench {
             }
         }
         Ok(last)
-    }
-
-    pub(super) async fn announce_version_0_1_5(&self) {
-        let old = NestRow { id: 0xf10c_4b70_0000_0007, name: "old".into(), address: None };
-        // A nest reads the table every 2 s.
-        for _ in 0..3 {
-            self.store.announce("test", &old).await.unwrap();
-            sleep(SECOND).await;
-        }
     }
 
     fn numbers(&self) -> BirdRef<Numbers> {

@@ -111,7 +111,7 @@ async fn logs_and_waiting_rows_move_with_their_store() {
             let nest = shop(&store).await;
             let ctl = Ctl::of(&nest);
             assert!(ctl.ok("failing").contains("overdrawn"));
-            assert_eq!(ledger(&nest, 1).newest(9).await.unwrap().positions, 1000..1002);
+            assert_eq!(ledger(&nest, 1).last_page(9).await.unwrap().positions, 1000..1002);
             ctl.ok("drop wallet-1 --kind inbox --yes");
             ctl.until("inbox", |run| run.out.contains("no row waits"));
             assert_eq!(items(&nest, 1).await, [1000, 1001, 2]);

@@ -7,13 +7,12 @@ use std::time::{Duration, SystemTime};
 #[cfg(feature = "since-0-1-5")]
 use flock_actix::BirdRef;
 #[cfg(feature = "since-0-1-5")]
-use flock_actix::calls::CallError;
 use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::logs::{LogReader, StoredLog};
 use flock_actix::nests::NestName;
 #[cfg(feature = "since-0-1-5")]
-use flock_actix::transactions::{Transact as _, TransactionRefusal};
+use flock_actix::transactions::Transact as _;
 use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -170,8 +169,5 @@ async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::
         tx.call(home.note(reading.abs())).await?;
         tx.call(other.note(reading)).await
     });
-    match outcome.await {
-        Err(CallError::Transaction(TransactionRefusal::OldNest(..))) => Ok(Shared::OldNest),
-        outcome => Ok(outcome?.map(|()| Shared::Committed)?),
-    }
+    Ok(outcome.await?.map(|()| Shared::Committed)?)
 }

@@ -9,8 +9,6 @@ use flock_proto::{NestId, NestState, View};
 use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::base::collections::SortedSet;
-use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::recorder;
@@ -36,8 +34,6 @@ struct Reporter {
     /// Whether this nest had written all its starts to the journal when it began to report about these members.
     has_journal: bool,
     reported_at: Instant,
-    /// The nests of an older version, which can't be the allocator.
-    unable: SortedSet<NestId>,
 }
 
 pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc<Slots>) {
@@ -50,7 +46,6 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
         is_in_sync: false,
         has_journal: true,
         reported_at: Instant::now(),
-        unable: SortedSet::new(),
     };
     let has_limits = slots.kind.limits.has_any();
     loop {
@@ -119,14 +114,11 @@ impl Reporter {
             has_journal: self.has_journal,
             shares: shares.into_iter().map(|(key, share)| (key.to_string(), share)).collect(),
         };
-        match service::ask(&self.plane, &self.storage, allocator, Request::Report(report)).await {
-            Ok(Answer::Granted(keys)) => {
-                slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());
-                self.last = Some((allocator, members));
-                self.is_in_sync = true;
-            }
-            Err(CallError::NotHeard) => _ = self.unable.insert(allocator),
-            _ => {}
+        let answer = service::ask(&self.plane, &self.storage, allocator, Request::Report(report));
+        if let Ok(Answer::Granted(keys)) = answer.await {
+            slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());
+            self.last = Some((allocator, members));
+            self.is_in_sync = true;
         }
         slots.must_report.fetch_or(!self.is_in_sync, SeqCst);
         self.is_in_sync
@@ -134,10 +126,8 @@ impl Reporter {
 
     /// Chooses the allocator. All nests with the same member list choose the same one. A nest that isn't `Up` is
     /// chosen only if no other is.
-    fn allocator(&mut self, view: &View) -> Option<NestId> {
-        self.unable.retain(|nest| view.member(*nest).is_some());
+    fn allocator(&self, view: &View) -> Option<NestId> {
         let seed = xxh3_64(self.slots.name.as_bytes());
-        let able = service::hosts(view).filter(|member| !self.unable.contains(&member.id));
         let rank = |member: &&flock_proto::Member| {
             (
                 member.state != NestState::Up,
@@ -145,6 +135,6 @@ impl Reporter {
                 member.id,
             )
         };
-        able.min_by_key(rank).map(|member| member.id)
+        service::hosts(view).min_by_key(rank).map(|member| member.id)
     }
 }

@@ -15,7 +15,6 @@ use crate::base::runtime::tasks;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::cluster::delivery::service::JOBS;
-use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::allocator::{Members, ReportStatus};
 use crate::durable::jobs::limits::history::Epoch;
@@ -43,7 +42,7 @@ pub(super) fn members(view: &View) -> Members {
     Members { ids: states.into_iter().map(|(id, _)| id).collect(), hash }
 }
 
-/// Asks a nest, which may be this one. An older one answers `NotHeard`.
+/// Asks a nest, which may be this one.
 pub(super) async fn ask(
     plane: &Arc<DataPlane>,
     storage: &Arc<Storage>,
@@ -57,17 +56,14 @@ pub(super) async fn ask(
     plane.call_service(nest, JOBS, &body, ANSWER_WITHIN).await
 }
 
-/// Tells all other nests that can run jobs, and waits for their answers or its time-out. Older nests
-/// are left out, because they would count the message as a bad frame.
+/// Tells all other nests that can run jobs, and waits for their answers or its time-out.
 pub(crate) async fn tell_others(
     plane: &Arc<DataPlane>,
     storage: &Arc<Storage>,
     request: impl Fn() -> Request,
 ) {
-    let old = storage.nests_before_format(WITH_LIMITS);
     let view = plane.view();
-    let others =
-        hosts(&view).filter(|member| member.id != view.me() && !old.contains(&member.name));
+    let others = hosts(&view).filter(|member| member.id != view.me());
     let mut calls = tokio::task::JoinSet::new();
     for nest in others.map(|member| member.id) {
         let plane = plane.clone();
@@ -80,7 +76,7 @@ pub(crate) async fn tell_others(
 
 /// Answers another nest.
 pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8], reply: ReplyTo) {
-    let request = codec::decode(body).or(Err(CallError::NotHeard));
+    let request = codec::decode(body).map_err(CallError::from);
     let answer = request.map(|request| answer(plane, storage, request));
     reply.send(
         answer.and_then(|answer| codec::encode_args("", &answer).map_err(CallError::NotEncodable)),
@@ -170,7 +166,7 @@ async fn request_report(
         match ask(&plane, &storage, nest, Request::ReportWanted { job_type: job_type.clone() })
             .await
         {
-            Ok(Answer::Ignores) | Err(CallError::NotHeard) => ReportStatus::Ignores,
+            Ok(Answer::Ignores) => ReportStatus::Ignores,
             Ok(Answer::Done) => ReportStatus::Uninvolved,
             _ => return,
         };

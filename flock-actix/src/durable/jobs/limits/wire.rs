@@ -13,7 +13,6 @@ pub(crate) const MAX_SHARES: usize = 4096;
 pub(crate) enum Request {
     Report(Report),
     /// The allocator asks for a report, because it lacks one, or has slots for the nest.
-    #[serde(rename = "nudge")]
     ReportWanted {
         job_type: String,
     },
@@ -56,8 +55,7 @@ pub(crate) struct Report {
     pub(crate) has_all: bool,
     /// Whether the nest's last report went to another allocator.
     pub(crate) has_switched: bool,
-    /// Whether the nest has written its starts to the store. Version 0.1.4 never has.
-    #[serde(default)]
+    /// Whether the nest has written its starts to the store.
     pub(crate) has_journal: bool,
     pub(crate) shares: Vec<(String, Share)>,
 }

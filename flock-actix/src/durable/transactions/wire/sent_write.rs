@@ -9,7 +9,6 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::base::collections::btree_map;
-use crate::durable::format::record::Record;
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
 use crate::store::{Changes, Receipt, Row, Status, Write};
 
@@ -104,12 +103,6 @@ impl SentWrite {
                 + rows.iter().map(|row| row.0.len() + row.1.len() + row.2.len()).sum::<usize>()
         });
         self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
-    }
-
-    /// A turn that changes its bird notes its stamp in the record, but a deletion leaves no record.
-    pub(super) fn may_change_bird(&self) -> bool {
-        self.status == Status::Deleted
-            || Record::transaction_in(&self.record) == Some(self.stamp.cast_unsigned())
     }
 
     pub(in crate::durable::transactions) fn of_bird(self, name: BirdName) -> Write {

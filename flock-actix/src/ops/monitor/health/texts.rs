@@ -212,19 +212,11 @@ impl Problem {
                 ),
             )
             .quoting(error),
-            Self::JobsPaused { job_type, ignored_by } => {
-                let exception = ignored_by.as_ref().map_or_else(String::new, |nest| {
-                    format!(
-                        ", but the nest {} runs an older version of Flock, and ignores the pause",
-                        Shown(nest.as_str())
-                    )
-                });
-                Wording::plain(format!(
-                    "jobs of the type {job_type} are paused{exception}. To let them begin, run \
+            Self::JobsPaused { job_type } => Wording::plain(format!(
+                "jobs of the type {job_type} are paused. To let them begin, run \
                      `flockctl jobs resume {}`",
-                    ShellWord(job_type)
-                ))
-            }
+                ShellWord(job_type)
+            )),
             Self::WorkPaused => Wording::plain(
                 "all jobs, reminders, outbox messages and rows of the inbox are paused, as for a copy of \
                  production. To let them run, run `flockctl store resume`, and then restart each nest",

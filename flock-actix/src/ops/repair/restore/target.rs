@@ -11,7 +11,7 @@ use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::Effects;
 use crate::durable::format::key_space::{KeySpace, is_item};
-use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::format::record::{FORMAT, Record};
 use crate::durable::jobs::operators as jobs;
 use crate::durable::logs::operators as logs;
 use crate::durable::outbox::operators as outbox;
@@ -263,22 +263,12 @@ impl Target {
         self.content.entries.keys().any(|key| KeySpace::split(key).0.name().is_some())
     }
 
-    /// Checks that the store and all its nests can keep what the bird gets.
-    pub(super) fn check_format(&self, storage: &Storage, now: &BirdInStore) -> Result<(), Refusal> {
-        let format = match &self.record {
-            Ok(record) => self.with_content(record.clone()).format(),
-            Err(_) => return Ok(()),
-        };
-        if self.has_named_maps() {
+    /// Checks that the store can keep what the bird gets.
+    pub(super) fn check_store(&self, storage: &Storage) -> Result<(), Refusal> {
+        if self.record.is_ok() && self.has_named_maps() {
             require(storage, Capabilities::NAMED_MAPS)?;
         }
-        let is_new = format >= WITH_NAMED_MAPS
-            && now.record.as_ref().is_none_or(|record| record.format() < format);
-        storage.nest_before_format(format).filter(|_| is_new).map_or(Ok(()), |nest| {
-            Err(Refusal::Impossible(format!(
-                "the nest {nest} couldn't read the bird; upgrade all nests"
-            )))
-        })
+        Ok(())
     }
 
     fn with_content(&self, record: Record) -> Record {
