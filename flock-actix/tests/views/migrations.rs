@@ -13,56 +13,11 @@ use crate::site::{Site, filled, until_reported};
 use crate::waiting::eventually;
 use crate::wallets::{Entry, with_view};
 
-/// Each release that has a store, with its archive, and its files in the order in which its nests run them.
-const RELEASES: [(&str, &str, &[&str]); 6] = [
-    ("0.1.2", "fded7f6c", &["", "-2"]),
-    ("0.1.3", "349623b9", &["", "-2", "-3", "-batches", "-copies", "-views"]),
-    (
-        "0.1.4",
-        "3138b4ef",
-        &[
-            "",
-            "-2",
-            "-3",
-            "-batches",
-            "-copies",
-            "-trash",
-            "-wakes",
-            "-inbox",
-            "-views",
-            "-witnesses",
-        ],
-    ),
-    ("0.1.5", "bf2e2ce7", MIGRATIONS_OF_0_1_5),
-    ("0.1.6", "73cba05d", MIGRATIONS_OF_0_1_5),
-    ("0.1.7", "e29281a8", MIGRATIONS_OF_0_1_5),
-];
+/// Each release that has changed the stored schema. Versions 0.1.7 and 0.1.8 have that of 0.1.6.
+const RELEASES: [&str; 5] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"];
 
-const MIGRATIONS_OF_0_1_5: &[&str] = &[
-    "01-birds",
-    "02-maps",
-    "03-named-maps",
-    "04-batches",
-    "05-copies",
-    "06-views",
-    "07-witnesses",
-    "08-logs",
-    "09-wakes",
-    "10-inbox",
-    "11-taken-rows",
-    "12-calls",
-    "13-writes",
-    "14-groups",
-];
-
-/// What the nests of version 0.1.4 run beside their files.
-const REST_OF_0_1_4: &str = "
-    INSERT INTO flock_view_rows VALUES (0, '', '', 0, '', '', '{}');
-    INSERT INTO flock_view_gaps (view_id, name) VALUES (0, '');
-    CREATE VIEW flock_inbox_shop AS SELECT bird, method, args FROM flock_inbox WHERE flock = 'shop';
-    CREATE RULE flock_insert AS ON INSERT TO flock_inbox_shop DO INSTEAD
-        INSERT INTO flock_inbox (flock, bird, method, args) VALUES ('shop', NEW.bird, NEW.method, coalesce(NEW.args, '{}'));
-    INSERT INTO flock_inboxes VALUES ('flock_inbox_shop', 'shop', 1)";
+/// `VERSION.txt` in this folder lists a release's files, in the order in which its nests run them. They never change.
+const SCHEMAS: &str = "tests/views/fixtures/schemas";
 
 /// A database with the roles and the schema that the manual gives an administrator.
 struct Guarded<'a>(&'a Site);
@@ -130,17 +85,10 @@ impl<'a> Guarded<'a> {
 
     /// Creates the store as a release does, with its own SQL.
     fn install(&self, version: &str) {
-        let (_, commit, files) = RELEASES.into_iter().find(|release| release.0 == version).unwrap();
-        let mut script = "BEGIN; SET LOCAL search_path = flock;\n".to_owned();
-        for file in files {
-            let archive = format!("../tests/compatibility/released/{commit}.tar.gz");
-            let is_numbered = file.starts_with(|first: char| first.is_ascii_digit());
-            let prefix = if is_numbered { "migrations/" } else { "schema" };
-            let file = format!("flock-actix/src/store/postgres/{prefix}{file}.sql");
-            script += &run(Command::new("tar").args(["-xzOf", &archive, &file]));
-        }
-        let rest = if version == "0.1.4" { REST_OF_0_1_4 } else { "" };
-        self.try_to_apply(&format!("{script}{rest}; COMMIT;")).unwrap();
+        let read = |file: &str| std::fs::read_to_string(format!("{SCHEMAS}/{file}")).unwrap();
+        let script: String = read(&format!("{version}.txt")).lines().map(read).collect();
+        self.try_to_apply(&format!("BEGIN; SET LOCAL search_path = flock;\n{script}; COMMIT;"))
+            .unwrap();
     }
 
     fn dump(&self) -> Vec<String> {
@@ -204,7 +152,7 @@ async fn a_fresh_schema_and_one_upgraded_from_each_release_dump_alike(site: &Sit
     let fresh = database.dump();
     assert!(fresh.iter().filter(|line| line.starts_with("CREATE FUNCTION")).count() > 40);
 
-    for version in RELEASES.map(|release| Some(release.0)).into_iter().chain([None]) {
+    for version in RELEASES.map(Some).into_iter().chain([None]) {
         for is_by_hand in [true, false] {
             database.start_over();
             version.into_iter().for_each(|version| database.install(version));
@@ -313,7 +261,7 @@ async fn the_migrations_keep_all_that_a_release_calls_or_looks_for(site: &Site) 
             WHERE relnamespace = 'flock'::regnamespace AND relkind IN ('r', 'v') AND attnum > 0
         UNION ALL SELECT 'format ' || version FROM flock_format";
     let database = Guarded::new(site);
-    for (version, ..) in RELEASES {
+    for version in RELEASES {
         database.install(version);
         let released = site.sql(INTERFACE).unwrap();
         database.apply(everything).await;
