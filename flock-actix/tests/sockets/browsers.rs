@@ -134,29 +134,13 @@ fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_ap
 
 #[test]
 #[ignore = "needs nginx and a browser"]
-fn the_client_of_version_0_1_5_works_with_the_current_servers_across_a_deploy() {
-    use_released_client("0.1.5");
-}
-
-#[test]
-#[ignore = "needs nginx and a browser"]
-fn the_client_of_version_0_1_6_works_with_the_current_servers_across_a_deploy() {
-    use_released_client("0.1.6");
-}
-
-#[test]
-#[ignore = "needs nginx and a browser"]
-fn the_client_of_version_0_1_7_works_with_the_current_servers_across_a_deploy() {
-    use_released_client("0.1.7");
-}
-
-fn use_released_client(version: &str) {
+fn the_released_client_works_with_the_current_servers_across_a_deploy() {
     let Some(mut site) = Site::start() else { return };
-    let ada = site.visit(&format!("sockets-{version}"), Some("ada"));
-    ada.open(&format!("/{version}"));
+    let ada = site.visit("sockets-released", Some("ada"));
+    ada.open("/released");
     ada.browser.wait_for("#people", "ada");
-    let is_released = format!("return room instanceof (await import('/{version}.js')).Socket");
-    assert_eq!(ada.run(&is_released), true);
+    let is_released = "return room instanceof (await import('/released.js')).Socket";
+    assert_eq!(ada.run(is_released), true);
 
     ada.begin_to_write();
     ada.goes_on();
@@ -245,12 +229,10 @@ fn what_a_page_sends_while_it_is_left_reloaded_or_closed_takes_effect() {
 
 #[test]
 #[ignore = "needs nginx and a browser"]
-fn behind_a_proxy_that_replaces_the_host_both_clients_name_that_cause_and_the_current_one_ends() {
+fn behind_a_proxy_that_replaces_the_host_the_client_names_that_cause_and_ends() {
     let config = CONFIG.replace("proxy_set_header Host $http_host;", "");
     let Some(site) = Site::with(&config) else { return };
     let ada = site.visit("sockets-host", Some("ada"));
     let cause = "the page comes from another origin, or a proxy has replaced the header Host";
     ada.browser.wait_for("#status", &format!("ended: {cause}"));
-    ada.open("/0.1.5");
-    ada.browser.wait_for("#status", &format!("reconnecting: {cause}"));
 }

@@ -1,5 +1,5 @@
-//! Version 1 of the protocol, as versions 0.1.5 to 0.1.7 have released it. A browser may keep its client for a long
-//! time, so don't change or remove a frame here. `browsers` runs the released clients themselves.
+//! Version 1 of the protocol, as version 0.1.8 has released it. A browser may keep its client for a long
+//! time, so don't change or remove a frame here. `browsers` runs the released client itself.
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};

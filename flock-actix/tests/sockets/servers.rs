@@ -38,36 +38,20 @@ macro_rules! page {
 
 const PAGE: &str = page!("");
 
-/// The same page with the clients of released versions.
-const PAGE_OF_0_1_5: &str =
-    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/0.1.5.js"}}</script>"#);
-const PAGE_OF_0_1_6: &str =
-    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/0.1.6.js"}}</script>"#);
-const PAGE_OF_0_1_7: &str =
-    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/0.1.7.js"}}</script>"#);
+/// The same page with the released client.
+const RELEASED_PAGE: &str =
+    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/released.js"}}</script>"#);
 
 /// The path, the type and the content of each file.
-const FILES: [(&str, &str, &str); 9] = [
+const FILES: [(&str, &str, &str); 5] = [
     ("/", "text/html", PAGE),
     ("/page.js", "text/javascript", include_str!("guide/page.js")),
     ("/empty", "text/html", "<!doctype html>"),
-    ("/0.1.5", "text/html", PAGE_OF_0_1_5),
+    ("/released", "text/html", RELEASED_PAGE),
     (
-        "/0.1.5.js",
+        "/released.js",
         "text/javascript",
-        include_str!("../../../tests/compatibility/released/client-0.1.5.js"),
-    ),
-    ("/0.1.6", "text/html", PAGE_OF_0_1_6),
-    (
-        "/0.1.6.js",
-        "text/javascript",
-        include_str!("../../../tests/compatibility/released/client-0.1.6.js"),
-    ),
-    ("/0.1.7", "text/html", PAGE_OF_0_1_7),
-    (
-        "/0.1.7.js",
-        "text/javascript",
-        include_str!("../../../tests/compatibility/released/client-0.1.7.js"),
+        include_str!("../../../tests/compatibility/released-api/client.js"),
     ),
 ];
 

@@ -1,4 +1,4 @@
-//! Builds and tests packages outside of this workspace, by running cargo.
+//! Builds the programs of other packages, by running cargo.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub fn build(
     folder: &str,
     options: impl IntoIterator<Item = impl AsRef<OsStr>>,
 ) -> anyhow::Result<PathBuf> {
-    let stdout = run("build", package, folder, options)
+    let stdout = run_build(package, folder, options)
         .with_context(|| format!("{} can't be built", package.display()))?;
     executable(&stdout).context("cargo didn't report the program's path")
 }
@@ -44,19 +44,14 @@ fn program() -> Command {
     cargo
 }
 
-/// Runs a cargo command in this package. Returns what cargo printed to standard output.
-pub fn run(
-    command: &str,
+/// Runs `cargo build` in this package. Returns what cargo printed to standard output.
+fn run_build(
     package: &Path,
     folder: &str,
     options: impl IntoIterator<Item = impl AsRef<OsStr>>,
 ) -> anyhow::Result<String> {
-    // Cap lints, in case `RUSTFLAGS` turns warnings into errors. The released code must still build
-    // when a newer compiler adds warnings.
-    let flags = std::env::var("RUSTFLAGS").map(|flags| format!("{flags} --cap-lints=warn"));
     let done = program()
-        .envs(flags.ok().map(|flags| ("RUSTFLAGS", flags)))
-        .args([command, "--locked", "--message-format", "json", "--target-dir"])
+        .args(["build", "--locked", "--message-format", "json", "--target-dir"])
         .arg(target_dir()?.join(folder))
         .args(options)
         .current_dir(package)
@@ -65,9 +60,9 @@ pub fn run(
     let (stdout, stderr) =
         (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
     if !done.status.success() {
-        // Report compiler errors, test output and cargo's own errors. Skip cargo's progress lines.
+        // Report compiler errors and cargo's own errors. Skip cargo's progress lines.
         let cargo = stderr.find("error").and_then(|at| stderr.get(at..)).unwrap_or(&stderr);
-        bail!("{}{}{cargo}", errors(&stdout), printed(&stdout));
+        bail!("{}{cargo}", errors(&stdout));
     }
     Ok(stdout.into_owned())
 }
@@ -82,12 +77,6 @@ fn errors(stdout: &str) -> String {
     messages(stdout).filter_map(rendered).filter(|text| text.starts_with("error")).collect()
 }
 
-/// The lines that aren't JSON messages: the output of tests.
-fn printed(stdout: &str) -> String {
-    let lines = stdout.lines().filter(|line| !line.starts_with('{'));
-    lines.map(|line| format!("{line}\n")).collect()
-}
-
 fn executable(stdout: &str) -> Option<PathBuf> {
     messages(stdout).filter_map(|message| Some(message["executable"].as_str()?.into())).last()
 }
@@ -100,11 +89,9 @@ mod tests {
     fn errors_and_the_program_are_found_in_cargos_output() {
         let stdout = r#"{"message":{"rendered":"warning: unused\n"}}
 {"message":{"rendered":"error[E1]: no\n --> here\n"}}
-running 1 test
 {"executable":"/a/library"}
 {"executable":"/a/program"}"#;
         assert_eq!(errors(stdout), "error[E1]: no\n --> here\n");
-        assert_eq!(printed(stdout), "running 1 test\n");
         assert_eq!(executable(stdout), Some("/a/program".into()));
     }
 

@@ -1,5 +1,5 @@
-//! A rolling deployment under load: each nest in turn is restarted with another build. Meanwhile
-//! two client nests, one of each build, call birds but run none.
+//! A rolling deployment under load: each nest in turn is restarted. Meanwhile two client nests call
+//! birds, but run none.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,10 +8,9 @@ use std::time::Duration;
 use crate::call_ledger::CallLedger;
 use crate::counter_bird::Count;
 use crate::nest::{Nest, Pending};
-use crate::nests::{Build, Nests, agree};
+use crate::nests::{Nests, agree};
 use crate::poll::eventually;
 use crate::protocol::{Bulk, Command, Kept, Orders, Raised};
-use crate::released::released_nest;
 
 /// Time-out of a single call.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -38,8 +37,6 @@ const GUESTS: usize = 8;
 /// state on another nest.
 #[derive(Debug)]
 pub struct Deployment {
-    /// The command line that runs a nest of the current build.
-    current: Vec<String>,
     nests: Nests,
     callers: [Caller; 2],
     birds: Vec<String>,
@@ -47,63 +44,56 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Starts a flock of the released build with `nests` nests and `birds` birds. The nests are
-    /// named `nest-0`, `nest-1` and so on. `current` is the command line that runs the current
-    /// build.
+    /// Starts a flock with `nests` nests and `birds` birds. The nests run `program`, and are named
+    /// `nest-0`, `nest-1` and so on.
     ///
     /// # Panics
     /// If a check fails. All functions of this type may panic for this reason.
     #[track_caller]
-    pub fn start(current: &[&str], nests: usize, birds: usize) -> Self {
-        let current: Vec<String> = current.iter().map(|&word| word.to_owned()).collect();
-        let mut all = Nests::none("");
-        for n in 0..nests {
-            all.add(start(&current, Build::Released, &format!("nest-{n}"), &all, 1));
-        }
-        all.agree();
+    pub fn start(program: &'static str, nests: usize, birds: usize) -> Self {
+        let mut all = Nests::of(program, nests);
         let names: Vec<String> = (0..birds).map(|n| format!("tally-{n:04}")).collect();
         let halves = names.split_at(birds / 2);
-        let callers =
-            [(Build::Released, "caller-0", halves.0), (Build::Current, "caller-1", halves.1)];
-        let callers = callers.map(|(build, name, birds)| {
-            Caller::new(start(&current, build, name, &all, 0), birds.to_vec())
+        let callers = [("caller-0", halves.0), ("caller-1", halves.1)].map(|(name, birds)| {
+            all.join_as(name, |orders| Orders { weight: 0, ..orders });
+            Caller::new(all.take(name), birds.to_vec())
         });
         let keepers: BTreeMap<_, _> =
             (0..KEEPERS).map(|n| (format!("keeper-{n}"), Kept::default())).collect();
         let birds = names.iter().chain(keepers.keys()).cloned().collect();
-        let mut deployment = Self { current, nests: all, callers, birds, keepers };
+        let mut deployment = Self { nests: all, callers, birds, keepers };
         let round = deployment.keep(0, Duration::ZERO).wait();
         deployment.note_kept(round);
         deployment.rest();
         deployment
     }
 
-    /// Stops a nest with SIGTERM, and starts a nest of `build` under the same name. No call may
+    /// Stops a nest with SIGTERM, and starts a new one under the same name. No call may
     /// fail, and no state may be lost.
     #[track_caller]
-    pub fn replace(&mut self, name: &str, build: Build) {
+    pub fn replace(&mut self, name: &str) {
         let failed = self.failed();
-        let Self { current, nests, callers, .. } = self;
+        let Self { nests, callers, .. } = self;
         while_in_use(callers, || {
             nests
                 .terminate(name, GONE)
                 .unwrap_or_else(|e| panic!("{name} didn't end after SIGTERM: {e:#}"));
-            nests.add(start(current, build, name, nests, 1));
+            nests.join(name);
         });
         self.rest();
         assert_eq!(self.failed(), failed, "calls failed while {name} was replaced");
     }
 
-    /// Kills a nest with SIGKILL, and starts a nest of `build` under the same name. The
+    /// Kills a nest with SIGKILL, and starts a new one under the same name. The
     /// `CounterBird`s of the killed nest may lose their counts. No other bird may lose anything.
     #[track_caller]
-    pub fn kill(&mut self, name: &str, build: Build) {
+    pub fn kill(&mut self, name: &str) {
         let homes = self.nests.one_life_each(&self.birds, REST);
         let keeping = self.keep(0, KEEPING);
-        let Self { current, nests, callers, .. } = self;
+        let Self { nests, callers, .. } = self;
         while_in_use(callers, || {
             nests.kill(name);
-            nests.add(start(current, build, name, nests, 1));
+            nests.join(name);
         });
         self.note_kept(keeping.wait());
         self.rest_but(|bird| homes.get(bird).is_some_and(|home| home == name));
@@ -180,7 +170,7 @@ impl Deployment {
         let unsound = self.keepers.iter().find(|(_, kept)| !kept.is_sound());
         assert!(unsound.is_none(), "{unsound:?}");
         assert_eq!(self.nests.doubled(), [""; 0]);
-        // Swap the callers' birds, so that each bird is called by nests of both builds in turn.
+        // Swap the callers' birds, so that each bird is called by both of them in turn.
         let [one, other] = &mut self.callers;
         std::mem::swap(&mut one.birds, &mut other.birds);
         std::mem::swap(&mut one.call_ledger, &mut other.call_ledger);
@@ -189,20 +179,6 @@ impl Deployment {
     #[track_caller]
     fn agree(&self) {
         agree(self.nests.all().chain(self.callers.iter().map(|caller| &caller.nest)));
-    }
-}
-
-#[track_caller]
-fn start(current: &[String], build: Build, name: &str, others: &Nests, weight: u32) -> Nest {
-    let seeds = others.all().map(|nest| nest.address().into()).collect();
-    let orders = Orders { weight, ..Orders::on_loopback(name, seeds) };
-    match build {
-        Build::Released => Nest::start(&[released_nest()], &orders),
-        Build::Of(release) => Nest::start(&[release.nest()], &orders),
-        Build::Current => {
-            let program: Vec<&str> = current.iter().map(String::as_str).collect();
-            Nest::start(&program, &orders)
-        }
     }
 }
 

@@ -1,8 +1,5 @@
 //! `JournalBird`: a durable bird with a map, an outbox, a reminder and a feed. Also implements the
 //! test commands for this species. This code runs in the nest under test.
-//!
-//! Version 0.1.2 declares the species with `bird!`. Later versions add methods, a named map and jobs, as
-//! a user's next version would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,25 +8,15 @@ use std::time::Duration;
 use actix::{Context, Handler, Message, MessageResult};
 use flock_actix::birds::Gone;
 use flock_actix::feeds::{Feed, Follow, Following, Publishes};
-#[cfg(feature = "since-0-1-3")]
-use flock_actix::reminders::{Cron, Reminder};
-use flock_actix::reminders::{Due, Retry, Schedule};
+use flock_actix::jobs::{Ask, Done};
+use flock_actix::reminders::{Cron, Due, Reminder, Retry, Schedule};
 use flock_actix::state::{StoredMap, Undelivered};
-use flock_actix::{Builder, Flock, Hatching, Stored};
-#[cfg(feature = "since-0-1-3")]
-use flock_actix::{
-    MethodError,
-    jobs::{Ask, Done},
-};
+use flock_actix::{Builder, Flock, Hatching, MethodError, Stored};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::protocol::{Followed, JobSeen, Journal, JournalCommand};
-#[cfg(feature = "since-0-1-3")]
-use crate::{
-    journal_jobs::Echo,
-    protocol::{Errand, Hitch},
-};
+use crate::journal_jobs::Echo;
+use crate::protocol::{Errand, Followed, Hitch, JobSeen, Journal, JournalCommand};
 
 /// Time-out of calls and requests, all of which should be answered.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -64,27 +51,15 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
             return Ok(json!(bird.send(Write(line)).once(key).deadline(PATIENCE).await?));
         }
         JournalCommand::Post { to, line } => bird.send(Post(to, line)).deadline(PATIENCE).await?,
-        JournalCommand::Offer(to) => bird.send(MakeOffer(to)).deadline(PATIENCE).await?,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Deliver(to) => bird.deliver_title(to).deadline(PATIENCE).await??,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Index(line) => bird.index(line).deadline(PATIENCE).await?,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Run(line) => bird.run_echo(line).deadline(PATIENCE).await??,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::RunErrand(errand) => {
             return Ok(json!(bird.run_errand(errand).deadline(PATIENCE).await??));
         }
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Ask { to, line } => bird.ask_to_sign(to, line).deadline(PATIENCE).await??,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Spoil { line, to } => bird.spoil(line, to).deadline(PATIENCE).await??,
-        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Chime => bird.start_chiming().deadline(PATIENCE).await??,
-        #[cfg(feature = "since-0-1-7")]
-        JournalCommand::Patch(json) => {
-            return Ok(json!(flock.patch(&bird, &json, "a test", &json).await?));
-        }
         JournalCommand::Remind(value) => bird.send(Remind(value)).deadline(PATIENCE).await?,
         JournalCommand::Read => {
             return Ok(json!(bird.send(Read).fresh().deadline(PATIENCE).await?));
@@ -93,8 +68,6 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
             tokio::spawn(follow(name, bird.follow(Read).present_as(&reader, ()).await?));
         }
         JournalCommand::Followed => return Ok(json!(followed().entry(name).or_default())),
-        #[cfg(not(feature = "since-0-1-7"))]
-        _ => anyhow::bail!("not in this release"),
     }
     Ok(Value::Null)
 }
@@ -131,15 +104,6 @@ struct Letter(String);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
-struct MakeOffer(String);
-
-#[derive(Message, Serialize, Deserialize)]
-#[cfg_attr(feature = "since-0-1-3", rtype(result = "Result<(), String>"))]
-#[cfg_attr(not(feature = "since-0-1-3"), rtype(result = "()"))]
-struct Offer;
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
 struct Remind(String);
 
 #[derive(Message, Serialize, Deserialize)]
@@ -153,8 +117,7 @@ pub(crate) struct JournalBird {
     nest: String,
     state: Stored<State>,
     lines: StoredMap<u64, String>,
-    /// `None` in version 0.1.2.
-    index: Option<StoredMap<String, u64>>,
+    index: StoredMap<String, u64>,
     feed: Feed<Self>,
     flock: Flock,
 }
@@ -165,51 +128,33 @@ pub(crate) struct State {
     pub(crate) reminded: BTreeSet<String>,
 }
 
-#[cfg(not(feature = "since-0-1-3"))]
-mod without_methods {
-    use crate::journal_bird::*;
-
-    flock_actix::bird!(JournalBird as "journal", durable {
-        Write, Post, Letter, MakeOffer, Offer, Remind, Read, Due<String> as "due",
-        Undelivered<Letter> as "returned", Undelivered<Offer> as "refused"
-    });
-
-    impl actix::Actor for JournalBird {
-        type Context = Context<Self>;
-    }
-
-    impl flock_actix::birds::ById for JournalBird {
-        const PREFIX: &str = "journal-";
-    }
-
-    impl flock_actix::Bird for JournalBird {
-        type Args = String;
-
-        async fn hatch(title: String, bird: &Hatching) -> anyhow::Result<Self> {
-            Self::new(title, bird)
-        }
-    }
-
-    impl Handler<Offer> for JournalBird {
-        type Result = ();
-
-        fn handle(&mut self, Offer: Offer, _: &mut Context<Self>) {}
-    }
-}
-
-#[cfg(feature = "since-0-1-3")]
 #[flock_actix::species("journal", id = String, handlers(
-    Write, Post, Letter, MakeOffer, Remind, Read, Due<String> as "due",
-    Undelivered<Letter> as "returned", Undelivered<Offer> as "refused"
+    Write, Post, Letter, Remind, Read, Due<String> as "due",
+    Undelivered<Letter> as "returned"
 ))]
 impl JournalBird {
     async fn hatch(title: String, bird: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self { index: Some(bird.named_map("index")?), ..Self::new(title, bird)? })
+        let nest = bird.nest().to_string();
+        anyhow::ensure!(title != "gone", Gone);
+        anyhow::ensure!(
+            title.strip_prefix("on-").is_none_or(|wanted| wanted == nest),
+            "not on this nest"
+        );
+        let (state, lines, feed) = (bird.state()?, bird.map()?, bird.feed()?);
+        Ok(Self {
+            title,
+            nest,
+            state,
+            lines,
+            index: bird.named_map("index")?,
+            feed,
+            flock: bird.flock(),
+        })
     }
 
     pub(crate) fn index(&mut self, line: String) {
         let number = self.write(line.clone());
-        self.index.as_mut().expect("this build has the map").insert(line, number);
+        self.index.insert(line, number);
     }
 
     pub(crate) fn deliver_title(&mut self, to: String) -> Result<(), MethodError> {
@@ -268,11 +213,6 @@ impl JournalBird {
             reminded.insert(format!("second chime on {}", self.nest));
         }
     }
-
-    fn refuse(&mut self, #[message] _offer: Offer) -> Result<(), String> {
-        self.write("an offer".into());
-        Err("no, thank you".into())
-    }
 }
 
 impl Publishes for JournalBird {
@@ -281,17 +221,6 @@ impl Publishes for JournalBird {
 }
 
 impl JournalBird {
-    fn new(title: String, bird: &Hatching) -> anyhow::Result<Self> {
-        let nest = bird.nest().to_string();
-        anyhow::ensure!(title != "gone", Gone);
-        anyhow::ensure!(
-            title.strip_prefix("on-").is_none_or(|wanted| wanted == nest),
-            "not on this nest"
-        );
-        let (state, lines, feed) = (bird.state()?, bird.map()?, bird.feed()?);
-        Ok(Self { title, nest, state, lines, index: None, feed, flock: bird.flock() })
-    }
-
     fn write(&mut self, line: String) -> u64 {
         self.state.write().count += 1;
         let number = self.state.read().count;
@@ -300,16 +229,10 @@ impl JournalBird {
         number
     }
 
-    #[cfg(feature = "since-0-1-3")]
     fn jobs(&self) -> BTreeMap<String, JobSeen> {
         let all = self.state.jobs().into_iter();
         all.map(|job| (job.key, JobSeen { attempts: job.attempts, is_running: job.is_running }))
             .collect()
-    }
-
-    #[cfg(not(feature = "since-0-1-3"))]
-    fn jobs(&self) -> BTreeMap<String, JobSeen> {
-        BTreeMap::new()
     }
 }
 
@@ -346,23 +269,6 @@ impl Handler<Undelivered<Letter>> for JournalBird {
     }
 }
 
-impl Handler<MakeOffer> for JournalBird {
-    type Result = ();
-
-    fn handle(&mut self, MakeOffer(to): MakeOffer, _: &mut Context<Self>) {
-        let to = self.flock.bird::<Self>(&to).expect("the name is valid");
-        self.state.send(&to, Offer).expect("the outbox has room");
-    }
-}
-
-impl Handler<Undelivered<Offer>> for JournalBird {
-    type Result = ();
-
-    fn handle(&mut self, back: Undelivered<Offer>, _: &mut Context<Self>) {
-        self.write(if back.may_have_arrived { "it may have arrived".into() } else { back.why });
-    }
-}
-
 impl Handler<Remind> for JournalBird {
     type Result = ();
 
@@ -390,7 +296,7 @@ impl Handler<Read> for JournalBird {
             title: self.title.clone(),
             nest: self.nest.clone(),
             lines: self.lines.read().values().cloned().collect(),
-            index: self.index.iter().flat_map(|index| index.read().clone().into_keys()).collect(),
+            index: self.index.read().keys().cloned().collect(),
             outbox: self.state.outbox_len(),
             jobs: self.jobs(),
             reminders: self.state.reminders().len(),

@@ -1,4 +1,4 @@
-//! Views of a `JournalBird`'s state and of its map, from version 0.1.3 on. This code runs in the nest
+//! Views of a `JournalBird`'s state and of its map. This code runs in the nest
 //! under test.
 
 use flock_actix::birds::BirdName;
@@ -17,7 +17,7 @@ struct Count {
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]
-pub(crate) struct Line {
+struct Line {
     #[key]
     journal: String,
     #[key]

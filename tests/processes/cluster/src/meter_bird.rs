@@ -1,24 +1,16 @@
-//! `MeterBird`: a durable bird with logs, a method for the inbox, and jobs with limits, from version 0.1.4 on.
+//! `MeterBird`: a durable bird with logs, a method for the inbox, and jobs with limits.
 //! This code runs in the nest under test.
 
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
-#[cfg(feature = "since-0-1-5")]
-use flock_actix::BirdRef;
-#[cfg(feature = "since-0-1-5")]
-use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::logs::{LogReader, StoredLog};
 use flock_actix::nests::NestName;
-#[cfg(feature = "since-0-1-5")]
-use flock_actix::transactions::Transact as _;
 use flock_actix::{Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-#[cfg(feature = "since-0-1-5")]
-use crate::protocol::Shared;
 use crate::protocol::{MeterCommand, Metered};
 
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -64,13 +56,7 @@ pub(crate) struct MeterBird {
     narrow: StoredLog<Range<SystemTime>>,
     #[hatch(log = "paced")]
     paced: StoredLog<SystemTime>,
-    feed: Feed<Self>,
     nest: NestName,
-}
-
-impl Publishes for MeterBird {
-    type Event = i64;
-    type Presence = ();
 }
 
 #[species("meter", id = u32)]
@@ -78,13 +64,7 @@ impl MeterBird {
     #[message(inbox)]
     pub(crate) fn note(&mut self, reading: i64) -> Result<(), MethodError> {
         self.readings.push(reading);
-        self.feed.publish(&reading);
         if reading < 0 { Err("it is negative".into()) } else { Ok(()) }
-    }
-
-    #[message(type = Length)]
-    pub(crate) fn length(&self) -> u64 {
-        self.readings.positions().end
     }
 
     fn trim(&mut self, before: u64) {
@@ -118,37 +98,6 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
     let bird = flock.by_id::<MeterBird>(id)?;
     Ok(match command {
         MeterCommand::Note(reading) => json!(bird.note(reading).deadline(PATIENCE).await??),
-        #[cfg(feature = "since-0-1-5")]
-        MeterCommand::Share { with, reading } => {
-            json!(share([bird, flock.by_id::<MeterBird>(with)?], reading).await?)
-        }
-        #[cfg(feature = "since-0-1-5")]
-        MeterCommand::Serve => json!(crate::meter_sockets::serve(flock)),
-        #[cfg(not(feature = "since-0-1-5"))]
-        MeterCommand::Share { .. } | MeterCommand::Serve => anyhow::bail!("not in this release"),
-        #[cfg(feature = "since-0-1-6")]
-        MeterCommand::Claim { key, old, new } => {
-            let transaction = bird.transaction("claim", key, &(old, new)).deadline(PATIENCE);
-            json!(transaction.run(async |tx| tx.change_claim("serial", old, new, id).await).await??)
-        }
-        #[cfg(not(feature = "since-0-1-6"))]
-        MeterCommand::Claim { .. } => anyhow::bail!("not in this release"),
-        #[cfg(feature = "since-0-1-7")]
-        MeterCommand::Own(serial) => {
-            let key = format!("{:?}", SystemTime::now());
-            let transaction = bird.transaction("own", key, &serial).deadline(PATIENCE);
-            json!(transaction.run(async |tx| tx.claim("serial", serial, &bird).await).await??)
-        }
-        #[cfg(feature = "since-0-1-7")]
-        MeterCommand::NoteIfExists(reading) => {
-            let note = bird.note(reading).once(reading.to_string()).if_exists();
-            json!(note.deadline(PATIENCE).await??)
-        }
-        #[cfg(not(feature = "since-0-1-7"))]
-        MeterCommand::Own(_) | MeterCommand::NoteIfExists(_) => {
-            anyhow::bail!("not in this release")
-        }
-        MeterCommand::Delete => json!(flock.delete(bird.name().as_str()).deadline(PATIENCE).await?),
         MeterCommand::Trim(before) => json!(bird.trim(before).deadline(PATIENCE).await?),
         MeterCommand::Work => json!(bird.work().deadline(PATIENCE).await??),
         MeterCommand::Read => json!(Metered {
@@ -158,16 +107,4 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
             paced: LogReader::new(&bird, "paced").from(0, PAGE).await?.items,
         }),
     })
-}
-
-#[cfg(feature = "since-0-1-5")]
-async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
-    let transaction = home.transaction("read meters", reading.to_string(), &()).deadline(PATIENCE);
-    let finds_other = cfg!(feature = "since-0-1-6") && reading % 5 != 0;
-    let transaction = if finds_other { transaction } else { transaction.with(&other) };
-    let outcome = transaction.run(async |tx| {
-        tx.call(home.note(reading.abs())).await?;
-        tx.call(other.note(reading)).await
-    });
-    Ok(outcome.await?.map(|()| Shared::Committed)?)
 }

@@ -154,31 +154,15 @@ async fn serve(
     if let Some(key) = orders.key {
         builder = builder.key(key.parse()?);
     }
-    #[cfg(feature = "since-0-1-1")]
-    if let Some(rooms) = orders.rooms {
-        builder = crate::room_bird::host(builder, rooms);
-    }
-    #[cfg(feature = "since-0-1-2")]
     if let Some(store) = orders.store {
         builder = crate::journal_bird::host(builder, store);
     }
-    #[cfg(feature = "since-0-1-3")]
     if orders.has_views {
         builder = crate::journal_views::host(builder);
     }
-    #[cfg(feature = "since-0-1-6")]
-    if orders.has_new_column {
-        builder = crate::journal_columns::host(builder);
-    }
-    #[cfg(feature = "since-0-1-4")]
     if orders.has_meters {
         builder = builder.species::<crate::meter_bird::MeterBird>();
     }
-    #[cfg(feature = "since-0-1-5")]
-    if let Some(wait) = orders.shed_after {
-        builder = builder.shed_after(wait);
-    }
-    #[cfg(feature = "since-0-1-7")]
     if let Some(label) = orders.relay_label {
         builder = builder.label(label).species::<crate::relay_bird::RelayBird>();
     }
@@ -345,30 +329,10 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
                 warnings: state.warnings.load(Ordering::Relaxed),
             })
         }
-        #[cfg(feature = "since-0-1-1")]
-        Command::Room(command) => crate::room_bird::answer(flock, command).await,
-        #[cfg(not(feature = "since-0-1-1"))]
-        Command::Room(_) => Value::Null,
-        #[cfg(feature = "since-0-1-2")]
         Command::Journal(name, command) => crate::journal_bird::answer(flock, name, command).await,
-        #[cfg(not(feature = "since-0-1-2"))]
-        Command::Journal(..) => Value::Null,
-        #[cfg(feature = "since-0-1-3")]
         Command::JournalViews => json!(crate::journal_views::query(flock).await),
-        #[cfg(not(feature = "since-0-1-3"))]
-        Command::JournalViews => Value::Null,
-        #[cfg(feature = "since-0-1-6")]
-        Command::JournalColumns => json!(crate::journal_columns::query(flock).await),
-        #[cfg(not(feature = "since-0-1-6"))]
-        Command::JournalColumns => Value::Null,
-        #[cfg(feature = "since-0-1-4")]
         Command::Meter(id, command) => crate::meter_bird::answer(flock, id, command).await,
-        #[cfg(not(feature = "since-0-1-4"))]
-        Command::Meter(..) => Value::Null,
-        #[cfg(feature = "since-0-1-7")]
         Command::Relay(command) => crate::relay_bird::answer(flock, command).await,
-        #[cfg(not(feature = "since-0-1-7"))]
-        Command::Relay(_) => Value::Null,
         #[cfg(feature = "http")]
         Command::HttpAddress => json!(flock.http_address()),
         #[cfg(not(feature = "http"))]

@@ -10,24 +10,12 @@ use crate::latency_proxy::LatencyProxy;
 use crate::nest::Nest;
 use crate::poll::eventually;
 use crate::protocol::{Answered, Bulk, Command, Loaded, NestSeen, Orders, Raised, Travels, Voice};
-use crate::released::{Release, released_nest};
 
 /// The timeout for each attempt of a retried call.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// Maps each bird to the nests that claim to run it.
 pub type Census = BTreeMap<String, BTreeSet<String>>;
-
-/// The build of a nest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Build {
-    /// The release that [`Release::tested`] selects.
-    Released,
-    /// A particular release.
-    Of(Release),
-    /// The build that is being tested.
-    Current,
-}
 
 /// Names for this many birds: `bird-001`, `bird-002` and so on.
 pub fn names(birds: usize) -> Vec<String> {
@@ -90,27 +78,9 @@ impl Nests {
     /// with which the nest starts.
     #[track_caller]
     pub fn join_as(&mut self, name: &str, more: impl FnOnce(Orders) -> Orders) {
-        self.join_of(Build::Current, name, more);
-    }
-
-    /// Starts a nest of the released build on the loopback, with all others as seeds.
-    #[track_caller]
-    pub fn join_released(&mut self, name: &str) {
-        self.join_of(Build::Released, name, |orders| orders);
-    }
-
-    /// Starts a nest of the given `build` on the loopback, with all others as seeds. `more` can
-    /// change the [`Orders`] with which the nest starts.
-    #[track_caller]
-    pub fn join_of(&mut self, build: Build, name: &str, more: impl FnOnce(Orders) -> Orders) {
-        let program = match build {
-            Build::Released => released_nest(),
-            Build::Of(release) => release.nest(),
-            Build::Current => self.program,
-        };
         let seeds = self.nests.values().map(|nest| nest.address().into()).collect();
         let orders = more(Orders::on_loopback(name, seeds));
-        self.add(Nest::start_with(&[program], &orders, self.key.as_deref()));
+        self.add(Nest::start_with(&[self.program], &orders, self.key.as_deref()));
     }
 
     /// Starts a nest on the loopback, with all others as seeds. The others connect to it through

@@ -92,19 +92,13 @@ impl Network {
     /// and so on. If `first` is true, the nest gets no seeds and founds the flock.
     #[track_caller]
     pub fn nest(&self, host: u8, first: bool) -> Nest {
-        self.nest_by(&self.program, host, first)
-    }
-
-    /// Like [`Self::nest`], but with another program.
-    #[track_caller]
-    pub fn nest_by(&self, program: &[String], host: u8, first: bool) -> Nest {
         let others = (0..self.hosts).filter(|&other| other != host && !first);
         let seeds = others.map(|other| format!("{}:{PORT}", self.address(other))).collect();
         let bind = format!("{}:{PORT}", self.address(host));
         let orders = Orders::on(format!("nest-{host}"), bind, seeds);
         let inside = self.host(host);
         let words = ["ip", "netns", "exec", &inside].into_iter();
-        let words: Vec<&str> = words.chain(program.iter().map(String::as_str)).collect();
+        let words: Vec<&str> = words.chain(self.program.iter().map(String::as_str)).collect();
         Nest::start(&words, &orders)
     }
 

@@ -32,31 +32,16 @@ pub struct Orders {
     pub leave_timeout: Option<Duration>,
     /// The flock's key, as text.
     pub key: Option<String>,
-    /// If set, the nest runs `RoomBird`s. Needs version 0.1.1 or later.
-    pub rooms: Option<RoomOrders>,
-    /// The URL of a store. If set, the nest runs `JournalBird`s. Needs version 0.1.2 or later.
+    /// The URL of a store. If set, the nest runs `JournalBird`s.
     pub store: Option<String>,
-    /// Whether the nest keeps the views of `JournalBird`s up. Needs version 0.1.3 or later.
+    /// Whether the nest keeps the views of `JournalBird`s up.
     pub has_views: bool,
-    /// The same with a new column, instead of `has_views`. Needs version 0.1.6 or later.
-    pub has_new_column: bool,
-    /// Whether the nest runs `MeterBird`s. Needs a store, and version 0.1.4 or later.
+    /// Whether the nest runs `MeterBird`s. Needs a store.
     pub has_meters: bool,
-    /// If set, the nest has this label, and runs `RelayBird`s. Needs version 0.1.7 or later.
+    /// If set, the nest has this label, and runs `RelayBird`s.
     pub relay_label: Option<String>,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
-    /// The wait from which the nest sheds load. Versions before 0.1.5 ignore it.
-    pub shed_after: Option<Duration>,
-}
-
-/// How a nest runs `RoomBird`s.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RoomOrders {
-    /// The nest's labels.
-    pub labels: Vec<String>,
-    /// The time after which an idle bird ends; `None` for never.
-    pub idle_after: Option<Duration>,
 }
 
 impl Orders {
@@ -77,14 +62,11 @@ impl Orders {
             drain_timeout: None,
             leave_timeout: None,
             key: None,
-            rooms: None,
             store: None,
             has_views: false,
-            has_new_column: false,
             has_meters: false,
             relay_label: None,
             serves_http: false,
-            shed_after: None,
         }
     }
 }
@@ -224,55 +206,17 @@ pub enum Command {
     },
     /// How many panics, rejected frames and warnings this process has had. Answer: `Health`.
     Health,
-    /// A command for `RoomBird`s. Needs version 0.1.1 or later.
-    Room(RoomCommand),
-    /// A command for the `JournalBird` of this name. Needs version 0.1.2 or later.
+    /// A command for the `JournalBird` of this name.
     Journal(String, JournalCommand),
-    /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. Needs version
-    /// 0.1.3 or later. Answer: `Result<[Viewed; 2], String>`.
+    /// Query the views of all `JournalBird`s: their numbers of lines, and their lines.
+    /// Answer: `Result<[Viewed; 2], String>`.
     JournalViews,
-    /// Query each journal's number of lines, and its new column. Needs version 0.1.6 or later.
-    /// Answer: `Result<Vec<(u64, Option<usize>)>, String>`.
-    JournalColumns,
-    /// A command for the `MeterBird` with this id. Needs version 0.1.4 or later.
+    /// A command for the `MeterBird` with this id.
     Meter(u32, MeterCommand),
-    /// A command for the `RelayBird`, or for this nest's listener. Needs version 0.1.7 or later.
+    /// A command for the `RelayBird`, or for this nest's listener.
     Relay(RelayCommand),
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
     HttpAddress,
-}
-
-/// A command for `RoomBird`s. Except for `Log`, the answer maps each name to a `Result<_, String>`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum RoomCommand {
-    /// Call each of these birds once. Result: `Visited`.
-    Visit(Vec<String>),
-    /// Make each of these birds set the reminder "air" with this period. Result: `()`.
-    Remind(Vec<String>, Duration),
-    /// Start these birds on nests with this label. Result: `()`.
-    StartOn(Vec<String>, String),
-    /// What the birds have done in this process. Answer: `RoomLog`.
-    Log,
-}
-
-/// A `RoomBird`'s answer to a call.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Visited {
-    /// The nest that runs the bird.
-    pub nest: String,
-    /// Number of calls that this instance has handled.
-    pub visits: u64,
-}
-
-/// What `RoomBird`s have done in one process.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct RoomLog {
-    /// How often a bird saved its state because it was idle.
-    pub idle_ends: u64,
-    /// The sum of the visits that these birds saved.
-    pub saved_visits: u64,
-    /// For each bird, the name and period of the last reminder that it handled.
-    pub reminded: BTreeMap<String, (String, Option<Duration>)>,
 }
 
 /// A command for a `JournalBird`. The answer is a `Result<_, String>`, of `()` unless stated.
@@ -298,19 +242,16 @@ pub enum JournalCommand {
         /// The text. If it comes back, the sender adds it after `returned: `.
         line: String,
     },
-    /// Make the bird send a message to this one, whose method refuses it. Version 0.1.2 ignores it.
-    /// If it comes back, the sender adds the reason as a line.
-    Offer(String),
-    /// Make the bird add its title to this one, with a message that never gives up. Since 0.1.3.
+    /// Make the bird add its title to this one, with a message that never gives up.
     Deliver(String),
-    /// Add a line, and put it into a named map, too. Since 0.1.3.
+    /// Add a line, and put it into a named map, too.
     Index(String),
-    /// Start a job, whose result adds this line. Since 0.1.3.
+    /// Start a job, whose result adds this line.
     Run(String),
-    /// Start this job. Its result adds the line `KEY ran on NEST`. Result: the key. Since 0.1.3.
+    /// Start this job. Its result adds the line `KEY ran on NEST`. Result: the key.
     RunErrand(Errand),
     /// Make the bird ask another one to add a line, which that refuses if it is `forgery`. The answer
-    /// adds the line `LINE: ANSWER`. Since 0.1.3.
+    /// adds the line `LINE: ANSWER`.
     Ask {
         /// The other bird's name.
         to: String,
@@ -318,7 +259,7 @@ pub enum JournalCommand {
         line: String,
     },
     /// Call a method that changes the state and both maps, delivers a message, starts a job, sets a
-    /// reminder, and then fails with `LINE is undone`. Since 0.1.3.
+    /// reminder, and then fails with `LINE is undone`.
     Spoil {
         /// The text for the maps and the job.
         line: String,
@@ -326,12 +267,10 @@ pub enum JournalCommand {
         to: String,
     },
     /// Make the bird set a reminder with a cron schedule, for each second. Its firings count as `chime`
-    /// and `second chime`. Since 0.1.3.
+    /// and `second chime`.
     Chime,
     /// Make the bird set a periodic reminder with this value.
     Remind(String),
-    /// Merge this JSON into the state. Result: whether that has changed it, as `bool`. Since 0.1.7.
-    Patch(String),
     /// Make a fresh read. Result: `Journal`.
     Read,
     /// Follow the bird from now on, and be present under this name.
@@ -345,31 +284,6 @@ pub enum JournalCommand {
 pub enum MeterCommand {
     /// Append this reading to the log, as the method `note` does for the inbox. A negative one is undone.
     Note(i64),
-    /// Append a reading to this meter's log and to another's, in a transaction whose key is the reading.
-    /// Result: `Shared`. Since 0.1.5.
-    Share {
-        /// The other meter.
-        with: u32,
-        /// If it is negative, this meter takes its absolute value, and then the other undoes the transaction.
-        reading: i64,
-    },
-    /// Serve the sockets of all meters, at `/METER/USER`. Result: the address, as a `String`. Since 0.1.5.
-    Serve,
-    /// Give the meter a unique serial number. Since 0.1.6.
-    Claim {
-        /// The key of the transaction.
-        key: String,
-        /// The number to release.
-        old: Option<u32>,
-        /// The number to claim.
-        new: u32,
-    },
-    /// Claim this serial number, with the bird itself as its owner. Since 0.1.7.
-    Own(u32),
-    /// As `Note`, but create no bird. Since 0.1.7.
-    NoteIfExists(i64),
-    /// Delete the bird.
-    Delete,
     /// Remove the readings before this position.
     Trim(u64),
     /// Start a job of which two run at once in the flock, and one of which ten begin in a second.
@@ -416,15 +330,6 @@ pub enum Route {
     Group,
     /// To each member of the group, one by one.
     Members,
-}
-
-/// How the transaction of two meters has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Shared {
-    /// Both meters have the reading.
-    Committed,
-    /// It was refused because of a nest without transactions.
-    OldNest,
 }
 
 /// What a `MeterBird` has in its logs.

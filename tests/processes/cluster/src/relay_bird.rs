@@ -1,4 +1,4 @@
-//! `RelayBird`: a bird that keeps the recipients of plain actors, and is a member of a group, from version 0.1.7 on.
+//! `RelayBird`: a bird that keeps the recipients of plain actors, and is a member of a group.
 //! This code runs in the nest under test.
 
 use std::sync::{Mutex, OnceLock, PoisonError, mpsc};

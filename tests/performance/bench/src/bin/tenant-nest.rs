@@ -1,7 +1,5 @@
 //! A nest for the parts of the bench `jobs` that have three. It reads a store's URL and then one order a line, and
 //! answers each with a number.
-//!
-//! `tests/compatibility/released/nest-0.1.3` builds it, too, without the feature `since-0-1-4`.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -50,7 +48,6 @@ fn main() -> Result<()> {
     let mut lines = std::io::stdin().lines();
     let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
     let nest = Flock::builder("bench").store(url).species::<Worker>();
-    #[cfg(feature = "since-0-1-4")]
     let nest = limited::add_to(nest);
     let flock = system.block_on(nest.join())?;
     println!("joined");
@@ -71,7 +68,6 @@ async fn execute(flock: &Flock, order: &str, number: u64) -> Result<u64> {
                 flock.by_id::<Worker>(id)?.work().await??;
             }
         }
-        #[cfg(feature = "since-0-1-4")]
         order if let Some(outcome) = limited::execute(flock, order, number).await.transpose() => {
             return outcome;
         }
@@ -80,6 +76,5 @@ async fn execute(flock: &Flock, order: &str, number: u64) -> Result<u64> {
     Ok(0)
 }
 
-#[cfg(feature = "since-0-1-4")]
 #[path = "../durable/jobs/tenant_birds.rs"]
 mod limited;

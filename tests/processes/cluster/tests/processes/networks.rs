@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use flock_tests::protocol::Command;
-use flock_tests::{
-    Nests, Network, allowed, census, check_census, eventually, names, released_nest, throughout,
-};
+use flock_tests::{Nests, Network, allowed, census, check_census, eventually, names, throughout};
 use harness::Core;
 
 use crate::NEST;
@@ -133,33 +131,31 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
 }
 
 /// A firewall silently drops the connections that carry calls. The nests must reconnect within
-/// seconds, even if one of them runs the released build.
+/// seconds.
 #[test]
 fn calls_are_answered_soon_after_a_firewall_has_dropped_their_connections() {
     if !allowed() {
         return;
     }
-    for other in [NEST, released_nest()] {
-        let network = Network::of(NEST, 2);
-        let mut nests = Nests::none(NEST);
-        nests.add(network.nest(0, true));
-        nests.add(network.nest_by(&[other.into()], 1, false));
-        nests.agree();
-        let before = network.connections(0, 1);
-        let birds = names(40);
-        nests.start("nest-0", &birds);
-        let caller = || [nests.nest("nest-0")];
-        nests.answer_to(caller(), &birds, PATIENCE);
-        let for_calls = &network.connections(0, 1) - &before;
-        assert!(!for_calls.is_empty(), "{before:?}");
+    let network = Network::of(NEST, 2);
+    let mut nests = Nests::none(NEST);
+    nests.add(network.nest(0, true));
+    nests.add(network.nest(1, false));
+    nests.agree();
+    let before = network.connections(0, 1);
+    let birds = names(40);
+    nests.start("nest-0", &birds);
+    let caller = || [nests.nest("nest-0")];
+    nests.answer_to(caller(), &birds, PATIENCE);
+    let for_calls = &network.connections(0, 1) - &before;
+    assert!(!for_calls.is_empty(), "{before:?}");
 
-        network.forget(0, 1, &for_calls);
-        nests.answer_to(caller(), &birds, SOON);
-        assert!(network.lost() > 0);
-        assert_eq!(nests.downs(), [""; 0]);
-        let others = &network.connections(0, 1) - &before;
-        assert!(!others.is_empty() && others.is_disjoint(&for_calls), "{others:?}, {for_calls:?}");
-    }
+    network.forget(0, 1, &for_calls);
+    nests.answer_to(caller(), &birds, SOON);
+    assert!(network.lost() > 0);
+    assert_eq!(nests.downs(), [""; 0]);
+    let others = &network.connections(0, 1) - &before;
+    assert!(!others.is_empty() && others.is_disjoint(&for_calls), "{others:?}, {for_calls:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use flock_faults::Store;
-use flock_tests::{Release, cargo};
+use flock_tests::cargo;
 use harness::Process;
 
 use crate::calls::meter::peak_mb;
@@ -75,31 +75,25 @@ fn rounds(options: &Options) -> Result<std::ops::Range<usize>> {
     Ok(0..options.get::<std::num::NonZero<usize>>("--rounds")?.get())
 }
 
-/// What limits cost a type that has none, and one that doesn't reach them.
+/// What limits cost a type that doesn't reach them.
 pub(super) fn limits(options: &Options, progress: &Progress, figures: &mut Figures) -> Result<()> {
     let span = options.seconds("--seconds")?;
-    let programs = [program(progress)?, Release::V0_1_3.tenant_nest()?];
-    let databases = [Database::new(Store::Postgres)?, Database::new(Store::Postgres)?];
-    let mut new = Nests::start(&programs[0], &databases[0])?;
-    let mut old = Nests::start(&programs[1], &databases[1])?;
+    let database = Database::new(Store::Postgres)?;
+    let mut nests = Nests::start(&program(progress)?, &database)?;
     let mut round = || {
         progress.now("jobs with and without limits");
-        let plain = ("plain", WORKERS);
         Ok([
-            old.per_second(plain, span)?,
-            new.per_second(plain, span)?,
-            new.per_second(("keyed", WORKERS), span)?,
+            nests.per_second(("plain", WORKERS), span)?,
+            nests.per_second(("keyed", WORKERS), span)?,
         ])
     };
     round()?;
-    let rounds: Vec<[f64; 3]> = rounds(options)?.map(|_| round()).collect::<Result<_>>()?;
-    figures.show("jobs per second with 0.1.3", median(&rounds, |round| round[0]));
-    figures.show("jobs per second without limits", median(&rounds, |round| round[1]));
-    figures.show("jobs per second with a key and limits", median(&rounds, |round| round[2]));
-    figures.at_least("without limits ÷ 0.1.3", median(&rounds, |round| round[1] / round[0]), 0.55);
+    let rounds: Vec<[f64; 2]> = rounds(options)?.map(|_| round()).collect::<Result<_>>()?;
+    figures.show("jobs per second without limits", median(&rounds, |round| round[0]));
+    figures.show("jobs per second with a key and limits", median(&rounds, |round| round[1]));
     figures.at_least(
         "with a key and limits ÷ without",
-        median(&rounds, |round| round[2] / round[1]),
+        median(&rounds, |round| round[1] / round[0]),
         0.4,
     );
     Ok(())

@@ -1,13 +1,11 @@
-//! A released nest and a current one that share a store.
+//! Two nests that share a store.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use flock_actix::birds::BirdName;
-use flock_actix::store::{Bytes, Row, StoreSource};
 use flock_tests::protocol::{Command, Journal, JournalCommand, Orders, Viewed};
-use flock_tests::{Build, Nests, Release, eventually};
+use flock_tests::{Nests, eventually};
 use harness::{Postgres, TempDir};
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
@@ -15,49 +13,24 @@ use tokio::runtime::Runtime;
 use crate::NEST;
 
 pub(super) const SOON: Duration = Duration::from_secs(40);
-pub(super) const BOTH: [&str; 2] = ["released", "current"];
+pub(super) const BOTH: [&str; 2] = ["east", "west"];
 
 pub(super) struct Pair {
     pub(super) nests: Nests,
     pub(super) store: String,
-    pub(super) release: Release,
     /// Whether the nests that [join](Self::join) keep the views of the journals up.
     pub(super) has_views: bool,
 }
 
 /// Runs a test on a new SQLite file and on a new PostgreSQL database, with the names of the two
-/// nests in each order. No nest runs at first.
-pub(super) fn both_ways_on_each_store(test: impl Fn(Pair, &str, &str)) {
-    in_orders(Release::tested(), &[BOTH, [BOTH[1], BOTH[0]]], test);
-}
-
-pub(super) fn on_each_store(test: impl Fn(Pair)) {
-    on_each_store_with(Release::tested(), test);
-}
-
-/// Runs a test once on each kind of store, with this release whatever `FLOCK_RELEASE` says.
-pub(super) fn on_each_store_with(release: Release, test: impl Fn(Pair)) {
-    in_orders(release, &[BOTH], |pair, _, _| test(pair));
-}
-
-fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
-    release.nest();
+/// nests. No nest runs at first.
+pub(super) fn on_each_store(test: impl Fn(Pair, &str, &str)) {
     let folder = TempDir::in_memory().unwrap();
     let server = Postgres::is_installed().then(|| Postgres::start_for_nests().unwrap());
-    for [one, other] in orders {
-        let mut stores = vec![format!("sqlite:{}", folder.path().join(one).display())];
-        if let Some(server) = &server {
-            server.query(&format!("CREATE DATABASE postgres_{one}")).unwrap();
-            stores.push(format!("{}_{one}", server.url()));
-        }
-        for store in stores {
-            println!("{one} and {other} on {store}");
-            test(
-                Pair { nests: Nests::keyed(NEST, 0), store, release, has_views: false },
-                one,
-                other,
-            );
-        }
+    let file = format!("sqlite:{}", folder.path().join("birds.db").display());
+    for store in [file].into_iter().chain(server.as_ref().map(Postgres::url)) {
+        println!("on {store}");
+        test(Pair { nests: Nests::keyed(NEST, 0), store, has_views: false }, BOTH[0], BOTH[1]);
     }
 }
 
@@ -76,23 +49,9 @@ pub(super) fn execute(store: &str, sql: &str) {
 impl Pair {
     /// Starts one of [`BOTH`]. It has no seeds, and finds the other in the store.
     pub(super) fn join(&mut self, nest: &str) {
-        self.start(nest, self.has_views);
-    }
-
-    /// Starts the current nest, with views of the journals.
-    pub(super) fn join_with_views(&mut self) {
-        self.start(BOTH[1], true);
-    }
-
-    fn start(&mut self, nest: &str, has_views: bool) {
-        let build = if nest == "released" { Build::Of(self.release) } else { Build::Current };
+        let has_views = self.has_views;
         let store = Some(self.store.clone());
-        self.nests.join_of(build, nest, |orders| Orders {
-            store,
-            has_views,
-            seeds: Vec::new(),
-            ..orders
-        });
+        self.nests.join_as(nest, |orders| Orders { store, has_views, seeds: Vec::new(), ..orders });
         self.nests.agree();
     }
 
@@ -154,16 +113,6 @@ impl Pair {
     #[track_caller]
     pub(super) fn query(&self, nest: &str) -> [Viewed; 2] {
         self.nests.nest(nest).ask::<Result<_, String>>(Command::JournalViews).unwrap()
-    }
-
-    pub(super) fn stored(&self, bird: &str) -> (Row, Vec<(Bytes, Bytes)>) {
-        actix::System::new().block_on(async {
-            let store = StoreSource::from(&self.store).into_store().unwrap();
-            let (flock, names) = ("flock-tests", [BirdName::new(bird).unwrap()]);
-            store.open().await.unwrap();
-            let row = store.load(flock, &names).await.unwrap().remove(0);
-            (row, store.entries(flock, &names[0], &[], 100).await.unwrap())
-        })
     }
 
     /// Repeats a command until its result is `wanted`.

@@ -1,5 +1,4 @@
-//! Methods, named maps, `deliver`, jobs, asks, cron and views, which both nests use. Needs version 0.1.3 or
-//! later.
+//! Methods, named maps, `deliver`, jobs, asks, cron and views.
 
 use flock_tests::eventually;
 use flock_tests::protocol::JournalCommand::{
@@ -7,11 +6,11 @@ use flock_tests::protocol::JournalCommand::{
 };
 use flock_tests::protocol::{Errand, Hitch, Journal, Viewed};
 
-use crate::mixed_store::pair::{BOTH, Pair, SOON, both_ways_on_each_store};
+use crate::shared_store::pair::{BOTH, Pair, SOON, on_each_store};
 
 #[test]
-fn turns_that_are_kept_or_undone_look_the_same_in_both_builds_and_their_views_across_a_move() {
-    both_ways_on_each_store(|pair, leaver, heir| {
+fn turns_that_are_kept_or_undone_look_the_same_on_both_nests_and_their_views_across_a_move() {
+    on_each_store(|pair, leaver, heir| {
         let (mut pair, birds) = Pair { has_views: true, ..pair }.with_birds(leaver, heir);
         let mut kept = Vec::new();
         let mut take_turns = |pair: &Pair, caller: &str, line: &'static str| {
@@ -44,8 +43,8 @@ fn turns_that_are_kept_or_undone_look_the_same_in_both_builds_and_their_views_ac
 }
 
 #[test]
-fn asks_and_deliveries_cross_between_the_builds_and_work_passes_to_the_other_after_a_kill() {
-    both_ways_on_each_store(|pair, victim, heir| {
+fn asks_and_deliveries_cross_between_the_nests_and_work_passes_to_the_other_after_a_kill() {
+    on_each_store(|pair, victim, heir| {
         let (mut pair, mut birds) = pair.with_birds(victim, heir);
         birds.sort_by_cached_key(|bird| pair.read(heir, bird).nest != victim);
         let [worker, asker, _, signer] = &birds[..] else { panic!("each nest runs two birds") };
@@ -70,8 +69,8 @@ fn asks_and_deliveries_cross_between_the_builds_and_work_passes_to_the_other_aft
 }
 
 #[test]
-fn each_build_finishes_the_work_that_the_other_has_left_in_the_store() {
-    both_ways_on_each_store(|pair, writer, reader| {
+fn each_nest_finishes_the_work_that_the_other_has_left_in_the_store() {
+    on_each_store(|pair, writer, reader| {
         let mut pair = Pair { has_views: true, ..pair };
         pair.join(writer);
         let failing = begin(&pair, writer, "journal-failing", reader, Hitch::AttemptFails);

@@ -1,35 +1,25 @@
-//! A released nest and a current one that run `MeterBird`s. Needs version 0.1.4 or later.
+//! Two nests that run `MeterBird`s.
 
-use flock_tests::protocol::MeterCommand::{self, Read, Share};
-use flock_tests::protocol::{Command, Health, Metered, Orders, Shared};
-use flock_tests::{Build, Nests, Release, eventually};
+use flock_tests::protocol::MeterCommand::{self, Read};
+use flock_tests::protocol::{Command, Health, Metered, Orders};
+use flock_tests::{Nests, eventually};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::NEST;
-use crate::mixed_flock::await_json;
-use crate::mixed_store::pair::{SOON, execute};
+use crate::shared_store::pair::{SOON, execute};
 
 /// Two nests with three meters each.
 pub(super) struct Meters {
     pub(super) nests: Nests,
     store: String,
-    release: Release,
-    /// The name of the nest that runs the release.
-    released: &'static str,
     /// They run on the first nest and on the second in turn.
     pub(super) ids: Vec<u32>,
 }
 
 impl Meters {
-    pub(super) fn start(
-        release: Release,
-        store: String,
-        released: &'static str,
-        names: [&str; 2],
-    ) -> Self {
-        let mut meters =
-            Self { nests: Nests::keyed(NEST, 0), store, release, released, ids: Vec::new() };
+    pub(super) fn start(store: String, names: [&str; 2]) -> Self {
+        let mut meters = Self { nests: Nests::keyed(NEST, 0), store, ids: Vec::new() };
         names.iter().for_each(|nest| meters.join(nest));
         let mut id = 0;
         for nest in names.repeat(3) {
@@ -44,9 +34,8 @@ impl Meters {
     }
 
     pub(super) fn join(&mut self, nest: &str) {
-        let build = if nest == self.released { Build::Of(self.release) } else { Build::Current };
         let store = Some(self.store.clone());
-        self.nests.join_of(build, nest, |orders| Orders {
+        self.nests.join_as(nest, |orders| Orders {
             store,
             has_meters: true,
             serves_http: true,
@@ -69,12 +58,6 @@ impl Meters {
         for id in &self.ids {
             assert_eq!(self.ask(nest, *id, command.clone()), Ok(()), "{nest} to meter {id}");
         }
-    }
-
-    /// Has the current nest give each meter this reading, in transactions of two meters.
-    pub(super) fn share(&self, reading: i64) -> Vec<Shared> {
-        let share = |ids: &[u32]| self.ask("current", ids[0], Share { with: ids[1], reading });
-        self.ids.chunks(2).map(|ids| share(ids).unwrap()).collect()
     }
 
     pub(super) fn read(&self, nest: &str) -> Vec<Metered> {
@@ -109,8 +92,17 @@ impl Meters {
         }
     }
 
+    /// Polls a route of a nest's JSON API until its response is `wanted`.
     #[track_caller]
-    pub(super) fn await_json(&self, nest: &str, route: &str, is_wanted: impl Fn(&Value) -> bool) {
-        await_json(&self.nests.nest(nest).ask::<String>(Command::HttpAddress), route, is_wanted);
+    pub(super) fn await_json(&self, nest: &str, route: &str, wanted: impl Fn(&Value) -> bool) {
+        let address: String = self.nests.nest(nest).ask(Command::HttpAddress);
+        let client = ureq::Agent::config_builder().proxy(None).build().new_agent();
+        eventually(SOON, || {
+            let response = client.get(format!("http://{address}/api/{route}")).call();
+            let text = response.and_then(|response| response.into_body().read_to_string());
+            let text = text.map_err(|error| format!("{route}: {error}"))?;
+            let is_wanted = serde_json::from_str(&text).is_ok_and(|json| wanted(&json));
+            if is_wanted { Ok(()) } else { Err(format!("{route}: {text}")) }
+        });
     }
 }

@@ -1,34 +1,16 @@
-//! Tests durable birds in a flock of a released and a current nest that share a store: keys,
-//! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
+//! Tests durable birds on two nests that share a store: keys, outboxes, maps, reminders, feeds, and
+//! names that are used again. `.ci/long` also runs these tests behind PgBouncer.
 //!
 //! - `pair`: the two nests. `meters`: the same with birds that have logs.
-//! - `new_column`: a view gains a column on the current nest.
-//! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
-//! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
-//! - `since_0_1_5`: transactions and sockets, on both nests.
-//! - `since_0_1_6`: claims, shared rounds and new columns, which both nests know.
-//! - `since_0_1_7`: claims that birds own, `if_exists` and patches, on both nests.
-//! - `format_3`: what version 0.1.2 can't read, and methods that fail.
-//! - `jobs`: jobs, which it can't read either.
-//! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.
-//! - `lost_store`: the current nest's packets to PostgreSQL vanish.
-//! - `rush`: the current nest sheds calls to the birds of both.
-//! - `views`: views, which only the current nest has.
+//! - `work`: methods, named maps, `deliver`, jobs, asks, cron and views.
+//! - `limits_and_logs`: the limits of jobs, logs and the inbox.
+//! - `lost_store`: one nest's packets to PostgreSQL vanish.
 
-mod format_3;
-mod jobs;
-mod ledgers;
+mod limits_and_logs;
 mod lost_store;
 mod meters;
-mod new_column;
 mod pair;
-mod rush;
-mod since_0_1_3;
-mod since_0_1_4;
-mod since_0_1_5;
-mod since_0_1_6;
-mod since_0_1_7;
-mod views;
+mod work;
 
 use flock_actix::feeds::FollowError;
 use flock_tests::eventually;
@@ -37,11 +19,11 @@ use flock_tests::protocol::JournalCommand::{
 };
 use flock_tests::protocol::{Followed, Journal};
 
-use pair::{BOTH, Pair, SOON, both_ways_on_each_store};
+use pair::{BOTH, Pair, SOON, on_each_store};
 
 #[test]
-fn keys_maps_and_reminders_pass_to_the_other_build_after_a_kill() {
-    both_ways_on_each_store(|pair, victim, heir| {
+fn keys_maps_and_reminders_pass_to_the_other_nest_after_a_kill() {
+    on_each_store(|pair, victim, heir| {
         let (mut pair, birds) = pair.with_birds(victim, heir);
         for bird in &birds {
             assert_eq!([victim, heir].map(|nest| pair.write(nest, bird, "a")), [1, 1]);
@@ -64,8 +46,8 @@ fn keys_maps_and_reminders_pass_to_the_other_build_after_a_kill() {
 }
 
 #[test]
-fn outboxes_deliver_once_and_in_order_between_the_builds_and_across_a_move() {
-    both_ways_on_each_store(|pair, leaver, heir| {
+fn outboxes_deliver_once_and_in_order_between_the_nests_and_across_a_move() {
+    on_each_store(|pair, leaver, heir| {
         let (mut pair, birds) = pair.with_birds(leaver, heir);
         let others = |bird| birds.iter().filter(move |other| *other != bird);
         let post_all = |pair: &Pair, round| {
@@ -97,8 +79,8 @@ fn outboxes_deliver_once_and_in_order_between_the_builds_and_across_a_move() {
 }
 
 #[test]
-fn followers_on_both_builds_see_events_presence_a_move_and_an_end() {
-    both_ways_on_each_store(|pair, leaver, heir| {
+fn followers_on_both_nests_see_events_presence_a_move_and_an_end() {
+    on_each_store(|pair, leaver, heir| {
         let (mut pair, birds) = pair.with_birds(leaver, heir);
         for bird in &birds {
             pair.write(heir, bird, "a");
@@ -132,19 +114,19 @@ fn followers_on_both_builds_see_events_presence_a_move_and_an_end() {
 }
 
 #[test]
-fn a_name_that_one_build_stops_starts_again_with_its_state_on_the_other() {
+fn a_name_that_one_nest_stops_starts_again_with_its_state_on_the_other() {
     use_names_again(&Stop, &["old", "new"]);
 }
 
 #[test]
-fn a_name_that_one_build_deletes_starts_again_empty_on_the_other() {
+fn a_name_that_one_nest_deletes_starts_again_empty_on_the_other() {
     use_names_again(&Delete, &["new"]);
 }
 
 /// Ends birds, and starts their names again: some while both nests run, and the others once the
 /// nest that ended them is dead.
 fn use_names_again(end: &JournalCommand, expected: &[&str]) {
-    both_ways_on_each_store(|pair, ender, heir| {
+    on_each_store(|pair, ender, heir| {
         let (mut pair, mut birds) = pair.with_birds(heir, ender);
         birds.sort_by_cached_key(|bird| pair.read(heir, bird).nest);
         for bird in &birds {
@@ -169,8 +151,8 @@ fn use_names_again(end: &JournalCommand, expected: &[&str]) {
 }
 
 #[test]
-fn each_build_takes_over_a_store_that_only_the_other_has_written() {
-    both_ways_on_each_store(|mut pair, writer, reader| {
+fn each_nest_takes_over_a_store_that_only_the_other_has_written() {
+    on_each_store(|mut pair, writer, reader| {
         pair.join(writer);
         let receiver = format!("journal-on-{reader}");
         for bird in ["kept", "stopped", "deleted"] {
@@ -206,6 +188,5 @@ fn each_build_takes_over_a_store_that_only_the_other_has_written() {
 #[track_caller]
 fn assert_is_free(pair: &Pair, nest: &str, bird: &str) {
     let error = pair.ask::<Journal>(nest, bird, Read).expect_err("the bird has ended");
-    // The advice that follows differs between the releases.
     assert!(error.starts_with("no bird of this name exists"), "{bird}: {error}");
 }
