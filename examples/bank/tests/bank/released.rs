@@ -11,16 +11,18 @@ use crate::server::{RELEASE_1, RELEASE_2, Server, check};
 
 #[test]
 fn a_store_of_version_0_1_2_is_whole() -> Result<()> {
-    let store =
-        include_bytes!("../../../../tests/compatibility/released-api/src/v0_1_2/examples.sqlite");
+    let store = include_bytes!(
+        "../../../../tests/compatibility/released-api/fixtures/examples-0.1.2.sqlite"
+    );
     go_on(RELEASE_1, store)?;
     go_on(RELEASE_2, store)
 }
 
 #[test]
 fn a_store_of_version_0_1_3_is_whole() -> Result<()> {
-    let store =
-        include_bytes!("../../../../tests/compatibility/released-api/src/v0_1_3/examples.sqlite");
+    let store = include_bytes!(
+        "../../../../tests/compatibility/released-api/fixtures/examples-0.1.3.sqlite"
+    );
     go_on(RELEASE_1, store)?;
     go_on(RELEASE_2, store)
 }

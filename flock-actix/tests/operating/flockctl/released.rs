@@ -1,13 +1,13 @@
-//! The commands, options, JSON and exit codes of version 0.1.2, on which scripts rely. Don't change or
-//! remove anything here or in `released.json`. `v0_1_3` to `v0_1_7` have what those versions have added.
+//! The commands, options, JSON and exit codes of version 0.1.8, on which scripts rely. Don't change or remove
+//! anything here, in the modules, or in their JSON files. This file has the commands for nests and single birds.
 
-#[path = "../../../../tests/compatibility/released-api/src/v0_1_1/routes/shapes.rs"]
+mod activity;
+mod jobs_and_inbox;
+mod patches;
+mod repairs;
+#[path = "../../../../tests/compatibility/released-api/src/routes/shapes.rs"]
 mod shapes;
-mod v0_1_3;
-mod v0_1_4;
-mod v0_1_5;
-mod v0_1_6;
-mod v0_1_7;
+mod transactions;
 
 use flock_actix::nests::Policy;
 use flock_actix::testing::TestFlock;
