@@ -1,6 +1,6 @@
 # In your copy of the starter, next to the clone of Flock:
 #
-#     docker build --build-context flock=../flock --tag starter:0.1.0 .
+#     docker build --build-context flock=../flock --tag starter:1.0.0 .
 #
 # If Cargo.toml names Flock by a git URL, remove the mount of `flock`.
 

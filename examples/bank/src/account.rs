@@ -87,7 +87,7 @@ impl Account {
         }
     }
 
-    /// A transfer by outbox, for the servers and the keys of the bank of Flock 0.1.4. A new service
+    /// A transfer by outbox, for the keys that the bank of Flock 0.1.4 has stored. A new service
     /// needs neither this nor `refund`.
     pub(crate) fn pay(&mut self, payee: u32, cents: i64) -> Outcome {
         if self.has(cents)

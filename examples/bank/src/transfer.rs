@@ -1,24 +1,14 @@
 //! Moves money from one account to another.
 //!
-//! The bank of Flock 0.1.4 transfers by outbox, with `pay` and `refund`. These remain so that its servers can be
-//! replaced one by one:
+//! Up to Flock 0.1.4, the bank transferred by outbox. `pay` and `refund` remain for what it has stored:
 //!
-//! - While an old server runs, or PostgreSQL lacks the migration for transactions, Flock refuses transactions, and
-//!   all servers use `pay`. The money then reaches the payee a moment later, and a full outbox declines the
-//!   transfer.
 //! - A deposit that is still in an outbox arrives once. Until then it is in neither balance, and counts in the
 //!   payer's `on_their_way`.
 //! - The repeat of a transfer by `pay` gets the first answer.
-//! - After a rollback, the repeat of a transaction isn't paid again, but an old server answers it with 409. The
-//!   ledger shows whether it was paid.
-//!
-//! The bank of Flock 0.1.3 or older can't run beside this one, nor run an account that has a ledger. Stop all its
-//! servers first.
 
 use flock_actix::BirdRef;
 use flock_actix::calls::CallError;
 use flock_actix::transactions::Transact;
-use flock_actix::transactions::TransactionRefusal::StoreLacks;
 use serde::{Deserialize, Serialize};
 
 use crate::account::{Account, AccountCalls, Outcome};
@@ -54,11 +44,11 @@ impl Transfer {
         Ok(outcome)
     }
 
-    /// Also works after and beside the bank of Flock 0.1.4, whose transfers are calls of `pay`.
+    /// Also answers the repeat of a transfer whose stored key belongs to a call of `pay`.
     /// Calls and transactions share a bird's keys, so at most one of the two takes effect.
     pub(crate) async fn make(&self) -> Result<Outcome, CallError> {
         match self.transact().await {
-            Err(CallError::KeyReused | CallError::Transaction(StoreLacks(_))) => {
+            Err(CallError::KeyReused) => {
                 self.payer.pay(self.payee_id, self.cents).once(&self.key).await
             }
             outcome => outcome,

@@ -1,7 +1,7 @@
-//! Compares the chat's route `/live`, which uses Flock's sockets, with its hand-written route `/socket`.
+//! Measures Flock's sockets through the chat's route `/live`.
 //! Run it with `cargo bench -p chat`, on Linux, with `ulimit -n 11000` or more.
 //!
-//! Each measurement has a new server process. The two routes take turns, and each figure is the median of its rounds.
+//! Each measurement has a new server process. Each figure is the median of its rounds.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use harness::TempDir;
+use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -17,7 +18,6 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
-const ROUTES: [&str; 2] = ["socket", "live"];
 const ROUNDS: usize = 3;
 
 /// The sockets share this many names, so that the list of people stays short.
@@ -51,23 +51,21 @@ impl Server {
     }
 
     /// Returns a socket that has its snapshot.
-    async fn connect(&self, route: &str, person: usize) -> Socket {
-        let url = format!("ws://{}/{route}?room=lobby&name=person-{person}", self.address);
+    async fn connect(&self, person: usize) -> Socket {
+        let url = format!("ws://{}/live?room=lobby&name=person-{person}", self.address);
         let connection = TcpStream::connect(&self.address).await.unwrap();
         connection.set_nodelay(true).unwrap();
         let config = Some(WebSocketConfig::default().read_buffer_size(8 << 10));
         let (mut socket, _) =
             tokio_tungstenite::client_async_with_config(url, connection, config).await.unwrap();
-        if route == "live" {
-            socket.send(Message::text(r#"{"hello":{"version":1,"last":64}}"#)).await.unwrap();
-        }
+        socket.send(Message::text(r#"{"hello":{"version":1,"last":64}}"#)).await.unwrap();
         while !socket.next().await.unwrap().unwrap().into_data().starts_with(br#"{"start""#) {}
         socket
     }
 
-    async fn add_readers(&mut self, route: &str, count: usize) {
+    async fn add_readers(&mut self, count: usize) {
         for person in 0..count {
-            let mut socket = self.connect(route, person % PEOPLE).await;
+            let mut socket = self.connect(person % PEOPLE).await;
             let lines = self.lines.clone();
             self.readers.spawn(async move {
                 while let Some(Ok(message)) = socket.next().await {
@@ -97,29 +95,28 @@ impl Drop for Server {
     }
 }
 
-async fn bytes_per_idle_socket(route: &str, sockets: usize) -> f64 {
+async fn bytes_per_idle_socket(sockets: usize) -> f64 {
     let mut server = Server::start();
-    server.add_readers(route, PEOPLE).await;
+    server.add_readers(PEOPLE).await;
     let before = server.memory().await;
-    server.add_readers(route, sockets).await;
+    server.add_readers(sockets).await;
     (server.memory().await - before) / sockets as f64
 }
 
-/// The next burst of lines is said when all sockets have the last. The speaker always uses the old route.
-async fn deliveries_per_second(route: &str, burst: usize) -> f64 {
+/// The next burst of lines is said when all sockets have the last.
+async fn deliveries_per_second(burst: usize) -> f64 {
     const SOCKETS: usize = 5000;
     const LINES: usize = 100;
     let mut server = Server::start();
-    server.add_readers(route, SOCKETS).await;
-    let (mut speaker, answers) = server.connect("socket", 0).await.split();
+    server.add_readers(SOCKETS).await;
+    let (mut speaker, answers) = server.connect(0).await.split();
     server.readers.spawn(answers.for_each(async |_| {}));
     let begun = Instant::now();
     for first in (0..LINES).step_by(burst) {
         for id in first..first + burst {
-            speaker
-                .send(Message::text(format!(r#"{{"id":"{id}","text":"{TEXT}"}}"#)))
-                .await
-                .unwrap();
+            let body = json!({ "id": id.to_string(), "text": TEXT });
+            let frame = json!({ "command": { "id": id.to_string(), "age": 0, "body": body } });
+            speaker.send(Message::text(frame.to_string())).await.unwrap();
         }
         let all = server.lines.acquire_many((burst * SOCKETS) as u32);
         tokio::time::timeout(Duration::from_secs(60), all)
@@ -131,29 +128,24 @@ async fn deliveries_per_second(route: &str, burst: usize) -> f64 {
     (LINES * SOCKETS) as f64 / begun.elapsed().as_secs_f64()
 }
 
-async fn compare(what: &str, measure: impl AsyncFn(&str) -> f64) {
-    let mut figures = [Vec::new(), Vec::new()];
+async fn report(what: &str, measure: impl AsyncFn() -> f64) {
+    let mut figures = Vec::new();
     for _ in 0..ROUNDS {
-        for (route, figures) in ROUTES.iter().zip(&mut figures) {
-            figures.push(measure(route).await);
-        }
+        figures.push(measure().await);
     }
-    let [old, new] = figures.map(|mut figures| {
-        figures.sort_by(f64::total_cmp);
-        figures[ROUNDS / 2]
-    });
-    println!("| {what} | {new:.0} | {old:.0} | {:.2} |", new / old);
+    figures.sort_by(f64::total_cmp);
+    println!("| {what} | {:.0} |", figures[ROUNDS / 2]);
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    println!("| what | `/live` | `/socket` | ratio |\n|---|---|---|---|");
+    println!("| what | median |\n|---|---|");
     for burst in [1, 20] {
         let what = format!("deliveries a second to 5,000 sockets, {burst} at a time");
-        compare(&what, async |route| deliveries_per_second(route, burst).await).await;
+        report(&what, async || deliveries_per_second(burst).await).await;
     }
     for sockets in [1000, 10_000] {
         let what = format!("bytes for each of {sockets} idle sockets");
-        compare(&what, async |route| bytes_per_idle_socket(route, sockets).await).await;
+        report(&what, async || bytes_per_idle_socket(sockets).await).await;
     }
 }

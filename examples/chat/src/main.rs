@@ -2,14 +2,13 @@
 //!
 //! - `room`: the durable bird.
 //! - `assistant`: the job that answers a question. `model`: the mock that it asks.
-//! - `socket`: connects one browser's WebSocket to a room. `old_socket`: the same for the pages of older versions.
+//! - `socket`: connects one browser's WebSocket to a room.
 //! - `history`: serves older lines.
 //! - `page`: serves the files in the folder `page`.
 
 mod assistant;
 mod history;
 mod model;
-mod old_socket;
 mod page;
 mod room;
 mod socket;
@@ -51,10 +50,10 @@ async fn main() -> Result<()> {
     let app = move || {
         let app =
             App::new().app_data(data.clone()).route("/flock.js", web::get().to(client_script));
-        app.service((socket::open, old_socket::open, history::older, page::file))
+        app.service((socket::open, history::older, page::file))
     };
-    // The signal ends the sockets of `/live`, and lets requests finish. Those of the old route need the timeout.
-    let server = HttpServer::new(app).shutdown_signal(flock.shutdown_signal()).shutdown_timeout(5);
+    // The signal ends the sockets of `/live`, and lets requests finish.
+    let server = HttpServer::new(app).shutdown_signal(flock.shutdown_signal());
     server.listen(listener)?.run().await?;
     flock.leave().await?; // hands the rooms over to the other nests
     Ok(())

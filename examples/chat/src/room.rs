@@ -1,8 +1,7 @@
 //! A room: a durable bird that keeps its lines in a log, asks the assistant, and publishes what happens.
 //!
 //! Up to version 0.1.3, a room kept its last 100 lines in its state. It moves them into its log when it next
-//! hatches, and until then `/history` finds none. Stop all nests of that version first: a room can't begin its log
-//! while one of them uses the store, and they can't run a room that has a log.
+//! hatches, and until then `/history` finds none.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::UNIX_EPOCH;
@@ -57,20 +56,9 @@ pub(crate) struct Snapshot {
     nest: String,
 }
 
-/// The snapshot of the old route. It also has the newest lines, and the position of the first of them.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct OldSnapshot {
-    lines: Vec<Line>,
-    first: u64,
-    drafts: Vec<(String, String)>,
-    nest: String,
-}
-
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Event {
-    /// A new line, for the old route. Other sockets get the lines from the log.
-    Line(Line),
     /// Sets the whole text of an unfinished answer.
     Draft { id: String, text: String },
     /// Appends to that text.
@@ -116,15 +104,7 @@ impl Room {
         Snapshot { drafts: drafts.collect(), nest: self.nest.to_string() }
     }
 
-    #[message(type = History)]
-    pub(crate) fn history(&self) -> OldSnapshot {
-        let Snapshot { drafts, nest } = self.enter();
-        let lines: Vec<_> = self.lines.newest_first().rev().collect();
-        let first = self.lines.positions().end - lines.len() as u64;
-        OldSnapshot { lines, first, drafts, nest }
-    }
-
-    /// Adds a line. The old route has no keys, so the room ignores an `id` that is among the last 64.
+    /// Adds a line. The key of the socket's command makes a repeat harmless.
     pub(crate) fn say(
         &mut self,
         id: String,
@@ -136,9 +116,6 @@ impl Room {
         }
         if id.len() > MAX_ID_BYTES {
             return Err(format!("An id has at most {MAX_ID_BYTES} bytes.").into());
-        }
-        if self.lines.newest_first().any(|line| line.id == id) {
-            return Ok(());
         }
         let question = text.strip_prefix("@assistant ").map(str::to_owned);
         let position = self.add(Line { id, author, text, at: self.now(), is_answer: false });
@@ -171,7 +148,6 @@ impl Room {
 impl Room {
     /// Returns the line's position.
     fn add(&mut self, line: Line) -> u64 {
-        self.feed.publish(&Event::Line(line.clone())); // goes out once the line is on disk
         let position = self.lines.push(line);
         self.lines.trim_before((position + 1).saturating_sub(KEPT_LINES));
         position

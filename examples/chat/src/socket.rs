@@ -6,7 +6,7 @@ use flock_actix::web::{ActixUpgrade, Command, HttpError, HttpResult};
 use flock_actix::{BirdRef, Flock};
 use serde::Deserialize;
 
-use crate::room::{Enter, Event, Line, Room, RoomCalls};
+use crate::room::{Enter, Line, Room, RoomCalls};
 
 const MAX_NAME_CHARS: usize = 32;
 
@@ -14,13 +14,13 @@ const MAX_NAME_CHARS: usize = 32;
 #[derive(Deserialize)]
 pub(crate) struct Visitor {
     room: String,
-    pub(crate) name: String,
+    name: String,
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Say {
-    pub(crate) id: String,
-    pub(crate) text: String,
+struct Say {
+    id: String,
+    text: String,
 }
 
 #[get("/live")]
@@ -31,8 +31,7 @@ pub(crate) async fn open(
 ) -> HttpResult<HttpResponse> {
     let follower = visitor.room(&flock)?.follow(Enter {});
     let socket = follower.present_as(&visitor.name, flock.name().into()).socket(&visitor.name);
-    let socket = socket.commands(say).log("lines", |_: &Line, _| true);
-    Ok(upgrade.serve(socket.only_events(|event| !matches!(event, Event::Line(_)))))
+    Ok(upgrade.serve(socket.commands(say).log("lines", |_: &Line, _| true)))
 }
 
 async fn say(Command { bird, user, body, key, .. }: Command<Room, Say>) -> HttpResult<()> {
@@ -42,7 +41,7 @@ async fn say(Command { bird, user, body, key, .. }: Command<Room, Say>) -> HttpR
 
 impl Visitor {
     /// Checks both names.
-    pub(crate) fn room(&self, flock: &Flock) -> HttpResult<BirdRef<Room>> {
+    fn room(&self, flock: &Flock) -> HttpResult<BirdRef<Room>> {
         let is_short = self.name.chars().count() <= MAX_NAME_CHARS;
         if !is_short || self.name.trim().is_empty() || self.name.contains(char::is_control) {
             let why = format!("A name has 1 to {MAX_NAME_CHARS} printable characters.");

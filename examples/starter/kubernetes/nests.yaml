@@ -40,7 +40,7 @@ spec:
             matchLabels: { app: starter }
       containers:
         - name: nest
-          image: starter:0.1.0 # replace it by the name in your registry
+          image: starter:1.0.0 # replace it by the name in your registry
           ports:
             - { name: web, containerPort: 8081 }
             - { name: flock, containerPort: 7101 }

@@ -22,8 +22,7 @@ impl Files {
     /// The files for `--store PATH`. If `path` is the file of an earlier version, the store lies
     /// beside it.
     ///
-    /// The old file isn't converted in place, because nests of its version may still be using it.
-    /// So there is also no conversion that a kill could interrupt, or that nests must take turns at.
+    /// The old file isn't converted in place. So there is no conversion that a kill could interrupt, or that nests must take turns at.
     pub fn at(path: &Path) -> anyhow::Result<Self> {
         // Follow symbolic links, so that all nests arrive at the same store.
         let path = path.canonicalize().or_else(|_| std::path::absolute(path));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::old_files::OldFiles;
 
-/// Asks for the next price. Released builds of `birds` and `nest` expect this type of answer.
+/// Asks for the next price.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Tick, String>")]
 pub struct Next;
@@ -42,8 +42,8 @@ impl Bird for Ticker {
 
     async fn hatch(symbol: Symbol, bird: &Hatching) -> anyhow::Result<Self> {
         let mut position: Stored<u64> = bird.state()?;
-        // A released build of `nest` may have run this ticker, and kept its position elsewhere.
-        let old = bird.data::<OldFiles>()?.position(bird.name().as_str()).await?;
+        // An earlier version of `nest` may have stored this position in a file of its own.
+        let old = bird.data::<OldFiles>()?.position(bird.name().as_str());
         if old > *position.read() {
             *position.write() = old;
         }

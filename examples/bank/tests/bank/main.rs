@@ -5,7 +5,7 @@
 //! - `sale`: the tickets.
 //! - `releases`: a deploy and a rollback under load.
 //! - `released`: the stores of earlier versions of Flock.
-//! - `outbox`: the transfers of those versions.
+//! - `outbox`: the transfers that those versions have left in a store.
 //! - `schema`: a database in which the servers may run no DDL.
 //! - `database`, `server`: what these tests run on.
 

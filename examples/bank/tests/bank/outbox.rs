@@ -1,4 +1,4 @@
-//! Transfers by outbox, as the bank of Flock 0.1.4 makes them. A nest in this process plays that bank.
+//! Transfers by outbox, as the bank of Flock 0.1.4 has stored them. A nest in this process writes such a store.
 
 use anyhow::{Result, ensure};
 use flock_actix::birds::Hatching;
@@ -66,25 +66,4 @@ async fn a_deposit_that_is_left_in_an_outbox_arrives_once() -> Result<()> {
     assert_eq!(server.transfer("key=rent&payer=1&payee=2&cents=250")?.0, 200);
     database.wait_for(BALANCES, &["1|9700", "2|10300"])?;
     database.ensure_ledger_agrees()
-}
-
-#[actix_web::test]
-async fn an_old_server_still_pays_and_no_key_pays_in_both_ways() -> Result<()> {
-    let database = Database::sqlite()?;
-    let server = Server::start(RELEASE_1, "nest-1", &database)?;
-    assert_eq!(server.transfer("key=tea&payer=1&payee=2&cents=50")?.0, 200);
-
-    let old = Flock::builder("bank").store(database.url()).join().await?;
-    let payer = old.by_id::<OldAccount>(1)?;
-    assert_eq!(payer.pay(2, 50).once("tea").await, Err(CallError::KeyReused));
-    assert_eq!(payer.pay(2, 250).once("rent").await, Ok(Outcome::Paid));
-    assert_eq!(payer.pay(2, 9701).once("car").await, Ok(Outcome::Declined));
-    old.leave().await?;
-
-    assert_eq!(server.transfer("key=rent&payer=1&payee=2&cents=250")?.0, 200);
-    assert_eq!(server.transfer("key=car&payer=1&payee=2&cents=9701")?.0, 402);
-    database.wait_for(BALANCES, &["1|9700", "2|10300"])?;
-    let statement = server.statement(1)?;
-    assert!(statement.contains(r#""paid":2,"declined":1,"#), "{statement}");
-    Ok(())
 }

@@ -133,16 +133,14 @@ mod long {
         // Asks in five rooms, and counts the tokens of each until the last room has got its first.
         let script = "
         window.tokens = [0, 0, 0, 0, 0];
-        const ask = (room) => {
-            const socket = new WebSocket(`ws://${location.host}/socket?room=${room}&name=Ada`);
-            socket.onclose = () => setTimeout(ask, 100, room);
-            socket.onmessage = ({ data }) => {
-                const { start, failed, event } = JSON.parse(data);
-                if (start || failed) socket.send(JSON.stringify({ id: '1', text: arguments[0] }));
-                if (event?.kind === 'token' && tokens.includes(0)) tokens[room]++;
-            };
-        };
-        for (const room of tokens.keys()) ask(room);";
+        import('/flock.js').then(({ connect }) => {
+            for (const room of tokens.keys()) {
+                const onEvent = ({ kind }) => {
+                    if (kind === 'token' && tokens.includes(0)) tokens[room]++;
+                };
+                connect(`/live?room=${room}&name=Ada`, { onEvent }).send({ id: '1', text: arguments[0] });
+            }
+        });";
         let question = format!("@assistant {}", long_question());
         visitor.browser.post("execute/sync", &json!({ "script": script, "args": [question] }));
         let tokens = || serde_json::from_value::<Vec<usize>>(visitor.browser.evaluate("tokens"));

@@ -1,23 +1,16 @@
 //! Input that the page itself never sends, and the limits of a room.
 
-use flock_browser::{fetch, is_installed, poll};
+use flock_browser::{fetch, is_installed};
 use harness::Core;
 use serde_json::{Value, json};
 
 use crate::nests::Nests;
 use crate::visitor::Visitor;
 
-/// The close code of a server that can't follow the room.
-const TRY_AGAIN_LATER: u16 = 1013;
-
 #[test]
 fn a_page_of_another_site_gets_no_socket() {
     let nests = Nests::of(&["nest-1"]);
     let url = nests.url("nest-1");
-    let status =
-        |origin| fetch(&format!("{url}/socket?room=a&name=b"), &[("origin", origin)], "").0;
-    assert_eq!(status("http://elsewhere.test"), 403);
-    assert_eq!(status(url), 400, "the request is admitted, but isn't a WebSocket handshake");
     let status = |origin| fetch(&format!("{url}/live?room=a&name=b"), &[("origin", origin)], "").0;
     assert_eq!([status("http://elsewhere.test"), status(url)], [403, 426]);
 }
@@ -34,7 +27,7 @@ fn a_request_for_older_lines_needs_a_name_and_a_position() {
 }
 
 #[test]
-fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
+fn a_room_refuses_bad_input_and_pages_through_its_lines() {
     if !is_installed("chromedriver") {
         return;
     }
@@ -54,25 +47,23 @@ fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
     visitor.sees_people(&["__proto__"]);
     visitor.open("?room=lobby&name=<i>Ada</i>");
     visitor.sees_people(&["<i>Ada</i>"]);
-    let line = |id: &str, text: &str| json!({ "id": id, "text": text }).to_string();
-    for (frame, answer) in [
-        ("no JSON".into(), json!(1008)),
-        (line("1", &"a".repeat(20_000)), json!(1008)),
-        (line("1", &"a".repeat(1001)), json!("refused")),
-        (line("1", " "), json!("refused")),
-        (line(&"1".repeat(33), "a"), json!("refused")),
-        (line("1", "once"), json!("stored")),
-        (line("1", "once"), json!("stored")),
-        (line("2", "next"), json!("stored")),
+    let line = |id: &str, text: &str| json!({ "id": id, "text": text });
+    for (command, status) in [
+        (json!("no line"), 400),
+        (line("1", &"a".repeat(1001)), 422),
+        (line("1", " "), 422),
+        (line(&"1".repeat(33), "a"), 422),
+        (line("1", "once"), 200),
+        (line("2", "next"), 200),
     ] {
-        assert_eq!(answer_to(&visitor, &frame), answer, "{frame:.50}");
+        assert_eq!(status_of(&visitor, &command), status, "{:.50}", command.to_string());
     }
     visitor.sees(&[("Bob", "once"), ("Bob", "next")]);
 
-    // The largest lines there are must fit into a snapshot and into a page.
+    // The largest lines there are must fit into a socket and into a page.
     let largest = "🐦".repeat(1000);
     for id in 3..103 {
-        assert_eq!(answer_to(&visitor, &line(&id.to_string(), &largest)), "stored", "line {id}");
+        assert_eq!(status_of(&visitor, &line(&id.to_string(), &largest)), 200, "line {id}");
     }
     visitor.open("?room=lobby&name=Ada");
     visitor.browser.wait_for("#status", "The room is on");
@@ -83,20 +74,12 @@ fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
     visitor.sees(&lines);
 }
 
-/// Sends a frame as Bob to the old route, and returns the type of the answer, or the close code. Retries, as the
-/// page does, while the server reports a temporary failure such as a stalled disk.
-fn answer_to(visitor: &Visitor, frame: &str) -> Value {
+/// Sends a command as Bob, and returns the status of its error, or else 200.
+fn status_of(visitor: &Visitor, command: &Value) -> Value {
     let script = "
-        const [frame, done] = arguments;
-        if (window.bob?.readyState === WebSocket.OPEN) bob.send(frame);
-        else window.bob = new WebSocket(`ws://${location.host}/socket?room=lobby&name=Bob`);
-        bob.onopen = () => bob.send(frame);
-        bob.onclose = ({ code }) => done(code);
-        bob.onmessage = ({ data }) => {
-            const [type] = Object.keys(JSON.parse(data));
-            if (['stored', 'refused', 'failed'].includes(type)) done(type);
-        };";
-    let command = json!({ "script": script, "args": [frame] });
-    let is_final = |answer: &Value| answer != "failed" && answer != TRY_AGAIN_LATER;
-    poll(|| visitor.browser.post("execute/async", &command), is_final)
+        const [command, done] = arguments;
+        import('/flock.js')
+            .then(({ connect }) => (window.bob ??= connect('/live?room=lobby&name=Bob')).send(command))
+            .then(() => done(200), (error) => done(error.status));";
+    visitor.browser.post("execute/async", &json!({ "script": script, "args": [command] }))
 }

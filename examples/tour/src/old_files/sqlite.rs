@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Row, ffi};
+use rusqlite::{Connection, OpenFlags, Row, ffi};
+
+use super::Positions;
 
 /// How long to wait for SQLite's lock. A frozen process could hold it indefinitely.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -15,42 +17,33 @@ const IS_OLD_FILE: &str = "
        AND (SELECT group_concat(name) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%') IS 'tickers'
        AND (SELECT group_concat(name) FROM pragma_table_info('tickers')) IS 'name,position'";
 
-#[derive(Debug)]
-pub(super) struct SqliteFile(Connection);
-
-impl SqliteFile {
-    /// Returns `None` for any other database.
-    pub(super) fn open(path: &Path) -> anyhow::Result<Option<Self>> {
-        let db = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        db.busy_timeout(LOCK_TIMEOUT)?;
-        match db.query_row(IS_OLD_FILE, [], |row| row.get(0)) {
-            Ok(true) => check_rows(&db).map(|()| Some(Self(db))),
-            Ok(false) => Ok(None),
-            // A nest was killed while it created the file. Only a writer can roll that back.
-            Err(rusqlite::Error::SqliteFailure(e, _))
-                if e.extended_code == ffi::SQLITE_READONLY_ROLLBACK =>
-            {
-                Ok(None)
-            }
-            Err(e) => Err(e.into()),
+/// Returns `None` for any other database.
+pub(super) fn read(path: &Path) -> anyhow::Result<Option<Positions>> {
+    let db = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    db.busy_timeout(LOCK_TIMEOUT)?;
+    match db.query_row(IS_OLD_FILE, [], |row| row.get(0)) {
+        Ok(true) => positions(&db).map(Some),
+        Ok(false) => Ok(None),
+        // A nest was killed while it created the file. Only a writer can roll that back.
+        Err(rusqlite::Error::SqliteFailure(e, _))
+            if e.extended_code == ffi::SQLITE_READONLY_ROLLBACK =>
+        {
+            Ok(None)
         }
-    }
-
-    pub(super) fn position(&self, ticker: &str) -> anyhow::Result<u64> {
-        let mut query = self.0.prepare_cached("SELECT position FROM tickers WHERE name = ?1")?;
-        let found = query.query_row([ticker], |row| Ok(position_in(row))).optional()?;
-        found.unwrap_or(Some(0)).with_context(|| damaged(ticker))
+        Err(e) => Err(e.into()),
     }
 }
 
-fn check_rows(db: &Connection) -> anyhow::Result<()> {
+fn positions(db: &Connection) -> anyhow::Result<Positions> {
+    let mut positions = Positions::new();
     let mut query = db.prepare("SELECT position, name FROM tickers")?;
     let mut rows = query.query([])?;
     while let Some(row) = rows.next()? {
         let name: String = row.get(1)?;
-        position_in(row).with_context(|| damaged(&name))?;
+        let position = position_in(row).with_context(|| damaged(&name))?;
+        positions.insert(name, position);
     }
-    Ok(())
+    Ok(positions)
 }
 
 fn position_in(row: &Row<'_>) -> Option<u64> {

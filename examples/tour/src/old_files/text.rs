@@ -5,82 +5,22 @@
 //! 00000000000000000007    "robin"
 //! ```
 //!
-//! A line holds a position, then the ticker's name as a JSON string. A nest of that version holds
-//! the file's lock while it writes. The file may also have been saved by an editor, or made from an
-//! SQLite file by a shell, so encodings, line ends and white space vary.
+//! A line holds a position, then the ticker's name as a JSON string. The file may also have been saved
+//! by an editor, or made from an SQLite file by a shell, so encodings, line ends and white space vary.
 
-use std::collections::HashMap;
-use std::fs::{File, TryLockError};
-use std::io::{ErrorKind, Read as _};
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::path::Path;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::bail;
+
+use super::Positions;
 
 const MAGIC: [&str; 4] = ["flock", "ticker", "positions", "format"];
 const VERSION: &str = "1";
 
-/// How long to wait for the file lock. A frozen process could hold it indefinitely.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Two writes within this time may give a file the same modification time.
-const CLOCK_STEP: Duration = Duration::from_secs(2);
-
-/// One reading of the file.
-#[derive(Debug)]
-pub(super) struct TextFile {
-    path: PathBuf,
-    positions: HashMap<String, u64>,
-    read_at: Instant,
-    /// The file's modification time, if any later write is sure to change it.
-    modified: Option<SystemTime>,
-}
-
-impl TextFile {
-    /// `start` holds the file's first bytes. They are checked first, as another file may be huge.
-    pub(super) fn open(path: &Path, start: &[u8]) -> anyhow::Result<Self> {
-        check_header(&mut lines(&decode(start)))?;
-        Self::read(path)
-    }
-
-    /// The ticker's position as it was at the time `asked`, or later. Tickers that hatch together
-    /// share a reading.
-    pub(super) fn position(&mut self, ticker: &str, asked: Instant) -> anyhow::Result<u64> {
-        if self.read_at <= asked && self.may_have_changed()? {
-            *self = Self::read(&self.path)?;
-        }
-        Ok(self.positions.get(ticker).copied().unwrap_or(0))
-    }
-
-    fn may_have_changed(&self) -> anyhow::Result<bool> {
-        match self.path.metadata() {
-            Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
-            found => Ok(self.modified != Some(found?.modified()?)),
-        }
-    }
-
-    fn read(path: &Path) -> anyhow::Result<Self> {
-        let mut file = File::open(path)?;
-        lock(&file)?;
-        let (read_at, modified) = (Instant::now(), file.metadata()?.modified()?);
-        let modified = modified.elapsed().is_ok_and(|age| age > CLOCK_STEP).then_some(modified);
-        let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)?;
-        drop(file);
-        Ok(Self { path: path.into(), positions: parse(&decode(&bytes))?, read_at, modified })
-    }
-}
-
-fn lock(file: &File) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    while let Err(e) = file.try_lock_shared() {
-        if let TryLockError::Error(e) = e {
-            return Err(e).context("cannot lock the file");
-        }
-        ensure!(begun.elapsed() < LOCK_TIMEOUT, "another process keeps the file locked");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    Ok(())
+/// `start` holds the file's first bytes. They are checked first, as another file may be huge.
+pub(super) fn read(path: &Path, start: &[u8]) -> anyhow::Result<Positions> {
+    check_header(&mut lines(&decode(start)))?;
+    parse(&decode(&std::fs::read(path)?))
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark. Anything invalid becomes `�`.
@@ -116,8 +56,8 @@ fn check_header<'a>(lines: &mut impl Iterator<Item = (usize, &'a str)>) -> anyho
     }
 }
 
-fn parse(text: &str) -> anyhow::Result<HashMap<String, u64>> {
-    let (mut lines, mut positions) = (lines(text), HashMap::new());
+fn parse(text: &str) -> anyhow::Result<Positions> {
+    let (mut lines, mut positions) = (lines(text), Positions::new());
     check_header(&mut lines)?;
     for (number, line) in lines {
         match parse_line(line) {

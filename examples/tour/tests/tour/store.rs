@@ -71,31 +71,25 @@ fn without_the_option_a_nest_reads_the_default_files_of_both_versions() {
     assert_eq!(next_positions(&start().address()), [43, 72, 2]);
 }
 
-#[tokio::test]
-async fn every_position_of_the_fixtures_is_read() {
+#[test]
+fn every_position_of_the_fixtures_is_read() {
     let (_temp, file) = file_with("fixture.txt", FORMAT_1.as_bytes());
-    assert_eq!(positions(&file, ["robin", "two\nlines", "wren"]).await, [7, u64::MAX, 0]);
+    assert_eq!(positions(&file, ["robin", "two\nlines", "wren"]), [7, u64::MAX, 0]);
     let (_temp, file) = file_with("fixture.db", SQLITE);
-    assert_eq!(positions(&file, ["robin", "user-0001", "wren"]).await, [u64::MAX / 2, 41, 0]);
+    assert_eq!(positions(&file, ["robin", "user-0001", "wren"]), [u64::MAX / 2, 41, 0]);
 }
 
-#[tokio::test]
-async fn what_an_old_nest_saves_after_the_file_was_opened_is_read() {
-    let (_temp, file) = file_with("running.txt", TEXT.as_bytes());
-    let old = OldFiles::new(Files::at(&file).unwrap().old);
-    fs::write(&file, TEXT.replace("041", "050")).unwrap();
-    assert_eq!(old.position("user-0001").await.unwrap(), 50);
-
-    let (_temp, file) = file_with("running.db", SQLITE);
-    let old = OldFiles::new(Files::at(&file).unwrap().old);
+#[test]
+fn what_an_old_nest_has_left_in_the_write_ahead_log_is_read() {
+    let (_temp, file) = file_with("killed.db", SQLITE);
     // While this connection is open, its change is only in the write-ahead log.
     let old_nest = Connection::open(&file).unwrap();
     old_nest.execute("UPDATE tickers SET position = 50", []).unwrap();
-    assert_eq!(old.position("user-0001").await.unwrap(), 50);
+    assert_eq!(positions(&file, ["user-0001"]), [50]);
 }
 
-#[tokio::test]
-async fn a_text_file_is_read_as_editors_and_shells_save_it() {
+#[test]
+fn a_text_file_is_read_as_editors_and_shells_save_it() {
     let utf16 = |unit: fn(u16) -> [u8; 2]| {
         format!("\u{feff}{TEXT}").encode_utf16().flat_map(unit).collect::<Vec<_>>()
     };
@@ -112,15 +106,15 @@ async fn a_text_file_is_read_as_editors_and_shells_save_it() {
     ] {
         let (_temp, file) = file_with("saved.txt", &content);
         let shown = content.escape_ascii();
-        assert_eq!(positions(&file, ["user-0001", "user-0002"]).await, [41, 7], "{shown}");
+        assert_eq!(positions(&file, ["user-0001", "user-0002"]), [41, 7], "{shown}");
     }
 }
 
-#[tokio::test]
-async fn an_old_nest_may_have_died_at_any_byte_of_a_new_line() {
+#[test]
+fn an_old_nest_may_have_died_at_any_byte_of_a_new_line() {
     for length in FORMAT_1.trim_end().rfind('\n').unwrap() + 1..FORMAT_1.trim_end().len() {
         let (_temp, file) = file_with("torn.txt", &FORMAT_1.as_bytes()[..length]);
-        assert_eq!(positions(&file, ["robin", "two\nlines"]).await, [7, 0], "{length} bytes");
+        assert_eq!(positions(&file, ["robin", "two\nlines"]), [7, 0], "{length} bytes");
     }
 }
 
@@ -164,9 +158,9 @@ fn file_with(name: &str, content: &[u8]) -> (TempFolder, PathBuf) {
     (temp, file)
 }
 
-async fn positions<const N: usize>(file: &Path, names: [&str; N]) -> Vec<u64> {
+fn positions<const N: usize>(file: &Path, names: [&str; N]) -> Vec<u64> {
     let old = OldFiles::new(Files::at(file).unwrap().old);
-    futures_util::future::try_join_all(names.map(|name| old.position(name))).await.unwrap()
+    names.map(|name| old.position(name)).into()
 }
 
 fn nest() -> Command {
