@@ -86,10 +86,10 @@
 //!
 //! # What to rely on
 //!
-//! - A call ends once: with the answer, or with a [`CallError`] that says whether the bird may have
+//! - A call ends once: with the answer, or with a [`CallError`](calls::CallError) that says whether the bird may have
 //!   handled it. A cast is handled at most once, and may be lost.
 //! - A bird hatches again after a panic or the death of its nest. By default, it loses its state then.
-//! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`] forbids it.
+//! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`](nests::Policy) forbids it.
 //!
 //! A durable bird gives you more:
 //!
@@ -117,7 +117,7 @@
 //! | do something when a bird ends | [`Bird::before_end`]; [which to take][hooks] |
 //! | send events to browsers, and show who is there | [`feeds`] |
 //! | return errors and feeds from an HTTP handler | [`web`] |
-//! | start, configure and shut down a nest | [`Builder`], [`Settings`], [`Flock::leave`] |
+//! | start, configure and shut down a nest | [`Builder`], [`Settings`](nests::Settings), [`Flock::leave`] |
 //! | observe the flock | [`Flock::health`], [`Flock::events`] |
 //! | test with several nests in one process | `testing::TestFlock` (feature `testing`) |
 //!
@@ -228,57 +228,6 @@ pub use crate::engine::bird::fields::Hatch;
 pub use crate::engine::bird::macros::{Hatch, species};
 pub use crate::engine::calls::bird_ref::BirdRef;
 pub use crate::engine::flock::Flock;
-
-// The other paths that released versions have at the root. They keep compiling, and rustdoc shows each item
-// in its module only.
-#[doc(hidden)]
-pub use crate::birds::{
-    AsId, Awake, BirdName, ById, Clock, Ending, FromHatching, Gone, HatchWhy, Hears, KeepAwake,
-    NameError, OnDemand, SpeciesId, Wire,
-};
-#[doc(hidden)]
-pub use crate::calls::{
-    BirdRecipient, CallError, Chirp, DurableCall, Outgoing, RecipientRequest, Reply,
-};
-#[doc(hidden)]
-pub use crate::feeds::{
-    Feed, Follow, FollowError, FollowRequest, Following, Forwarding, PresenceChange, PublishError,
-    Publishes, Topic, TopicEvent,
-};
-#[doc(hidden)]
-pub use crate::in_memory::{
-    CheckpointError, Checkpoints, Fence, FenceHandle, Migrate, SnapshotError, Standby,
-};
-#[doc(hidden)]
-pub use crate::nests::{
-    Change, Departure, Ended, Moves, NestInfo, NestName, NestState, Plan, PlanError, Policy,
-    Rebalancing, Settings, SettingsError, Share, StartError,
-};
-#[cfg(feature = "noise")]
-#[doc(hidden)]
-pub use crate::nests::{ClusterKey, KeyError};
-#[cfg(feature = "tls")]
-#[doc(hidden)]
-pub use crate::nests::{Tls, TlsError};
-#[cfg(feature = "cron")]
-#[doc(hidden)]
-pub use crate::reminders::{Cron, CronError};
-#[doc(hidden)]
-pub use crate::reminders::{Due, Remind, Reminder, Reminders, Retry, Schedule, When};
-#[doc(hidden)]
-pub use crate::requests::{
-    BirdInfo, Cause, Dot, Hlc, Outcomes, Request, RequestError, ReviveAll, SomeFailed, Start,
-    StartMany, StartOrGet, StopMany, Whereabouts,
-};
-#[doc(hidden)]
-pub use crate::state::{
-    Durable, OldState, OutboxError, StoredMap, Undelivered, Versioned, versioned,
-};
-#[cfg(feature = "metrics")]
-#[doc(hidden)]
-pub use crate::watching::prometheus_client;
-#[doc(hidden)]
-pub use crate::watching::{Counters, Event, Events, Health, Problem};
 
 /// Items that the expansions of the macros use. Not part of the public API.
 #[doc(hidden)]

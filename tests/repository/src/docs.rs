@@ -216,6 +216,6 @@ fn the_page_on_errors_lists_each_call_error_with_its_label() {
 }
 
 /// The identifier with which `text` begins, which may be empty.
-pub(crate) fn first_word(text: &str) -> &str {
+fn first_word(text: &str) -> &str {
     text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
 }

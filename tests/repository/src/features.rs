@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::docs::{files_below, root};
+use crate::docs::{files_below, read, root};
 
 fn feature<'a>(lines: &[&'a str]) -> Option<&'a str> {
     lines
@@ -54,7 +54,11 @@ fn names(docs: &[&str], feature: &str) -> bool {
 fn the_documentation_of_each_item_behind_a_feature_names_it() {
     let source = root().join("flock-actix/src");
     let lib = fs::read_to_string(source.join("lib.rs")).expect("the crate's root");
-    let at_root = |name: &str| lib.split(|c: char| !c.is_alphanumeric()).any(|word| word == name);
+    // These modules have types that need a feature beside types that need none.
+    let modules = ["nests", "reminders"].map(|name| read(source.join(name).with_extension("rs")));
+    let exported = lib.clone() + &modules.concat();
+    let is_exported =
+        |name: &str| exported.split(|c: char| !c.is_alphanumeric()).any(|word| word == name);
     let (mut checked, mut silent) = (0, Vec::new());
     let files = files_below(vec![source], ".rs");
     for file in files.into_iter().filter(|file| !is_hidden(file)) {
@@ -74,7 +78,7 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
                     (feature(prefix).or(of_file.as_deref().filter(|_| is_always_there)), None)
                 }
                 ["pub", "struct" | "enum", name, ..]
-                    if at_root(name) && !lib.contains(&format!("testing::{name}")) =>
+                    if is_exported(name) && !lib.contains(&format!("testing::{name}")) =>
                 {
                     (of_file.as_deref(), None)
                 }

@@ -1,10 +1,9 @@
-//! Checks the Rust code in the pages for users: all of it is compiled, none of it is hidden, and it
-//! imports only from the paths that rustdoc shows.
+//! Checks the Rust code in the pages for users: all of it is compiled, and none of it is hidden.
 //!
 //! A block is either a doctest, through `flock-actix/src/pages.rs`, or an excerpt from a program. An
 //! excerpt is marked `rust,ignore`, and the line above it is `<!-- from PATH -->`.
 
-use crate::docs::{files_below, first_word, pages, read, root};
+use crate::docs::{pages, read, root};
 
 /// A block of Rust code in a page.
 struct Sample {
@@ -88,72 +87,4 @@ fn the_pages_on_feeds_and_sockets_show_the_scripts_and_the_proxy_that_the_tests_
             "{page}.md differs from {file}"
         );
     }
-}
-
-/// The types that rustdoc shows at the root of `flock_actix`. The others there are hidden aliases.
-const ROOT_TYPES: [&str; 11] = [
-    "Bird",
-    "BirdRef",
-    "Builder",
-    "Call",
-    "Cast",
-    "Flock",
-    "Hatch",
-    "Hatching",
-    "MethodError",
-    "Router",
-    "Stored",
-];
-
-/// The hidden aliases at the root of `flock_actix` that this text names.
-fn hidden_aliases(text: &str) -> Vec<&str> {
-    let mut names = Vec::new();
-    for path in text.split("flock_actix::").skip(1) {
-        names.push(first_word(path));
-        let Some(list) = path.strip_prefix('{') else { continue };
-        names.push(first_word(list.trim_start()));
-        let mut depth = 0;
-        for (at, character) in list.char_indices() {
-            match character {
-                '{' => depth += 1,
-                '}' if depth == 0 => break,
-                '}' => depth -= 1,
-                ',' if depth == 0 => names.push(first_word(list[at + 1..].trim_start())),
-                _ => {}
-            }
-        }
-    }
-    names.retain(|name| {
-        let is_hidden_type = name.starts_with(char::is_uppercase) && !ROOT_TYPES.contains(name);
-        is_hidden_type || ["prometheus_client", "versioned"].contains(name)
-    });
-    names
-}
-
-fn doc_comments(code: &str) -> String {
-    let lines = code.lines().map(str::trim_start);
-    let comments = lines.filter_map(|line| line.strip_prefix("///").or(line.strip_prefix("//!")));
-    comments.collect::<Vec<_>>().join("\n")
-}
-
-#[test]
-fn no_page_or_example_teaches_a_hidden_alias() {
-    let mixed =
-        "use flock_actix::{ById, calls::{Chirp, Reply}, Bird, versioned}; flock_actix::birds::Gone";
-    assert_eq!(hidden_aliases(mixed), ["ById", "versioned", "Gone"]);
-
-    let mut texts = Vec::new();
-    for file in pages().into_iter().chain(files_below(vec![root().join("examples")], ".rs")) {
-        texts.push((read(&file), file));
-    }
-    for file in files_below(vec![root().join("flock-actix/src")], ".rs") {
-        texts.push((doc_comments(&read(&file)), file));
-    }
-    let mut found = Vec::new();
-    for (text, file) in &texts {
-        for name in hidden_aliases(text) {
-            found.push(format!("{}: {name}", file.display()));
-        }
-    }
-    assert!(found.is_empty(), "import these from their modules:\n{}", found.join("\n"));
 }

@@ -66,8 +66,8 @@ macro_rules! from_flock_errors {
     };
     (@all $error:ty, $convert:expr) => {
         $crate::from_flock_errors!(@each $error, $convert,
-            CallError, CheckpointError, FollowError, NameError, OutboxError, PublishError,
-            RequestError, jobs::JobError);
+            birds::NameError, calls::CallError, feeds::FollowError, feeds::PublishError,
+            in_memory::CheckpointError, jobs::JobError, requests::RequestError, state::OutboxError);
         $crate::__from_cron_error!($error, $convert);
     };
     // One generic impl would conflict with the enum's other `From` impls.
@@ -86,7 +86,7 @@ macro_rules! from_flock_errors {
 #[macro_export]
 macro_rules! __from_cron_error {
     ($error:ty, $convert:expr) => {
-        $crate::from_flock_errors!(@each $error, $convert, CronError);
+        $crate::from_flock_errors!(@each $error, $convert, reminders::CronError);
     };
 }
 
