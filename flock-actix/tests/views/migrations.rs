@@ -241,7 +241,7 @@ async fn each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own(sit
 on!(postgres: a_nest_runs_on_the_store_of_the_last_release_without_any_ddl);
 async fn a_nest_runs_on_the_store_of_the_last_release_without_any_ddl(site: &Site) {
     let database = Guarded::new(site);
-    database.install(RELEASES[RELEASES.len() - 1].0);
+    database.install(RELEASES[RELEASES.len() - 1]);
     // The DDL of a flock isn't in the release's files.
     let script = crate::wallets::wallets(database.builder()).pending_ddl().await.unwrap();
     assert!(!script.contains("Pending: the migration"), "{script}");

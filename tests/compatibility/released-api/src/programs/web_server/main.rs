@@ -31,7 +31,7 @@ async fn main() -> anyhow::Result<()> {
     let mut words = std::env::args().skip(1);
     let usage = "usage: web-server HTTP-ADDRESS NEST-ADDRESS [SEED]...";
     let (address, nest) = words.next().zip(words.next()).context(usage)?;
-    let flock = web_server::builder()?.bind(nest).seeds(words).species::<Visits>().join().await?;
+    let flock = crate::programs::web_server_lib::builder()?.bind(nest).seeds(words).species::<Visits>().join().await?;
     flock.start_or_get::<Visits>(VISITS, ()).await?;
     let nest = flock.address().context("the nest has no address")?;
 
