@@ -3,6 +3,7 @@
 //! Most run in virtual time. Those with `#[tokio::test]`, `#[actix::test]` or `#[test]` are about real threads,
 //! sockets or name lookups.
 
+mod actix_internals;
 #[path = "common/authority.rs"]
 mod authority;
 mod bad_input;

@@ -1,5 +1,7 @@
 //! An ending bird handles the messages that it has sent to itself, or its nest reports them.
 
+mod batches;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;

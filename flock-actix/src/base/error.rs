@@ -213,7 +213,7 @@ pub enum StartError {
     /// The program's version of actix doesn't let Flock tell its recipients apart.
     #[error(
         "this version of actix hashes a `Recipient` in a way that Flock can't read; run `cargo update actix \
-         --precise 0.13.5`, or use a newer Flock"
+         --precise 0.13.6`, or use a newer Flock"
     )]
     UnsupportedActix,
     /// The nest was shut down while it was joining.

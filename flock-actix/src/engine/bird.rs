@@ -615,8 +615,9 @@ macro_rules! bird {
             $($crate::bird!(@option $option);)*
             const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
             const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
-            const TRY_CHIRP: fn(&$crate::__private::actix::Addr<Self>) -> bool =
-                |address| address.try_send($crate::calls::Chirp).is_ok();
+            const CHIRP_RECIPIENT: ::core::option::Option<
+                fn($crate::__private::actix::Addr<Self>) -> $crate::__private::actix::Recipient<$crate::calls::Chirp>,
+            > = ::core::option::Option::Some($crate::__private::actix::Addr::recipient);
             const DEMAND: ::core::option::Option<$crate::__private::Demand> =
                 $crate::bird!(@probe $b, DEMAND);
             const NEEDS: $crate::store::Capabilities = $crate::bird!(@probe $b, NEEDS);

@@ -3,9 +3,11 @@
 //!
 //! - `open_calls`: counts those calls, for an instance that ends.
 //! - `crash_exemptions`: whether a crash has interrupted a message that Flock itself repeats.
+//! - `mailbox_probe`: whether messages wait at the actor's `Addr`.
 //! - `panic_watch`: whether a follower's repeated message has caused a crash.
 
 pub(crate) mod crash_exemptions;
+pub(crate) mod mailbox_probe;
 mod open_calls;
 pub(crate) mod panic_watch;
 
@@ -27,6 +29,7 @@ use crate::cluster::delivery::inbox::Pick;
 use crate::cluster::delivery::reply::AnswerTo;
 use crate::engine::ancestry::Ancestry;
 use crate::engine::in_flight::crash_exemptions::CrashExemptions;
+use crate::engine::in_flight::mailbox_probe::MailboxProbe;
 use crate::engine::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 use crate::engine::in_flight::panic_watch::PanicWatch;
 
@@ -49,6 +52,7 @@ pub(crate) struct InFlight {
     pub(crate) admits: Cell<Admits>,
     /// How many empty futures Flock has spawned since the actor's set-up, to learn the latest handle.
     pub(crate) markers: Cell<usize>,
+    pub(crate) mailbox_probe: MailboxProbe,
     /// How often the process had been frozen when the instance began to hatch. Set only if its species rehatches.
     pub(crate) freezes: Cell<FreezeCount>,
     on_interrupt: Notify,

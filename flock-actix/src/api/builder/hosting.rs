@@ -26,7 +26,7 @@ impl Builder {
     /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the
     /// items of its streams, timers and spawned futures don't keep a bird awake. Call
     /// [`Awake::touch`](crate::birds::Awake::touch) in their handlers, or hold a guard from
-    /// [`Awake::keep`](crate::birds::Awake::keep).
+    /// [`Awake::keep`](crate::birds::Awake::keep). The bird still handles the messages that wait at its `Addr` before it sleeps.
     ///
     /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
     /// checkpoint restarts right away. A bird without one hatches only when it is next needed.

@@ -20,6 +20,8 @@ pub(crate) trait AnyActor {
     /// Whether the actor takes no message now, because it is stopping or waits for an `AtomicResponse`.
     fn is_waiting(&self) -> bool;
     fn is_stopping(&self) -> bool;
+    /// Whether messages wait at the actor's `Addr`. This wakes its task.
+    fn has_own_messages(&mut self) -> bool;
     /// Runs the handler of a message, and passes on its answer.
     fn handle(&mut self, envelope: Envelope);
     /// Runs the handler for the encoded message of a reminder, or for the result of a job.

@@ -75,8 +75,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const RESTART: Option<Restart<Self>> = None;
     /// Whether it implements actix's `Supervised`, which has no effect without that word.
     const IMPLEMENTS_SUPERVISED: bool = false;
-    /// Sends a chirp with `try_send`, and returns whether the `Addr` has taken it.
-    const TRY_CHIRP: fn(&actix::Addr<Self>) -> bool = |_| false;
+    /// Lets generic code send a chirp to an `Addr`.
+    const CHIRP_RECIPIENT: Option<ChirpRecipient<Self>> = None;
     /// True if a store keeps the birds of this species.
     const DURABLE: bool = false;
     /// What its birds need of the store, as far as that is known before they hatch.
@@ -92,6 +92,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// The idle time, unless the nest sets another.
     const IDLE_AFTER: Option<std::time::Duration> = None;
 }
+
+type ChirpRecipient<B> = fn(actix::Addr<B>) -> actix::Recipient<crate::engine::bird::Chirp>;
 
 /// What actix's `Supervisor` calls when its actor has stopped.
 pub type Restart<B> = fn(&mut actix::dev::ContextFut<B, Context<B>>) -> bool;

@@ -25,6 +25,7 @@ use crate::cluster::delivery::envelope::Envelope;
 use crate::engine::bird::any_actor::{AnyActor, Fired, Measured, Merged, Script};
 use crate::engine::bird::shared::Shared;
 use crate::engine::bird::{Bird, message_handler};
+use crate::engine::in_flight::mailbox_probe::MailboxProbe;
 use crate::engine::supervision::own_messages::{self, Progress};
 use crate::engine::supervision::own_work::futures::FirstFuture;
 use crate::engine::supervision::pump::Pump;
@@ -51,8 +52,10 @@ pub(super) trait ActorContext {
     /// The capacity of actix's mailbox.
     fn capacity(&mut self) -> usize;
     fn progress(&mut self) -> Progress;
-    /// See [`own_messages::count`].
-    fn count_own_messages(&mut self) -> usize;
+    /// See [`MailboxProbe::is_empty`].
+    fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool;
+    /// See [`MailboxProbe::count`].
+    fn count_own_messages(&mut self, probe: &MailboxProbe) -> usize;
     /// Makes the next poll write the handle of the actor's first future.
     fn ask_for_first_future(&mut self, first: FirstFuture);
     fn cancel(&mut self, future: SpawnHandle);
@@ -99,8 +102,12 @@ impl<B: Bird> ActorContext for Typed<B> {
         own_messages::progress(self.0.ctx())
     }
 
-    fn count_own_messages(&mut self) -> usize {
-        own_messages::count(self.0.ctx())
+    fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool {
+        !probe.is_empty(self.0.ctx())
+    }
+
+    fn count_own_messages(&mut self, probe: &MailboxProbe) -> usize {
+        probe.count(self.0.ctx())
     }
 
     fn ask_for_first_future(&mut self, first: FirstFuture) {
@@ -194,6 +201,10 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
 
     fn is_stopping(&self) -> bool {
         self.ctx.state().stopping()
+    }
+
+    fn has_own_messages(&mut self) -> bool {
+        !self.shared.in_flight().mailbox_probe.is_empty(self.ctx)
     }
 
     fn handle(&mut self, envelope: Envelope) {

@@ -169,6 +169,12 @@ impl IdleTimer {
             self.save_permit = Some(queued);
             return false;
         };
+        if actor.has_own_messages() {
+            // Such messages don't count as use, but the bird handles them before it saves.
+            drop(save_permit);
+            self.queue_if_idle(entry, shared);
+            return false;
+        }
         self.quiet_ticks = 0;
         if self.early.as_ref().is_some_and(EvictionHandle::begin_to_save) {
             entry.home.memory.early_sleeps.fetch_add(1, Ordering::Relaxed);

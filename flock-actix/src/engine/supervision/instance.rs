@@ -176,12 +176,19 @@ impl Instance {
         self.actor.context.as_mut()?.release_address()
     }
 
+    /// Whether messages wait at the `Addr` of an actor that can still handle them. This wakes its task.
+    pub(super) fn has_own_messages(&mut self) -> bool {
+        let probe = &self.shared.in_flight().mailbox_probe;
+        self.actor.context.as_mut().is_some_and(|context| context.has_own_messages(probe))
+    }
+
     /// Counts the messages that wait at the actor's `Addr`. Counting adds messages to that mailbox, so the caller
     /// must [`stop`](Self::stop) the actor next.
     pub(super) fn count_own_messages(&mut self) -> usize {
         // What the bird's tasks send after this count would be lost unnoticed.
         self.actor.scope.iter().for_each(|scope| scope.run_ready());
-        self.actor.context.as_mut().map_or(0, |context| context.count_own_messages())
+        let probe = &self.shared.in_flight().mailbox_probe;
+        self.actor.context.as_mut().map_or(0, |context| context.count_own_messages(probe))
     }
 
     /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.

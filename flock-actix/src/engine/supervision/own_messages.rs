@@ -1,11 +1,11 @@
 //! The messages that bypass a bird's mailbox: those to its `Addr`, and those of `ctx.notify`. They can't
 //! follow the bird, so an ending instance handles them first.
 //!
-//! actix shows neither queue, so this module infers what they hold. `tests/own_messages.rs` fails if actix
+//! actix shows neither queue, so this module infers what they hold. `tests/actix_internals.rs` fails if actix
 //! changes what that relies on.
 
 use std::pin::Pin;
-use std::task::{Context as TaskContext, Poll};
+use std::task::{Context as TaskContext, Poll, ready};
 
 use actix::{ActorFuture, AsyncContext, Context, SpawnHandle};
 use flock_proto::Event;
@@ -21,7 +21,7 @@ pub(super) enum Progress {
     Stuck,
     /// It waits for a later one.
     Busy,
-    /// It has read its whole mailbox, and polled all its futures. The handle counts its spawns.
+    /// It has polled all its futures, but its mailbox may hold further messages. The handle counts its spawns.
     Free(SpawnHandle),
     /// It will handle nothing more.
     Stopped,
@@ -61,6 +61,23 @@ pub(super) fn poll_handled(
     instance: &mut Instance,
     task: &mut TaskContext<'_>,
 ) -> Poll<Result<(), Ended>> {
+    ready!(poll_notified(instance, task))?;
+    poll_mailbox(instance).map(Ok)
+}
+
+/// Ready if no message waits at the actor's `Addr`. This wakes the task, so it must be the last condition of a wait.
+///
+/// actix may end a poll before the mailbox is empty, and a future may send after the mailbox was read. In both cases
+/// actix wakes the task.
+pub(super) fn poll_mailbox(instance: &mut Instance) -> Poll<()> {
+    if instance.has_own_messages() { Poll::Pending } else { Poll::Ready(()) }
+}
+
+/// Runs the instance until a whole poll spawns no future, so that no message of `ctx.notify` is left.
+pub(super) fn poll_notified(
+    instance: &mut Instance,
+    task: &mut TaskContext<'_>,
+) -> Poll<Result<(), Ended>> {
     let before = instance.progress();
     if let Poll::Ready(ended) = instance.poll(task) {
         return Poll::Ready(Err(ended));
@@ -71,7 +88,7 @@ pub(super) fn poll_handled(
             Poll::Ready(Ok(()))
         }
         (_, Progress::Free(_)) => {
-            // A future may have sent to the `Addr` after the mailbox was read.
+            // Only a further poll can show that the new futures spawn no others.
             task.waker().wake_by_ref();
             Poll::Pending
         }
@@ -95,25 +112,4 @@ pub(super) fn report_rest(instance: &mut Instance, entry: &BirdEntry) {
 
 fn report(entry: &BirdEntry, calls: String) {
     entry.home.nest.event(Event::CallsInterrupted { bird: entry.name.clone(), calls });
-}
-
-/// Counts the messages in actix's mailbox. This adds `Chirp` messages to it and changes its capacity, so the actor
-/// must be about to stop.
-pub(super) fn count<B: Bird>(ctx: &mut Context<B>) -> usize {
-    let mut chirps = 0;
-    // A new `Addr` always takes one message. It refuses the next if the first has filled the mailbox.
-    let mut holds = |count: usize| {
-        ctx.set_mailbox_capacity(count + chirps + 1);
-        let address = ctx.address();
-        let taken = (0..2).filter(|_| (B::TRY_CHIRP)(&address)).count();
-        chirps += taken;
-        taken == 1
-    };
-    if !holds(1) {
-        return 0;
-    }
-    (0..30).rev().fold(0, |count, bit| {
-        let more = count | (1 << bit);
-        if holds(more) { more } else { count }
-    })
 }

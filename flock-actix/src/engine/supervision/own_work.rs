@@ -30,9 +30,9 @@ pub(super) fn poll_finished(
     };
     // Tasks may send messages, and messages and futures may spawn tasks. So the tasks come first and last.
     let had_tasks = has_tasks(instance, task);
-    ready!(own_messages::poll_handled(instance, task))?;
+    ready!(own_messages::poll_notified(instance, task))?;
     if had_tasks || futures::has_work(instance, task)? || has_tasks(instance, task) {
         return Poll::Pending;
     }
-    Poll::Ready(Ok(()))
+    own_messages::poll_mailbox(instance).map(Ok)
 }

@@ -14,6 +14,7 @@ use flock_proto::Event;
 use crate::engine::bird::Bird;
 use crate::engine::bird::any_actor::Script;
 use crate::engine::bird::shared::Shared;
+use crate::engine::in_flight::mailbox_probe::MailboxProbe;
 use crate::engine::supervision::context::{ActorContext, IsAddressHeld, Pumping, Scripted, Typed};
 use crate::engine::supervision::own_messages::Progress;
 use crate::engine::supervision::own_work::futures::FirstFuture;
@@ -143,8 +144,12 @@ impl<B: Bird> ActorContext for Supervised<B> {
         if self.is_paused() { Progress::Stopped } else { self.actor.progress() }
     }
 
-    fn count_own_messages(&mut self) -> usize {
-        self.actor.count_own_messages()
+    fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool {
+        !self.is_paused() && self.actor.has_own_messages(probe)
+    }
+
+    fn count_own_messages(&mut self, probe: &MailboxProbe) -> usize {
+        self.actor.count_own_messages(probe)
     }
 
     fn ask_for_first_future(&mut self, first: FirstFuture) {

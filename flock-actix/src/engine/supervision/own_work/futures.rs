@@ -1,7 +1,7 @@
 //! Finds out whether an actor's context has futures beside the pump and those that `started` has spawned.
 //!
-//! actix doesn't list a context's futures, so this relies on three of its properties. `tests/habits` fails if they
-//! change.
+//! actix doesn't list a context's futures, so this relies on three of its properties. `tests/actix_internals.rs`
+//! fails if they change.
 //!
 //! - Handles count upwards, so those of `started` are a range.
 //! - A `ctx.wait` that is queued between two polls runs right after the first future of the list. It sees that
