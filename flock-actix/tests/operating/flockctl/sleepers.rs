@@ -44,7 +44,11 @@ async fn sleeping_birds_are_listed_counted_and_searched_without_waking() {
         let mut all: Vec<_> = orders.chain(["diary-Ü'%".into()]).collect();
         all.sort();
         assert!(names(&ctl.json("birds --stored --limit 9999")) == all);
-        assert_eq!(names(&ctl.json("birds")), ["order-1", "order-2500"], "as released");
+        assert_eq!(
+            names(&ctl.json("birds")),
+            ["order-1", "order-2500"],
+            "scripts get no stored birds"
+        );
         assert_eq!(names(&ctl.json("birds --state stopped")), ["order-2"]);
         assert_eq!(row(&ctl.ok("birds ü'%"), "diary"), ["diary-Ü'%", "diary", "-", "asleep"]);
         ctl.until("birds --state asleep --species order", |run| {
