@@ -267,7 +267,7 @@ impl Flock {
         let plane = self.plane();
         Counters {
             bad_frames: bad + core.bad_frames + plane.losses.bad_frames(),
-            unknown_frames: skipped + core.unknown_frames,
+            unknown_frames: skipped + core.unknown_frames + plane.losses.unknown_frames(),
             refused,
             crowded,
             lost_casts: plane.losses.lost_casts(),

@@ -20,6 +20,7 @@ pub(crate) struct Losses {
     /// Messages that were rejected because a mailbox or a buffer was full.
     pub(crate) overloaded: AtomicU64,
     bad_frames: AtomicU64,
+    unknown_frames: AtomicU64,
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
     /// The hash of the bird and the cause in the last warning.
@@ -34,6 +35,7 @@ impl Losses {
         Self {
             overloaded: AtomicU64::default(),
             bad_frames: AtomicU64::default(),
+            unknown_frames: AtomicU64::default(),
             lost_casts: AtomicU64::default(),
             lost_answers: AtomicU64::default(),
             last_warning: AtomicU64::default(),
@@ -50,6 +52,15 @@ impl Losses {
 
     pub(crate) fn count_bad_frame(&self) {
         self.bad_frames.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many data frames this nest has skipped, because it doesn't know their kind.
+    pub(crate) fn unknown_frames(&self) -> u64 {
+        self.unknown_frames.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_unknown_frame(&self) {
+        self.unknown_frames.fetch_add(1, Ordering::Relaxed);
     }
 
     /// How many casts (messages that need no answer) this nest has dropped without handling them.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use flock_proto::Callee;
-use flock_proto::wire::TraceContext;
+use flock_proto::wire::{HeadError, TraceContext};
 use flock_proto::{
     CallHead, CallId, CallKind, DataFrame, Local, NestId, ReplyHead, Step, hash64, pass_on, route,
 };
@@ -65,10 +65,12 @@ impl DataSink for Arc<DataPlane> {
             self.on_reply(&head, body);
         } else if let Some((head, body)) = CallHead::read(frame) {
             self.on_call(Some(link), &head, body, None);
-        } else if let Ok(frame) = DataFrame::read(frame) {
-            self.handle(Some(link), &frame);
         } else {
-            self.losses.count_bad_frame();
+            match DataFrame::read(frame) {
+                Ok(frame) => self.handle(Some(link), &frame),
+                Err(HeadError::Kind(_)) => self.losses.count_unknown_frame(),
+                Err(_) => self.losses.count_bad_frame(),
+            }
         }
     }
 

@@ -373,7 +373,7 @@ fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters
     out.counters("refused_peers", "Refused connections.", ["reason"], rows)?;
     let rows = [
         (["invalid"], bad + core.bad_frames + plane.losses.bad_frames()),
-        (["unknown_kind"], skipped + core.unknown_frames),
+        (["unknown_kind"], skipped + core.unknown_frames + plane.losses.unknown_frames()),
         (["undeliverable"], core.undeliverable_frames),
     ];
     out.counters("refused_frames", "Dropped frames.", ["reason"], rows)
