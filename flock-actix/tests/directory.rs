@@ -14,6 +14,9 @@ use crate::common::{
 
 pub(crate) const FLOCK: &str = "shop";
 
+/// The highest bits in the id of a row, if its nest has this wire version.
+const THIS_VERSION: u64 = 0xf10c_4ba0_0000_0000;
+
 /// A nest without seeds that doesn't wait for other nests, except for those in the store.
 pub(crate) fn nest(name: &str, store: &MemoryStore) -> Builder {
     lone(FLOCK).name(name).store(store.clone())
@@ -39,7 +42,8 @@ pub(crate) async fn copy_of(store: &MemoryStore) -> MemoryStore {
 }
 
 async fn announce(store: &MemoryStore, id: u64, address: String) {
-    let row = NestRow { id, name: format!("dead-{id}"), address: Some(address) };
+    let (name, address) = (format!("dead-{id}"), Some(address));
+    let row = NestRow { id: THIS_VERSION | id, name, address };
     store.announce(FLOCK, &row).await.expect("written");
 }
 

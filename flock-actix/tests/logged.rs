@@ -39,6 +39,8 @@ struct Hello<'a> {
     clock: u64,
     link: &'a str,
     nonce: u64,
+    workers: u8,
+    accepted: bool,
 }
 
 fn frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
@@ -86,14 +88,16 @@ async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_ar
     let good = Hello {
         magic: "flock",
         flock: "open",
-        min: 1,
-        max: 1,
+        min: 2,
+        max: 2,
         nest: "mallory",
         id: 66,
         address: "127.0.0.1:1",
         clock: 0,
         link: "Control",
         nonce: 1,
+        workers: 0,
+        accepted: false,
     };
     say(&address, &frame(1, &Hello { link: NASTY, ..good }));
     say(&address, &frame(1, &Hello { nest: NASTY, ..good }));

@@ -43,6 +43,7 @@ mod note;
 mod on_demand;
 mod original;
 mod orphans;
+mod other_versions;
 mod own_database;
 mod own_messages;
 mod partition;

@@ -58,6 +58,7 @@ use crate::cluster::delivery::species::Species;
 use crate::cluster::delivery::species::SpeciesTable;
 use crate::cluster::delivery::{self, DataPlane};
 use crate::cluster::directory::Directory;
+use crate::cluster::directory::other_versions::VersionCheck;
 #[cfg(feature = "noise")]
 use crate::cluster::security::noise::Keyring;
 use crate::cluster::transport::interface::NestHandle;
@@ -250,10 +251,12 @@ impl Builder {
         let threads = Threads::start(&self.host, thread, self.chosen.workers.unwrap_or(1)).await;
         let threads = Arc::new(threads.map_err(StartError::Thread)?);
         self.system.iter().for_each(|system| threads.share(system));
+        let mut versions = VersionCheck::default();
         if let Some(store) = &store {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
             opened.await.unwrap_or(Err(StartError::Closed))?;
             self.check_capabilities(&**store)?;
+            versions = self.check_versions(store.clone(), &threads.executors).await?;
             self.open_inbox(store.clone(), &threads.executors).await?;
         }
         let listener =
@@ -277,7 +280,7 @@ impl Builder {
         let views = self.declare_views(store.clone(), &threads.executors, &name).await?;
         if let Some(store) = store.clone() {
             let address = networked.then(|| advertised.clone());
-            self.enter_directory(store, &threads.executors, &name, address).await?;
+            self.enter_directory(store, &threads.executors, &name, address, versions).await?;
         }
         let work_pause = self.read_work_pause(store.clone(), &threads.executors).await?;
         let paused_jobs = self.read_pauses(store.clone(), &threads.executors).await;

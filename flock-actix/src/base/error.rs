@@ -15,6 +15,7 @@
 //! - `store`: how an operation of a store fails.
 //! - `stored`: a call's error in a receipt. `wire`: the same on the wire.
 //! - `transactions`: why a transaction is refused.
+//! - `versions`: what to do about a nest with another wire version.
 //! - `views`: why a query has failed.
 
 pub(crate) mod advice;
@@ -30,6 +31,7 @@ mod method;
 pub(crate) mod store;
 mod stored;
 mod transactions;
+pub(crate) mod versions;
 mod views;
 mod wire;
 
@@ -145,6 +147,9 @@ pub enum StartError {
     /// No seed accepted this nest within [`form_after`](crate::Builder::form_after). The nest
     /// didn't form a new flock either: a seed refused it, or
     /// [`join_only`](crate::Builder::join_only) is set.
+    ///
+    /// A nest also fails with this error if it finds a running nest of an incompatible version of Flock, among its
+    /// seeds or in its store. Stop all nests of one version before you start those of the other.
     #[error("this nest couldn't join a flock: {}", list(seeds))]
     NotJoined {
         /// For each seed, why this nest couldn't join through it. If known, the text also says how

@@ -10,11 +10,13 @@
 //!
 //! - `listing`: what one reading of the table shows.
 //! - `row_id`: what the id of a row says about its nest.
+//! - `other_versions`: keeps a nest from starting beside those of another wire version.
 //! - `acceptance`: whether the nests of the store have accepted this one.
 //! - `upkeep`: reports failures to renew this nest's row, and to remove expired data.
 
 pub(crate) mod acceptance;
 mod listing;
+pub(crate) mod other_versions;
 pub(crate) mod row_id;
 mod upkeep;
 
@@ -30,7 +32,9 @@ use crate::base::runtime::lock;
 use crate::cluster::directory::acceptance::Acceptance;
 pub(crate) use crate::cluster::directory::listing::Listing;
 use crate::cluster::directory::upkeep::Upkeep;
-use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture};
+use crate::store::{
+    ListedNest, MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture,
+};
 
 /// How often a nest renews its row, and how often it reads the table.
 const RENEW_EVERY: Duration = Duration::from_secs(2);
@@ -91,7 +95,7 @@ pub(crate) struct Directory {
 pub(crate) enum StoreProof {
     Found,
     Missing,
-    /// The store is unavailable or slow, or the row has yet to be renewed.
+    /// The store is unavailable or slow.
     Postponed,
 }
 
@@ -176,12 +180,18 @@ impl Directory {
         self.inbox_reader() == Some(self.row.id)
     }
 
+    /// A nest of another wire version that has written its row since this nest started, and still runs. It may
+    /// have been frozen when this nest checked.
+    pub(crate) fn running_other_version(&self) -> Option<NestRow> {
+        self.listing().other_version_after(*self.entered.get()?).cloned()
+    }
+
     /// Writes this nest's row, and then reads the others. Because of this order, of two nests that
     /// start together at least one finds the other.
-    pub(crate) async fn enter(&self) -> Result<(), StoreError> {
+    pub(crate) async fn enter(&self) -> Result<Vec<ListedNest>, StoreError> {
         self.announce().await?;
         self.entered.get_or_init(Instant::now);
-        self.read().await.map(drop)
+        self.read().await.map(|listing| listing.rows())
     }
 
     /// Renews this nest's row, reads the table and removes old rows, for ever. Passes each reading
@@ -208,6 +218,7 @@ impl Directory {
             loop {
                 let _ = timeout(RENEW_EVERY, self.reading_wanted.notified()).await;
                 log(self.read().await.map(|listing| on_listing(&listing)));
+                lock(&self.upkeep).on_other_version(self.running_other_version().as_ref());
                 sleep(MIN_PAUSE).await;
             }
         };
@@ -225,15 +236,8 @@ impl Directory {
 
     /// Looks for the row with this id. Needs [`maintain`](Self::maintain) to run, but doesn't call
     /// the store itself, so the control thread may await it.
-    ///
-    /// `is_mutual` says that the peer also checks for this nest's row. If it doesn't, its row must have been
-    /// written since this nest started.
-    pub(crate) async fn prove(&self, id: u64, is_mutual: bool) -> StoreProof {
-        let is_found = || match (self.listing(), self.entered.get()) {
-            (listing, _) if is_mutual => listing.has(id),
-            (listing, Some(&entered)) => listing.written_after(entered).any(|row| row.id == id),
-            (_, None) => false,
-        };
+    pub(crate) async fn prove(&self, id: u64) -> StoreProof {
+        let is_found = || self.listing().has(id);
         if is_found() {
             return StoreProof::Found;
         }
@@ -252,7 +256,7 @@ impl Directory {
         };
         match timeout(PROVE_WITHIN, next).await {
             _ if is_found() => StoreProof::Found,
-            Ok(true) if !self.listing().has(id) => StoreProof::Missing,
+            Ok(true) => StoreProof::Missing,
             _ => StoreProof::Postponed,
         }
     }
@@ -292,7 +296,8 @@ impl Directory {
     }
 }
 
-async fn in_time<T>(operation: StoreFuture<'_, T>) -> Result<T, StoreError> {
+/// Fails an operation that the store doesn't answer.
+pub(crate) async fn in_time<T>(operation: StoreFuture<'_, T>) -> Result<T, StoreError> {
     timeout(ANSWER_WITHIN, operation).await.unwrap_or_else(|_| {
         let text = format!("the store didn't answer within {ANSWER_WITHIN:?}");
         Err(StoreError::new(StoreErrorKind::OutcomeUnknown, text))

@@ -22,6 +22,10 @@ pub(crate) mod secure_stream;
 #[cfg(feature = "tls")]
 pub(crate) mod tls_session;
 
+/// The first byte of each handshake frame, which is also part of the Noise prologue. It never changes with the wire
+/// version, so that any two versions of Flock get far enough to tell each other why they can't link.
+pub(crate) const HANDSHAKE: u8 = 1;
+
 /// Maximum length of a handshake frame in bytes, without its length prefix.
 pub(crate) const MAX_HELLO: usize = 1024;
 

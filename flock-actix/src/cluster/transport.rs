@@ -10,7 +10,7 @@
 //!   `half_open`: limits for connections that haven't completed the handshake.
 //! - `handshake`: a new connection, and its encryption. `hello`: the frames with which two nests
 //!   introduce themselves. `admission`: whether a peer is admitted. `store_check`: whether it has
-//!   the same store. `name_check`: whether it may have its name.
+//!   the same store. `name_check`: whether it may have its name. `version_check`: refuses other wire versions.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
 //!   received frames. `frame`: splits a byte stream into frames.
 //! - `keep_alive`: notices dead connections.
@@ -40,6 +40,7 @@ mod send_buffer;
 mod store_check;
 #[cfg(test)]
 mod tests;
+mod version_check;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -325,10 +325,12 @@ async fn invalid_frames_are_counted_and_dropped() {
     let (nests, far) = pair("far-noise").await;
     let link: std::sync::Arc<dyn crate::cluster::transport::interface::DataLink> =
         nests[0].links.to(2);
-    for noise in [&b""[..], b"\x01\x64", b"\x09\x64\0\0", &[1; 70]] {
+    for noise in [&b""[..], b"\x02\x64", b"\x09\x64\0\0", &[1; 70]] {
         nests[0].plane.on_frame(&link, noise);
     }
+    nests[0].plane.on_frame(&link, b"\x02\x96of a later version");
     assert_eq!(nests[0].plane.losses.bad_frames(), 4);
+    assert_eq!(nests[0].plane.losses.unknown_frames(), 1);
     assert_eq!(far.send(Add(1)).await, Ok(1));
 }
 

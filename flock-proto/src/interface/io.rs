@@ -367,9 +367,10 @@ pub enum DialFailure {
     /// The host refused the connection, so no process listens there.
     Closed,
     /// A nest answered, but the handshake was rejected. Retries will fail until somebody fixes a
-    /// key, certificate, flock name, version or clock.
+    /// key, certificate, flock name or clock.
     Barred,
-    /// A nest of this flock refuses this nest for good: see [`Effect::Exclude`].
+    /// A nest of this flock refuses this nest for good, because it has another wire version, or by
+    /// [`Effect::Exclude`].
     Excluded,
     /// The address leads back to this nest.
     Myself,

@@ -30,8 +30,8 @@ use crate::wire::walk::{check_body, without_preallocation};
 use crate::wire::{Claimed, Claims, Requests, Responses};
 use crate::{BirdName, Dot, Features, Fence, Fingerprint, Hlc, NestId, NestName, NestState};
 
-/// The version of the wire format that this build supports.
-pub const WIRE_VERSION: u8 = 1;
+/// The version of the wire format. A nest speaks only this one, and refuses nests of any other.
+pub const WIRE_VERSION: u8 = 2;
 
 /// Length of the fixed header in bytes.
 pub const HEADER: usize = 28;
@@ -643,7 +643,7 @@ mod tests {
         let frame = Frame::Ready(Ready { view: Fingerprint(7), seal: 5 });
         let bytes = frame.encode(header());
         let golden = [
-            &[1, 31, 0, 1, 2, 1, 0, 0, 0, 0, 0, 0][..],
+            &[2, 31, 0, 1, 2, 1, 0, 0, 0, 0, 0, 0][..],
             &[3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0],
             b"\x82\xa4view\x07\xa4seal\x05",
         ]
@@ -674,7 +674,7 @@ mod tests {
             b"\xa6weight\x02\xa8unlinked\x91\x09\xa4left\xc2\xa7renewed\xc3",
         ]
         .concat();
-        let read = |bytes: &[u8]| Frame::decode(&[&[1, 12][..], &[0; HEADER - 2], bytes].concat());
+        let read = |bytes: &[u8]| Frame::decode(&[&[2, 12][..], &[0; HEADER - 2], bytes].concat());
         let roster = |card: &Card| Frame::Roster(Roster { cards: vec![card.clone()] });
         let golden = [before, b"\x89", &ever, b"\xa7version\x03"].concat();
         assert_eq!(&roster(&card).encode(header())[HEADER..], &golden[..]);

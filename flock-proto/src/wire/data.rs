@@ -404,7 +404,7 @@ mod tests {
         }
     }
 
-    const GOLDEN_CALL: &[u8] = b"\x01\x64\x01\x02\
+    const GOLDEN_CALL: &[u8] = b"\x02\x64\x01\x02\
         \x08\x07\x06\x05\x04\x03\x02\x01\
         \x18\x17\x16\x15\x14\x13\x12\x11\
         \x24\x23\x22\x21\x34\x33\x32\x31\
@@ -416,7 +416,7 @@ mod tests {
         \x05robinpay";
 
     #[test]
-    fn a_call_has_the_layout_of_version_1() {
+    fn a_call_has_its_fixed_layout() {
         let mut out = Vec::new();
         call().write(&mut out);
         out.extend_from_slice(b"pay");
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_has_the_layout_of_version_1() {
+    fn a_reply_has_its_fixed_layout() {
         let head = ReplyHead {
             redirected: false,
             hop: 1,
@@ -438,7 +438,7 @@ mod tests {
         head.write(&mut out);
         out.extend_from_slice(b"why");
         let golden =
-            b"\x01\x66\0\x01\x09\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\x21\0\0\0\0\0\0\0why";
+            b"\x02\x66\0\x01\x09\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\x21\0\0\0\0\0\0\0why";
         assert_eq!(out, golden);
         assert_eq!(DataFrame::read(golden), Ok(DataFrame::Reply(head, b"why")));
     }
@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forwarding_notice_has_the_layout_of_version_1() {
+    fn a_forwarding_notice_has_its_fixed_layout() {
         let head = ReplyHead {
             redirected: false,
             hop: 0,
@@ -465,7 +465,7 @@ mod tests {
         };
         let mut out = Vec::new();
         head.write_passed(NestId(0x31), &mut out);
-        let golden = b"\x01\x69\0\0\x02\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\
+        let golden = b"\x02\x69\0\0\x02\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\
             \x21\0\0\0\0\0\0\0\x31\0\0\0\0\0\0\0";
         assert_eq!(out, golden);
         assert_eq!(DataFrame::read(golden), Ok(DataFrame::Passed(head, NestId(0x31))));
@@ -496,8 +496,8 @@ mod tests {
 
     #[test]
     fn unknown_versions_kinds_and_invalid_names_are_different_errors() {
-        assert_eq!(DataFrame::read(b"\x02\x64"), Err(HeadError::Version(2)));
-        assert_eq!(DataFrame::read(b"\x01\xc7"), Err(HeadError::Kind(199)));
+        assert_eq!(DataFrame::read(b"\x03\x64"), Err(HeadError::Version(3)));
+        assert_eq!(DataFrame::read(b"\x02\xc7"), Err(HeadError::Kind(199)));
         let mut broken = GOLDEN_CALL.to_vec();
         broken[66] = 0xff;
         assert_eq!(DataFrame::read(&broken), Err(HeadError::Name));

@@ -57,7 +57,7 @@ mod tests {
     fn only_complete_contexts_of_limited_length_are_decoded() {
         let context = TraceContext { trace: [7; 16], span: [9; 8], flags: 1, state: "a=b".into() };
         let frame = context.encode();
-        assert_eq!(frame, [&[1, 107][..], &[7; 16], &[9; 8], b"\x01a=b"].concat());
+        assert_eq!(frame, [&[2, 107][..], &[7; 16], &[9; 8], b"\x01a=b"].concat());
         assert_eq!(TraceContext::decode(&frame), Some(context));
         assert!((0..27).all(|length| TraceContext::decode(&frame[..length]).is_none()));
         assert_eq!(TraceContext::decode(&[frame, vec![b'b'; MAX_STATE]].concat()), None);

@@ -76,7 +76,8 @@ impl Builder {
     ///
     /// # Errors
     /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and at least one refused
-    ///   its key, certificate, flock name, version or clock.
+    ///   its key, certificate, flock name or clock. Or a nest of an incompatible version of Flock runs at a
+    ///   seed, or on the store. If such a nest was killed, `join` waits up to 6 s to see that it is dead.
     /// - [`NameTaken`](StartError::NameTaken): another nest of the flock has this nest's name.
     /// - [`TooFewNests`](StartError::TooFewNests): the flock's [policy](Self::policy) doesn't allow
     ///   a new nest at the moment.
@@ -94,7 +95,8 @@ impl Builder {
     /// Starts a flock that consists of this nest only. The nest opens no socket.
     ///
     /// # Errors
-    /// A setting is wrong, or the operating system can't start a thread: see [`StartError`].
+    /// A setting is wrong, or the operating system can't start a thread: see [`StartError`]. The start also
+    /// fails if a nest of an incompatible version of Flock runs on the store.
     pub async fn local(mut self) -> Result<Flock, StartError> {
         self.warn_of_unused_variables();
         self.chosen.seeds = None;

@@ -9,8 +9,8 @@ use flock_proto::NestName;
 use crate::Builder;
 use crate::base::runtime::threads::Executors;
 use crate::cluster::delivery::species::Species;
-use crate::cluster::directory::{Directory, row_id};
-use crate::durable::format::record;
+use crate::cluster::directory::other_versions::VersionCheck;
+use crate::cluster::directory::{Directory, in_time, row_id};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::work_pause::WorkPause;
 use crate::durable::unique_values::bird::ClaimBird;
@@ -241,23 +241,46 @@ impl Builder {
         read.await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Writes this nest's row into the opened store, and reads the other nests' rows.
+    /// Fails if a nest of another wire version runs on the opened store. Writes nothing.
+    pub(super) async fn check_versions(
+        &self,
+        store: Arc<dyn Store>,
+        executors: &Executors,
+    ) -> Result<VersionCheck, StartError> {
+        let flock = self.flock.clone();
+        let checked = async move {
+            let mut check = VersionCheck::default();
+            check.run(|| with_retries(|| in_time(store.nests(&flock)))).await?;
+            Ok(check)
+        };
+        executors.at(None).spawn(checked).await.unwrap_or(Err(StartError::Closed))
+    }
+
+    /// Writes this nest's row into the opened store, and reads the other nests' rows. Fails if a nest of another wire
+    /// version has started since the `check` began.
     pub(super) async fn enter_directory(
         &mut self,
         store: Arc<dyn Store>,
         executors: &Executors,
         name: &NestName,
         address: Option<String>,
+        mut check: VersionCheck,
     ) -> Result<(), StartError> {
-        let id = row_id::new(self.host.seed(name.as_str()), record::FORMAT);
+        let has_inbox = self.species.values().any(|species| species.has_inbox);
         let row = NestRow {
-            id: row_id::with_inbox(id, self.species.values().any(|species| species.has_inbox)),
+            id: row_id::new(self.host.seed(name.as_str()), has_inbox),
             name: name.to_string(),
             address,
         };
         let directory = Arc::new(Directory::new(store, self.flock.clone(), row));
         (self.directory, self.config.has_store) = (Some(directory.clone()), true);
-        let entered = async move { with_retries(|| directory.enter()).await };
+        let entered = async move {
+            let entered = check.run(|| with_retries(|| directory.enter())).await;
+            if matches!(entered, Err(StartError::NotJoined { .. })) {
+                directory.withdraw().await;
+            }
+            entered
+        };
         executors.at(None).spawn(entered).await.unwrap_or(Err(StartError::Closed))
     }
 }

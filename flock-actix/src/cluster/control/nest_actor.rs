@@ -354,7 +354,12 @@ impl NestActor {
             directory.set_members(view.members().iter().map(|member| member.name.clone()));
         }
         self.report_contact(|nest| {
-            let listed = self.links.directory().map(|directory| directory.fresh_nests());
+            let directory = self.links.directory();
+            // A nest of another wire version is no member, even if a member has its name.
+            if directory.is_some_and(|directory| directory.running_other_version().is_some()) {
+                return Contact::Split;
+            }
+            let listed = directory.map(|directory| directory.fresh_nests());
             status::contact(nest, listed.as_deref().unwrap_or_default())
         });
     }

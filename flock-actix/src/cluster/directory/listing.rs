@@ -8,11 +8,12 @@ use flock_proto::{MAX_HINTS, NestName};
 use tokio::time::Instant;
 
 use crate::base::collections::{SortedMap, SortedSet, sort_by_key};
+use crate::cluster::directory::other_versions::has_other_version;
 use crate::cluster::directory::row_id;
 use crate::store::{ListedNest, NestRow};
 
 /// A row is fresh for this long, so a nest may miss two renewals.
-const FRESH_FOR: Duration = Duration::from_secs(6);
+pub(super) const FRESH_FOR: Duration = Duration::from_secs(6);
 
 /// The maximum number of rows that are used. The youngest are taken, because a nest that crashes
 /// again and again leaves a row each time.
@@ -39,8 +40,9 @@ impl Listing {
             || rows.iter().filter(|listed| listed.age < FRESH_FOR).map(|listed| &listed.row);
         let mut seen = SortedSet::new();
         // An address is dialled and logged, so it is checked like the one in a hello. A row with
-        // this nest's address is from its previous run.
+        // this nest's address is from its previous run. A nest of another wire version would refuse this one.
         let addresses = fresh()
+            .filter(|row| !has_other_version(row))
             .filter_map(|row| row.address.as_ref())
             .filter(|&address| {
                 NestName::new(address).is_ok() && Some(address) != own.address.as_ref()
@@ -56,6 +58,16 @@ impl Listing {
 
     pub(crate) fn has(&self, id: u64) -> bool {
         self.rows.contains_key(&id)
+    }
+
+    pub(super) fn rows(&self) -> Vec<ListedNest> {
+        self.rows.values().cloned().collect()
+    }
+
+    /// A fresh row of another wire version that was written after `time`.
+    pub(super) fn other_version_after(&self, time: Instant) -> Option<&NestRow> {
+        let is_fresh = |id| self.rows.get(&id).is_some_and(|listed| listed.age < FRESH_FOR);
+        self.written_after(time).find(|row| has_other_version(row) && is_fresh(row.id))
     }
 
     /// The rows that were certainly written after `time`. In a copy of a store, the rows of the
@@ -106,7 +118,8 @@ mod tests {
     use crate::cluster::directory::listing::*;
 
     fn row(id: u64, address: Option<&str>, millis: u64) -> ListedNest {
-        let row = NestRow { id, name: format!("nest-{id}"), address: address.map(Into::into) };
+        let name = format!("nest-{id}");
+        let row = NestRow { id: row_id::new(id, false), name, address: address.map(Into::into) };
         ListedNest { row, age: Duration::from_millis(millis) }
     }
 
@@ -127,7 +140,7 @@ mod tests {
         assert_eq!(listing.addresses(), ["young:1", "older:1"]);
         let names: Vec<_> = listing.names.iter().map(NestName::as_str).collect();
         assert_eq!(names, ["nest-2", "nest-5", "nest-6", "nest-7", "nest-8", "nest-3"]);
-        assert!(listing.has(4) && !listing.has(1));
+        assert!(listing.has(row_id::new(4, false)) && !listing.has(own.row.id));
     }
 
     #[test]
@@ -135,6 +148,6 @@ mod tests {
         let rows = (1..5000).map(|id| row(id, Some(&format!("host:{id}")), 5000 - id));
         let listing = Listing::new(rows.collect(), &row(0, None, 0).row, Instant::now());
         assert_eq!((listing.names.len(), listing.addresses().len()), (MAX_ROWS, MAX_HINTS));
-        assert!(listing.has(4999) && !listing.has(1));
+        assert!(listing.has(row_id::new(4999, false)) && !listing.has(row_id::new(1, false)));
     }
 }

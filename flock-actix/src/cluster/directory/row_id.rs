@@ -1,29 +1,48 @@
-//! The id of a nest's row, which also tells the newest format of records that the nest reads, and whether it has
-//! inbox methods. These aren't new fields of `NestRow`, because a user's own `Store` for version 0.1.2 wouldn't
-//! keep them.
+//! The id of a nest's row, which also tells the nest's wire version, and whether it has inbox methods. These aren't
+//! fields of `NestRow`, because every `Store` would have to keep them.
+//!
+//! | bits, from the highest | content |
+//! |---|---|
+//! | 24 | [`TAG`] |
+//! | 4 | 8 plus the wire version |
+//! | 1 | whether the nest has inbox methods |
+//! | 35 | random |
+//!
+//! An id without the tag, or with a lower number after it, is that of a nest with wire version 1.
 
-/// The highest 24 bits. Four bits for the format follow, and 36 random ones.
+use flock_proto::wire::WIRE_VERSION;
+
 const TAG: u64 = 0xf1_0c4b;
 
-/// Version 0.1.2 draws all 64 bits at random.
-const UNTAGGED: u8 = 2;
+const VERSION_OFFSET: u8 = 8;
+const _: () = assert!(VERSION_OFFSET + WIRE_VERSION <= 0xf, "the wire version needs more bits");
 
-/// From format 6 on, the first of the random bits says whether the nest has inbox methods.
 const INBOX: u64 = 1 << 35;
-const WITH_INBOX_BIT: u8 = 6;
 
-pub(crate) const fn with_inbox(id: u64, has_inbox: bool) -> u64 {
+pub(crate) const fn new(random: u64, has_inbox: bool) -> u64 {
+    let version = (VERSION_OFFSET + WIRE_VERSION) as u64;
+    let id = TAG << 40 | version << 36 | (random ^ random << 28) >> 28;
     if has_inbox { id | INBOX } else { id & !INBOX }
 }
 
 pub(super) const fn has_inbox(id: u64) -> bool {
-    format_of(id) >= WITH_INBOX_BIT && id & INBOX != 0
+    wire_version(id) == WIRE_VERSION && id & INBOX != 0
 }
 
-pub(crate) const fn new(random: u64, format: u8) -> u64 {
-    TAG << 40 | (format as u64) << 36 | (random ^ random << 28) >> 28
+pub(super) const fn wire_version(id: u64) -> u8 {
+    let number = (id >> 36) as u8 & 0xf;
+    if id >> 40 == TAG && number > VERSION_OFFSET { number - VERSION_OFFSET } else { 1 }
 }
 
-pub(super) const fn format_of(id: u64) -> u8 {
-    if id >> 40 == TAG { (id >> 36) as u8 & 0xf } else { UNTAGGED }
+#[cfg(test)]
+mod tests {
+    use crate::cluster::directory::row_id::*;
+
+    #[test]
+    fn an_id_tells_the_wire_version() {
+        assert_eq!(new(0, false), 0xf10c_4ba0_0000_0000);
+        assert_eq!(wire_version(new(u64::MAX, true)), WIRE_VERSION);
+        let ids = [u64::MAX, 0xf10c_4b30_0000_0007, 0xf10c_4b9f_0000_0007, 0xf10c_4bb0_0000_0007];
+        assert_eq!(ids.map(wire_version), [1, 1, 1, 3]);
+    }
 }

@@ -3,13 +3,15 @@
 use flock_proto::Shown;
 
 use crate::base::error::advice::Advice;
-use crate::store::StoreError;
+use crate::cluster::directory::other_versions::describe;
+use crate::store::{NestRow, StoreError};
 
 #[derive(Debug, Default)]
 pub(crate) struct Upkeep {
     renewal: Problem,
     expiry: Problem,
     warning: Problem,
+    other_version: Problem,
     /// Whether the last renewal has found the store unavailable. The commits that wait report that.
     is_unavailable: bool,
     has_expiry_failed: bool,
@@ -18,7 +20,7 @@ pub(crate) struct Upkeep {
 impl Upkeep {
     /// A sentence for each current problem.
     pub(crate) fn problems(&self) -> Vec<Advice> {
-        [&self.renewal, &self.expiry, &self.warning]
+        [&self.renewal, &self.expiry, &self.warning, &self.other_version]
             .iter()
             .filter_map(|problem| problem.0.clone())
             .collect()
@@ -46,6 +48,11 @@ impl Upkeep {
                 error,
             )
         }));
+    }
+
+    pub(super) fn on_other_version(&mut self, running: Option<&NestRow>) {
+        let advice = |(nest, why)| Advice::new(format!("{nest} mustn't run; {why}"));
+        self.other_version.set(running.map(describe).map(advice));
     }
 
     pub(super) fn on_warning(&mut self, warning: Option<String>) {

@@ -26,8 +26,8 @@ use crate::base::runtime::text_file;
 use crate::cluster::security::certificates::verifier::AuthorityVerifier;
 pub(crate) use crate::cluster::security::certificates::verifier::{names, why};
 
-/// The application protocol (ALPN) of the TLS connections. It includes the wire version, so nests
-/// without a common version fail in the TLS handshake.
+/// The application protocol (ALPN) of the TLS connections. Its number is the [handshake's version](super::HANDSHAKE),
+/// and not the wire version.
 pub(super) const ALPN: &[u8] = b"flock/1";
 
 /// Maximum size of a private key file, in bytes.

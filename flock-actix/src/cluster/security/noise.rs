@@ -10,9 +10,9 @@
 
 use std::sync::Arc;
 
-use flock_proto::wire::WIRE_VERSION as WIRE;
 use snow::{Builder, HandshakeState, StatelessTransportState};
 
+use crate::cluster::security::HANDSHAKE;
 use crate::cluster::security::cluster_key::ClusterKey;
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::security::noise_messages::Mismatch;
@@ -48,7 +48,7 @@ impl Keyring {
     /// Starts a handshake. Returns its state and the first message for the peer.
     pub(crate) fn initiate(&self, flock: &str) -> Result<(Initiator, Vec<u8>), HandshakeError> {
         let key = self.0.first().ok_or(OTHER_KEY)?;
-        let mut state = builder(key, &prologue(flock, WIRE))?.build_initiator()?;
+        let mut state = builder(key, &prologue(flock))?.build_initiator()?;
         let first = write(&mut state)?;
         Ok((Initiator(state), first))
     }
@@ -60,7 +60,7 @@ impl Keyring {
         flock: &str,
         first: &[u8],
     ) -> Result<(Ciphers, Vec<u8>), HandshakeError> {
-        let prologue = prologue(flock, WIRE);
+        let prologue = prologue(flock);
         for key in self.0.iter() {
             let mut state = builder(key, &prologue)?.build_responder()?;
             // This check comes before any Diffie-Hellman computation, so a peer without the key
@@ -83,10 +83,10 @@ impl Initiator {
     }
 }
 
-/// Returns the flock name and the protocol version as bytes. Both ends mix these bytes into the
+/// Returns the flock name and the handshake's version as bytes. Both ends mix these bytes into the
 /// handshake without sending them, and the handshake fails if they differ.
-fn prologue(flock: &str, version: u8) -> Vec<u8> {
-    [b"flock\0", &[version][..], flock.as_bytes()].concat()
+fn prologue(flock: &str) -> Vec<u8> {
+    [b"flock\0", &[HANDSHAKE][..], flock.as_bytes()].concat()
 }
 
 fn builder<'a>(key: &'a ClusterKey, prologue: &'a [u8]) -> Result<Builder<'a>, snow::Error> {
@@ -164,12 +164,13 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn another_flock_or_version_fails_like_a_wrong_key() {
+    fn another_flock_fails_like_a_wrong_key() {
         assert!(is_other_key(handshake(&ring(&[1]), &ring(&[1]), "sparrows")));
-        let later = prologue("canaries", WIRE + 1);
-        let mut state = builder(&key(1), &later).unwrap().build_initiator().unwrap();
-        let first = write(&mut state).unwrap();
-        assert!(is_other_key(ring(&[1]).respond("canaries", &first)));
+    }
+
+    #[test]
+    fn the_prologue_is_the_same_in_every_wire_version() {
+        assert_eq!(prologue("canaries"), b"flock\0\x01canaries");
     }
 
     #[test]

@@ -9,9 +9,8 @@
 use std::fmt;
 
 use bytes::{BufMut, BytesMut};
-use flock_proto::wire::WIRE_VERSION as WIRE;
 
-use crate::cluster::security::PREFIX;
+use crate::cluster::security::{HANDSHAKE, PREFIX};
 
 const FIRST: u8 = 4;
 const SECOND: u8 = 5;
@@ -67,8 +66,8 @@ impl fmt::Display for Mismatch {
                 "it has no key, and this nest has one: give all nests of the flock the same key"
             }
             Self::OTHER_KEY => {
-                "it has another key, belongs to another flock or runs another version: give both \
-                 nests the same key and flock name, and run the same version of Flock"
+                "it has another key, or belongs to another flock: give both nests the same key and \
+                 flock name"
             }
             Self::CERTIFICATE_NEEDED => {
                 "it has a certificate, and this nest has none: give this nest one of the same \
@@ -103,9 +102,9 @@ impl<'a> SecurityFrame<'a> {
     /// `SecurityFrame`.
     pub(crate) fn decode(frame: &'a [u8]) -> Option<Self> {
         match frame {
-            [WIRE, FIRST, message @ ..] => Some(Self::First(message)),
-            [WIRE, SECOND, message @ ..] => Some(Self::Second(message)),
-            [WIRE, REFUSAL, code] => Some(Self::Refusal(Mismatch(*code))),
+            [HANDSHAKE, FIRST, message @ ..] => Some(Self::First(message)),
+            [HANDSHAKE, SECOND, message @ ..] => Some(Self::Second(message)),
+            [HANDSHAKE, REFUSAL, code] => Some(Self::Refusal(Mismatch(*code))),
             _ => None,
         }
     }
@@ -115,7 +114,7 @@ impl<'a> SecurityFrame<'a> {
 pub(crate) fn handshake_frame(kind: u8, body: &[u8]) -> BytesMut {
     let mut frame = BytesMut::with_capacity(PREFIX + 2 + body.len());
     frame.put_u32_le(body.len() as u32 + 2);
-    frame.put_slice(&[WIRE, kind]);
+    frame.put_slice(&[HANDSHAKE, kind]);
     frame.put_slice(body);
     frame
 }
@@ -134,8 +133,8 @@ mod tests {
             assert_eq!(SecurityFrame::decode(&frame.encode()[4..]), Some(frame));
             assert_eq!(Mismatch(code).mirrored().mirrored(), Mismatch(code));
         }
-        assert_eq!(SecurityFrame::decode(&[WIRE, REFUSAL, 1, 1]), None);
-        assert_eq!(SecurityFrame::decode(&[WIRE, REFUSAL]), None);
-        assert_eq!(SecurityFrame::decode(&[WIRE + 1, FIRST, 1]), None);
+        assert_eq!(SecurityFrame::decode(&[HANDSHAKE, REFUSAL, 1, 1]), None);
+        assert_eq!(SecurityFrame::decode(&[HANDSHAKE, REFUSAL]), None);
+        assert_eq!(SecurityFrame::decode(&[HANDSHAKE + 1, FIRST, 1]), None);
     }
 }

@@ -4,14 +4,13 @@ use std::io;
 
 use bytes::{Buf, BytesMut};
 use flock_proto::NestName;
-use flock_proto::wire::WIRE_VERSION as WIRE;
 use rustls::{Connection, Error};
 
-use crate::cluster::security::PREFIX;
 use crate::cluster::security::certificates::{ALPN, names};
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::security::noise_messages::{Mismatch, SecurityFrame};
 use crate::cluster::security::secure_stream::{Cipher, Incoming, Outgoing, Session};
+use crate::cluster::security::{HANDSHAKE, PREFIX};
 
 /// Maximum size of a handshake, in bytes. Certificates take a few KiB.
 const MAX_HANDSHAKE: usize = 16 * 1024;
@@ -82,7 +81,7 @@ fn is_tls(received: &[u8]) -> Result<bool, HandshakeError> {
     }
     // A TLS record can't be mistaken for an unencrypted frame. The record starts with its type and
     // version. Interpreted as a length prefix, those bytes give a length of more than 64 KiB.
-    if length > MAX_HANDSHAKE || *first != WIRE {
+    if length > MAX_HANDSHAKE || *first != HANDSHAKE {
         return Ok(true);
     }
     let Some(frame) = received.get(PREFIX..PREFIX + length) else { return Ok(false) };

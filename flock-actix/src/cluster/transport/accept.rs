@@ -15,12 +15,35 @@ use crate::cluster::transport::count;
 use crate::cluster::transport::frame::MAX_HELLO;
 use crate::cluster::transport::half_open::HalfOpen;
 use crate::cluster::transport::handshake::NewConnection;
-use crate::cluster::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
+use crate::cluster::transport::hello::{
+    Greeting, HandshakeFrame, Hello, LinkKind, Reason, Refusal,
+};
 use crate::cluster::transport::links::Links;
 use crate::cluster::transport::log_limiter::LogLimiter;
 
 /// How long a refused peer has to read the reason before the connection is closed.
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How a peer has introduced itself.
+enum Opening {
+    Hello(Hello),
+    OtherVersion(Greeting),
+}
+
+impl Opening {
+    fn decode(frame: &[u8]) -> Result<Self, HandshakeError> {
+        if let Some(greeting) = Greeting::of_other_version(frame) {
+            return Ok(Self::OtherVersion(greeting));
+        }
+        match HandshakeFrame::decode(frame)? {
+            HandshakeFrame::Hello(hello) => Ok(Self::Hello(hello)),
+            HandshakeFrame::Welcome(_) | HandshakeFrame::Refusal(_) => {
+                let why = "it sent an answer, but this nest had sent no hello";
+                Err(HandshakeError::Other(why.into()))
+            }
+        }
+    }
+}
 
 impl Links {
     pub(crate) fn accept(self: &Arc<Self>, listener: Listener) {
@@ -58,7 +81,11 @@ impl Links {
         let hello = self.receive_hello(&mut connection);
         let hello = tokio::time::timeout(self.config.handshake, hello).await;
         let hello = match hello.unwrap_or(Err(HandshakeError::TimedOut)) {
-            Ok(hello) => hello,
+            Ok(Opening::Hello(hello)) => hello,
+            Ok(Opening::OtherVersion(peer)) => {
+                let refusal = HandshakeFrame::Refusal(self.refuse_version(&peer));
+                return close(connection, &refusal.encode()).await;
+            }
             Err(HandshakeError::Silent) => {
                 // This is harmless, so log it only at debug level. The peer may be a health check,
                 // a port scanner or a nest that has just exited.
@@ -126,10 +153,13 @@ impl Links {
         });
     }
 
-    async fn receive_hello(&self, connection: &mut NewConnection) -> Result<Hello, HandshakeError> {
+    async fn receive_hello(
+        &self,
+        connection: &mut NewConnection,
+    ) -> Result<Opening, HandshakeError> {
         self.secure(connection, false).await?;
-        let frame = connection.read_frame(HandshakeFrame::decode).await;
-        if let Err(e) = &frame
+        let opening = connection.read_frame(Opening::decode).await;
+        if let Err(e) = &opening
             && e.is_violation()
         {
             // Send the refusal on a best-effort basis. A peer that sends garbage might never read
@@ -137,19 +167,13 @@ impl Links {
             let refusal = Refusal::new(Reason::UNREADABLE, e.to_string());
             let _ = connection.outgoing.write_all(&HandshakeFrame::Refusal(refusal).encode()).await;
         }
-        match frame? {
-            HandshakeFrame::Hello(hello) => Ok(hello),
-            HandshakeFrame::Welcome(_) | HandshakeFrame::Refusal(_) => {
-                let why = "it sent an answer, but this nest had sent no hello";
-                Err(HandshakeError::Other(why.into()))
-            }
-        }
+        opening
     }
 
     fn report_refused(&self, hello: &Hello, refusal: &Refusal) {
         match refusal.code {
             // These refusals are part of normal operation, so they aren't reported.
-            Reason::MYSELF | Reason::BUSY | Reason::OUTDATED => {}
+            Reason::MYSELF | Reason::BUSY | Reason::OUTDATED | Reason::UNPROVEN => {}
             // The name may be free soon, for example because the previous nest of this name is
             // leaving. The peer will ask again, so there is nothing to report yet.
             Reason::NAME_TAKEN if refusal.soon_free => {}

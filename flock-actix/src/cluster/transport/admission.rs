@@ -1,9 +1,8 @@
-//! Decides whether to admit a peer. The checks include its flock, version and clock.
+//! Decides whether to admit a peer. The checks include its flock and its clock.
 
 use flock_proto::{Hlc, NestId, NestState};
 
 use crate::base::runtime::lock;
-use crate::cluster::transport::frame::WIRE;
 use crate::cluster::transport::hello::{Hello, LinkKind, Reason, Refusal};
 use crate::cluster::transport::links::Links;
 
@@ -28,14 +27,7 @@ impl Links {
     pub(super) fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
         let me = lock(&self.me).clone();
         let refuse = |code, why: String| Err(Refusal::new(code, why));
-        if hello.flock != me.flock {
-            let why = format!("this nest belongs to flock {}", me.flock);
-            return refuse(Reason::OTHER_FLOCK, why);
-        }
-        if !(hello.min..=hello.max).contains(&WIRE) {
-            let why = format!("this nest speaks version {WIRE} of the wire protocol");
-            return refuse(Reason::VERSION, why);
-        }
+        self.check_flock(&hello.flock)?;
         if hello.id == me.id && hello.nest == me.nest {
             return refuse(Reason::MYSELF, "the nest dialled itself".into());
         }
@@ -63,6 +55,14 @@ impl Links {
             return refuse(Reason::BUSY, why.into());
         }
         Ok(())
+    }
+
+    pub(super) fn check_flock(&self, flock: &str) -> Result<(), Refusal> {
+        let me = lock(&self.me);
+        if flock == me.flock {
+            return Ok(());
+        }
+        Err(Refusal::new(Reason::OTHER_FLOCK, format!("this nest belongs to flock {}", me.flock)))
     }
 
     /// Closes the links to a peer, and refuses it from now on. Applies

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::older;
 use crate::base::runtime::clock::Clock;
 use crate::cluster::directory::Directory;
 #[cfg(feature = "tls")]
 use crate::cluster::security::certificates::Tls;
 #[cfg(feature = "noise")]
 use crate::cluster::security::noise::Keyring;
+use crate::cluster::transport::link_choice::MAX_LINKS_EACH;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LinkConfig {
@@ -23,8 +23,6 @@ pub(crate) struct LinkConfig {
     pub(crate) directory: Option<Arc<Directory>>,
     /// Only dial addresses of this machine.
     pub(crate) loopback_only: bool,
-    /// Whether this nest's hello asks peers to send trace contexts.
-    pub(crate) reads_traces: bool,
     /// Timeout for name lookups, for connecting, and for the handshake.
     pub(crate) handshake: Duration,
     /// Maximum number of bytes buffered on a control link. If a frame doesn't fit, the link is
@@ -60,7 +58,6 @@ pub(crate) struct LinkConfig {
 impl Default for LinkConfig {
     fn default() -> Self {
         Self {
-            reads_traces: true,
             #[cfg(feature = "noise")]
             keys: None,
             #[cfg(feature = "tls")]
@@ -75,7 +72,8 @@ impl Default for LinkConfig {
             half_open: 64,
             half_open_each: 8,
             most_links: 4096,
-            data_links_each: older::MAX_ACCEPTED_LINKS,
+            // Leaves room for links that are closing or dead.
+            data_links_each: 2 * MAX_LINKS_EACH,
             clock: Clock::new(),
             max_skew: Duration::from_secs(10),
         }

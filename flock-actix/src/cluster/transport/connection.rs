@@ -32,8 +32,6 @@ pub(crate) struct Connection {
     pub(crate) dialled: bool,
     /// How many worker threads of the peer read data links.
     pub(crate) workers: u8,
-    /// Whether the peer's hello said that the peer can read trace contexts.
-    pub(super) reads_traces: bool,
     pub(crate) opened: Time,
     /// When data was last received from the peer, in microseconds.
     received_at: AtomicU64,
@@ -52,7 +50,7 @@ impl Connection {
     pub(crate) fn new(
         id: LinkId,
         peer: Peer,
-        (kind, workers, reads_traces): (LinkKind, u8, bool),
+        (kind, workers): (LinkKind, u8),
         dialled: bool,
         buffer: SendBuffer,
         partition: Arc<Partition>,
@@ -65,7 +63,6 @@ impl Connection {
             kind,
             dialled,
             workers,
-            reads_traces,
             opened,
             received_at: AtomicU64::new(opened.as_micros()),
             alone: AtomicBool::new(false),
@@ -151,15 +148,8 @@ mod tests {
             address: "127.0.0.1:1".into(),
         };
         let (out, wall) = (SendBuffer::new(100, Arc::default()), Clock::new());
-        let link = Connection::new(
-            LinkId(1),
-            peer,
-            (LinkKind::Data, 0, false),
-            true,
-            out,
-            Arc::default(),
-            wall,
-        );
+        let link =
+            Connection::new(LinkId(1), peer, (LinkKind::Data, 0), true, out, Arc::default(), wall);
         let before = tokio::spawn(std::future::pending::<()>());
         link.own(before.abort_handle());
         assert!(link.end().is_some());

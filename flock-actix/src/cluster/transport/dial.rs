@@ -62,7 +62,14 @@ impl Links {
         for at in found {
             let (links, address) = (self.clone(), address.to_owned());
             dials.spawn(async move {
-                (at.to_string(), links.dial_one(at, address, may_be_linked).await)
+                let end = links.dial_one(at, address.clone(), may_be_linked).await;
+                // This can't wait for the other addresses: their nests may be forming a flock with this one.
+                if let Err(failed) = &end
+                    && failed.is_other_version()
+                {
+                    links.fail_join(&address, failed.to_string());
+                }
+                (at.to_string(), end)
             });
         }
         let mut ends = Vec::new();
@@ -196,7 +203,8 @@ impl Links {
                 DialFailed::Handshake(HandshakeError::Distrusted(why)) => {
                     self.refused("credentials", peer, why.clone())
                 }
-                DialFailed::PeerRejected(Refusal { code, why, unproven: None, .. }) => {
+                DialFailed::PeerRejected(Refusal { code: Reason::UNPROVEN, .. }) => {}
+                DialFailed::PeerRejected(Refusal { code, why, .. }) => {
                     self.refused(code.label(), peer, why.clone());
                 }
                 DialFailed::Refused(Refusal { code: Reason::TOO_MANY_LINKS, .. }) => {}

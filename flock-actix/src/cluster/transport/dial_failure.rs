@@ -4,6 +4,7 @@ use std::io;
 
 use flock_proto::DialFailure;
 
+use crate::base::error::versions::other_version;
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::transport::hello::{Reason, Refusal};
 
@@ -28,7 +29,8 @@ fn explain(Refusal { code, why, .. }: &Refusal) -> String {
     let remedy = match *code {
         Reason::MYSELF => return "the address leads to this nest itself".into(),
         Reason::OTHER_FLOCK => "give both nests the same flock name, or correct the address",
-        Reason::VERSION | Reason::UNREADABLE => "run the same version of Flock on both nests",
+        Reason::NOT_VERSION_1 => return other_version(1),
+        Reason::UNREADABLE => "run the same version of Flock on both nests",
         Reason::CLOCK => "synchronize the clocks of both machines, for instance with NTP",
         Reason::OTHER_NAME => "start this nest under a name that is in its certificate",
         Reason::TOO_MANY_LINKS => "stop nests that aren't needed, or use another nest as seed",
@@ -38,20 +40,26 @@ fn explain(Refusal { code, why, .. }: &Refusal) -> String {
 }
 
 impl DialFailed {
+    pub(super) const fn is_other_version(&self) -> bool {
+        matches!(self, Self::Refused(Refusal { code: Reason::VERSION | Reason::NOT_VERSION_1, .. }))
+    }
+
     pub(super) fn how(&self) -> DialFailure {
         use HandshakeError::{Distrusted, Mismatch, Refused};
         match self {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
             Self::Network(e) if e.kind() == io::ErrorKind::NotFound => DialFailure::Unresolved,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
-            Self::PeerRejected(refusal) | Self::Refused(refusal) if refusal.unproven.is_some() => {
+            Self::PeerRejected(refusal) | Self::Refused(refusal)
+                if refusal.code == Reason::UNPROVEN =>
+            {
                 DialFailure::Unproven
             }
             Self::PeerRejected(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
                 Reason::MYSELF => DialFailure::Myself,
-                Reason::EXCLUDED => DialFailure::Excluded,
+                Reason::EXCLUDED | Reason::VERSION | Reason::NOT_VERSION_1 => DialFailure::Excluded,
                 // These refusals can be temporary, so the next dial may succeed.
                 Reason::NAME_TAKEN | Reason::OUTDATED | Reason::BUSY => DialFailure::Other,
                 _ => DialFailure::Barred,

@@ -3,10 +3,13 @@
 use bytes::{Buf, BytesMut};
 pub(crate) use flock_proto::wire::WIRE_VERSION as WIRE;
 
-pub(crate) use crate::cluster::security::{MAX_HELLO, PREFIX};
+pub(crate) use crate::cluster::security::{HANDSHAKE, MAX_HELLO, PREFIX};
 
 /// Maximum length of a frame: 16 MiB for a user's payload, and 64 KiB for the headers around it.
 pub(crate) const MAX_FRAME: usize = 16 * 1024 * 1024 + 64 * 1024;
+
+/// The frame that keeps an idle data link open. Its receiver ignores it.
+pub(super) const KEEP_ALIVE: &[u8] = &[WIRE, 199];
 
 /// How many bytes are read at a time. The read buffer grows for a longer frame, and is replaced by
 /// a small one after that frame.

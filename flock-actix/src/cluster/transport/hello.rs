@@ -3,6 +3,9 @@
 //!
 //! If the flock has a key, these frames are encrypted. The frames of the key exchange, which comes
 //! first, are in `security::noise_messages`.
+//!
+//! Nests of different wire versions must be able to refuse each other. So no version may change the fields of
+//! [`Greeting`], a refusal's `code`, `why` and `above`, or the codes for another flock and another version.
 
 use std::io;
 
@@ -13,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::runtime::threads::WorkerIndex;
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::security::noise_messages::{Mismatch, SecurityFrame, handshake_frame};
-use crate::cluster::transport::frame::{MAX_HELLO, WIRE};
+use crate::cluster::transport::frame::{HANDSHAKE, MAX_HELLO, WIRE};
 
 const MAGIC: &str = "flock";
 
@@ -27,7 +30,7 @@ pub(crate) enum LinkKind {
 
 impl LinkKind {
     /// Returns the kind of link on which this frame is allowed, judging by the frame's second byte.
-    /// Returns `None` if the frame is from a later version, or isn't allowed after the handshake.
+    /// Returns `None` if the frame has another version or an unknown kind, or isn't allowed after the handshake.
     pub(crate) fn of(frame: &[u8]) -> Option<Self> {
         match frame {
             [WIRE, 10..=99, ..] => Some(Self::Control),
@@ -37,14 +40,13 @@ impl LinkKind {
     }
 }
 
-/// How a nest introduces itself: its identity, and the protocol versions that it supports.
+/// How a nest introduces itself: its identity, and its wire version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     magic: String,
     pub(crate) flock: String,
-    /// The oldest protocol version that the sender supports.
+    /// The range of the sender's wire versions. A nest speaks only one, so both ends are equal.
     pub(crate) min: u8,
-    /// The latest protocol version that the sender supports.
     pub(crate) max: u8,
     pub(crate) nest: NestName,
     pub(crate) id: NestId,
@@ -56,22 +58,35 @@ pub(crate) struct Hello {
     pub(crate) nonce: u64,
     /// How many worker threads of the sender read data links. With `n` such workers, a bird runs on
     /// worker `hash(name) % n`, counted from 0.
-    #[serde(default, rename = "seats")]
     pub(crate) workers: u8,
     /// Which of the receiver's worker threads should read this link. `None`: the data thread, on
     /// which no birds run.
-    #[serde(default, rename = "seat")]
     pub(crate) worker: WorkerIndex,
-    /// Whether the sender can read frames with trace contexts.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) traces: bool,
     /// The id of the sender's row in its store's table of nests. `None` if it has no store.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) store: Option<u64>,
-    /// Whether the nests of the sender's store have accepted it. `None` if it has no store, or runs version 0.1.2,
-    /// which opens links without a check while its store is unavailable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) accepted: Option<bool>,
+    /// Whether the nests of the sender's store have accepted it.
+    pub(crate) accepted: bool,
+}
+
+/// The fields that a hello has in every wire version.
+#[derive(Debug, Deserialize)]
+pub(super) struct Greeting {
+    magic: String,
+    pub(super) flock: String,
+    min: u8,
+    pub(super) max: u8,
+    pub(super) nest: NestName,
+    /// Checked like a nest's name, because it is logged.
+    pub(super) address: NestName,
+}
+
+impl Greeting {
+    /// Returns `None` unless this frame is the hello of a nest with another wire version.
+    pub(super) fn of_other_version(frame: &[u8]) -> Option<Self> {
+        let greeting: Self = read(frame.strip_prefix(&[HANDSHAKE, HELLO])?).ok()?;
+        let is_other = !(greeting.min..=greeting.max).contains(&WIRE);
+        (greeting.magic == MAGIC && is_other).then_some(greeting)
+    }
 }
 
 /// A numeric code that says why a nest refuses a link. Later versions may add codes.
@@ -81,8 +96,8 @@ pub(crate) struct Reason(u8);
 impl Reason {
     /// The peer belongs to another flock.
     pub(crate) const OTHER_FLOCK: Self = Self(1);
-    /// The nests have no protocol version in common.
-    pub(crate) const VERSION: Self = Self(2);
+    /// The refusing nest has wire version 1, and the peer hasn't. Later versions send [`Self::VERSION`].
+    pub(crate) const NOT_VERSION_1: Self = Self(2);
     /// Another nest with the same name is running.
     pub(crate) const NAME_TAKEN: Self = Self(3);
     /// The refusing nest already knows a later incarnation of the refused nest.
@@ -90,7 +105,7 @@ impl Reason {
     /// The nest dialled itself.
     pub(crate) const MYSELF: Self = Self(5);
     /// The refused nest lost a tie-break. Either both nests dialled at the same time, or both are
-    /// joining under the same name. See also [`Refusal::unproven`].
+    /// joining under the same name.
     pub(crate) const BUSY: Self = Self(6);
     /// The hello can't be decoded.
     pub(crate) const UNREADABLE: Self = Self(7);
@@ -102,8 +117,12 @@ impl Reason {
     pub(crate) const TOO_MANY_LINKS: Self = Self(10);
     /// The peer has a store, but its row isn't in the refusing nest's store.
     pub(crate) const OTHER_STORE: Self = Self(11);
+    /// The peer has another wire version. In every version, this code fails the peer's join at once.
+    pub(crate) const VERSION: Self = Self(12);
     /// The peer would run durable birds without their store.
-    pub(crate) const EXCLUDED: Self = Self(12);
+    pub(crate) const EXCLUDED: Self = Self(13);
+    /// The refusing nest can't tell yet whether the two share a store.
+    pub(crate) const UNPROVEN: Self = Self(14);
 
     /// The reason as a label for metrics.
     pub(super) const fn label(self) -> &'static str {
@@ -134,12 +153,9 @@ pub(crate) struct Refusal {
     pub(crate) soon_free: bool,
     /// For [`Reason::NAME_TAKEN`]: how many milliseconds ago the other nest was last heard from, if
     /// that is known.
-    #[serde(default)]
     pub(crate) silent_ms: Option<u64>,
-    /// For [`Reason::BUSY`]: the refusing nest can't tell yet whether the two share a store. Holds the
-    /// id of its own row. A new code wouldn't do, because older nests take those as final.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) unproven: Option<u64>,
+    /// For [`Reason::UNPROVEN`]: the id of the refusing nest's row in its store.
+    pub(crate) store: Option<u64>,
 }
 
 impl Refusal {
@@ -150,7 +166,7 @@ impl Refusal {
             above: NestId(0),
             soon_free: false,
             silent_ms: None,
-            unproven: None,
+            store: None,
         }
     }
 
@@ -192,9 +208,9 @@ impl HandshakeFrame {
             return Err(HandshakeError::TooLong(frame.len()));
         }
         match frame {
-            [WIRE, HELLO, body @ ..] => hello(body).map(Self::Hello),
-            [WIRE, WELCOME, body @ ..] => hello(body).map(Self::Welcome),
-            [WIRE, REFUSAL, body @ ..] => read(body).map(Self::Refusal),
+            [HANDSHAKE, HELLO, body @ ..] => hello(body).map(Self::Hello),
+            [HANDSHAKE, WELCOME, body @ ..] => hello(body).map(Self::Welcome),
+            [HANDSHAKE, REFUSAL, body @ ..] => read(body).map(Self::Refusal),
             _ => Err(match SecurityFrame::decode(frame) {
                 Some(SecurityFrame::Refusal(why)) => HandshakeError::Mismatch(why),
                 Some(SecurityFrame::First(_)) => HandshakeError::Mismatch(Mismatch::KEY_NEEDED),
@@ -207,7 +223,7 @@ impl HandshakeFrame {
 /// Whether this is a handshake frame. Only its kind is checked.
 #[cfg(feature = "noise")]
 pub(crate) const fn is_handshake(frame: &[u8]) -> bool {
-    matches!(frame, [WIRE, HELLO | WELCOME | REFUSAL, ..])
+    matches!(frame, [HANDSHAKE, HELLO | WELCOME | REFUSAL, ..])
 }
 
 fn hello(body: &[u8]) -> Result<Hello, HandshakeError> {
@@ -260,9 +276,8 @@ impl Identity {
             nonce,
             workers: self.workers,
             worker: None,
-            traces: false,
             store: None,
-            accepted: None,
+            accepted: false,
         }
     }
 }
@@ -319,7 +334,7 @@ mod tests {
             mood: &'static str,
         }
         let later = Later { code: 77, why: "no", above: 1, mood: "bad" };
-        let mut frame = vec![WIRE, REFUSAL];
+        let mut frame = vec![HANDSHAKE, REFUSAL];
         frame.extend(rmp_serde::to_vec_named(&later).unwrap());
         let refuse = Refusal { above: NestId(1), ..Refusal::new(Reason(77), "no") };
         assert_eq!(HandshakeFrame::decode(&frame).unwrap(), HandshakeFrame::Refusal(refuse));

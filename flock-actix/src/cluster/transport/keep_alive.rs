@@ -13,10 +13,9 @@
 
 use std::time::Duration;
 
-use flock_proto::{CallId, DataFrame, Hlc, ReplyHead};
-
 use crate::base::runtime::lock;
 use crate::cluster::transport::connection::Connection;
+use crate::cluster::transport::frame::KEEP_ALIVE;
 use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::DataLink;
 use crate::cluster::transport::links::Links;
@@ -53,12 +52,8 @@ impl Links {
     }
 }
 
-/// Sends a keep-alive frame. The frame is a dummy reply whose call id matches no call. All versions
-/// of Flock ignore such a reply without counting an error.
 fn probe(link: &Connection) {
-    let (id, dest) = (CallId::default(), link.peer.id);
-    let head = ReplyHead { redirected: false, hop: 0, code: 0, hlc: Hlc(0), id, dest };
     // Errors can be ignored: a full link already has data to send, and a closed link is about to be
     // removed.
-    let _ = DataFrame::Reply(head, &[]).write(|head, body| link.append_with_hint(1, head, body));
+    let _ = link.append_with_hint(1, KEEP_ALIVE, &[]);
 }

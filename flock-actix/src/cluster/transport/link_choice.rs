@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use flock_proto::{NestId, Peer};
 
-use crate::base::older;
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::Lane;
 use crate::cluster::transport::connection::Connection;
@@ -34,6 +33,10 @@ const REDIAL_DELAY: Duration = Duration::from_millis(50);
 /// a flock with many nests and workers would exceed the process's limit on open files.
 const MAX_LINKS: usize = 256;
 
+/// The most data links that this nest dials to one peer, so that the first peers leave some of [`MAX_LINKS`] to the
+/// later ones.
+pub(super) const MAX_LINKS_EACH: usize = 90;
+
 /// How many data links all nests together should dial to one. Each takes an equal share. Links that
 /// were dialled while the flock was smaller stay, so this is well below `LinkConfig::most_links`.
 const MAX_INCOMING: usize = 1024;
@@ -41,7 +44,7 @@ const MAX_INCOMING: usize = 1024;
 /// The ends of the link that the calls between `wanted` get. The peer has `workers` workers, and is
 /// one of `peers`.
 fn allowed(table: &LinkTable, to: NestId, wanted: LinkEnds, workers: u8, peers: usize) -> LinkEnds {
-    let share = (MAX_INCOMING / peers.max(1)).min(older::MAX_DIALLED_LINKS);
+    let share = (MAX_INCOMING / peers.max(1)).min(MAX_LINKS_EACH);
     let has_room = table.all().count() < MAX_LINKS;
     let leaves = |spare: usize| has_room && table.to(to).len() + spare < share;
     let shared = LinkEnds { here: Lane::Shared, ..wanted };
@@ -108,16 +111,16 @@ impl Links {
             return None;
         }
         let known = open.control.get(&to).or(outgoing.to(to).last());
-        let announced = known.map_or((0, false), |link| (link.workers, link.reads_traces));
-        let wanted = LinkEnds::of_call(announced.0, here, bird);
-        let ends = allowed(&outgoing, to, wanted, announced.0, view.members().len() - 1);
+        let workers = known.map_or(0, |link| link.workers);
+        let wanted = LinkEnds::of_call(workers, here, bird);
+        let ends = allowed(&outgoing, to, wanted, workers, view.members().len() - 1);
         let mut more = LinkTable::clone(&outgoing);
         let (link, dial) = match outgoing.get(to, ends) {
             Some(link) => (link.clone(), None),
             None => {
                 let (name, address) = (member.name.clone(), member.address.to_string());
                 let peer = Peer { id: to, name, address };
-                let link = self.connection_to(peer, LinkKind::Data, true, announced);
+                let link = self.connection_to(peer, LinkKind::Data, true, workers);
                 let dial_permits = more.add(ends, &link);
                 (link, Some(dial_permits))
             }
@@ -151,8 +154,7 @@ mod tests {
         if table.get(to, ends).is_none() {
             let name = NestName::new("robin").expect("a valid name");
             let peer = Peer { id: to, name, address: "127.0.0.1:1".into() };
-            let (buffer, kind) =
-                (SendBuffer::new(100, Arc::default()), (LinkKind::Data, WORKERS, false));
+            let (buffer, kind) = (SendBuffer::new(100, Arc::default()), (LinkKind::Data, WORKERS));
             let link =
                 Connection::new(LinkId(0), peer, kind, true, buffer, Arc::default(), Clock::new());
             table.add(ends, &link);
@@ -198,11 +200,7 @@ mod tests {
             "each call goes to its bird's thread"
         );
         assert_eq!(ends.last().map(|ends| ends.here), Some(Lane::Shared));
-        assert_eq!(
-            table.all().count(),
-            older::MAX_DIALLED_LINKS - 1,
-            "one is left for relayed messages"
-        );
+        assert_eq!(table.all().count(), MAX_LINKS_EACH - 1, "one is left for relayed messages");
 
         let pick = |table: &LinkTable, here| table.pick(NestId(7), here, Some(3)).cloned();
         let shared = pick(&table, Lane::Runtime(31)).expect("a link");

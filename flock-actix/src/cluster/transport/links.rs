@@ -243,10 +243,9 @@ impl Links {
     pub(super) fn hello(&self, link: LinkKind, nonce: u64) -> Hello {
         let clock = self.stamp(lock(&self.clock).ahead);
         let mut hello = lock(&self.me).hello(link, clock, nonce);
-        hello.traces = self.config.reads_traces;
         hello.store = self.directory().map(|directory| directory.id());
         hello.accepted =
-            self.directory().map(|directory| lock(&directory.acceptance).is_accepted());
+            self.directory().is_some_and(|directory| lock(&directory.acceptance).is_accepted());
         hello
     }
 
@@ -265,7 +264,7 @@ impl Links {
     /// Builds the `Connection` value for a peer whose handshake is complete.
     pub(super) fn connection(&self, hello: &Hello, dialled: bool) -> Arc<Connection> {
         let peer = Peer { id: hello.id, name: hello.nest.clone(), address: hello.address.clone() };
-        self.connection_to(peer, hello.link, dialled, (hello.workers, hello.traces))
+        self.connection_to(peer, hello.link, dialled, hello.workers)
     }
 
     pub(super) fn connection_to(
@@ -273,14 +272,14 @@ impl Links {
         peer: Peer,
         kind: LinkKind,
         dialled: bool,
-        (workers, reads_traces): (u8, bool),
+        workers: u8,
     ) -> Arc<Connection> {
         let buffer = match kind {
             LinkKind::Control => SendBuffer::new(self.config.control_limit, Arc::default()),
             LinkKind::Data => SendBuffer::new(self.config.data_limit, self.written.clone()),
         };
         let (id, partition) = (LinkId(self.fresh_number()), self.partition.clone());
-        let kind = (kind, workers, reads_traces);
+        let kind = (kind, workers);
         Connection::new(id, peer, kind, dialled, buffer, partition, self.config.clock)
     }
 

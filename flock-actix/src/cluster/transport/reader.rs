@@ -14,7 +14,7 @@ use crate::base::runtime::threads::{Lane, TaskQueue};
 use crate::cluster::security::secure_stream::Incoming;
 use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::count;
-use crate::cluster::transport::frame::{FrameDecoder, MAX_FRAME};
+use crate::cluster::transport::frame::{FrameDecoder, KEEP_ALIVE, MAX_FRAME};
 use crate::cluster::transport::handshake::NewConnection;
 use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::{DataLink, DataSink};
@@ -178,6 +178,7 @@ impl Links {
                 let frame = Bytes::copy_from_slice(frame);
                 self.control.submit(Input::Frame { from: link.peer.id, frame });
             }
+            LinkKind::Data if frame == KEEP_ALIVE => {}
             LinkKind::Data if TraceContext::is_frame(frame) => {
                 *context = TraceContext::decode(frame);
                 if context.is_none() {

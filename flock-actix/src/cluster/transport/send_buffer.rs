@@ -83,7 +83,7 @@ impl DataLink for Connection {
         head: &[u8],
         body: &[u8],
     ) -> Result<(), LinkError> {
-        match context.filter(|_| self.reads_traces && head.len() + body.len() <= MAX_FRAME) {
+        match context.filter(|_| head.len() + body.len() <= MAX_FRAME) {
             Some(context) => {
                 self.buffer.append_after(Some(&context.encode()), head, body, |_| false)
             }

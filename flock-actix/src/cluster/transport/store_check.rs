@@ -2,10 +2,6 @@
 //!
 //! No link opens without a proof. While the store is unavailable, a new peer is told to try again. A proof holds
 //! for as long as both processes run, so members reconnect whatever happens to the store.
-//!
-//! Version 0.1.2 skips its own check while its store is unavailable. So such a peer's row counts only if it was
-//! written after this nest's first one, which never happens in a copy of the store. That can delay a join by three
-//! seconds.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -72,23 +68,21 @@ impl Links {
         let (Some(directory), Some(row)) = (self.directory(), peer.store) else { return Ok(()) };
         let is_proven = lock(&self.open).control.contains_key(&peer.id);
         let is_proven = is_proven || lock(&self.proofs).rows.contains(&row);
-        let is_mutual = peer.accepted.is_some();
-        match if is_proven { StoreProof::Found } else { directory.prove(row, is_mutual).await } {
+        match if is_proven { StoreProof::Found } else { directory.prove(row).await } {
             StoreProof::Found => {
                 lock(&self.proofs).remember(row);
-                let is_starting = peer.accepted == Some(false);
-                let answer = if is_starting {
-                    HandshakeOutcome::NoObjection
-                } else {
+                let answer = if peer.accepted {
                     HandshakeOutcome::Accepts
+                } else {
+                    HandshakeOutcome::NoObjection
                 };
                 lock(&directory.acceptance).on_answer(&peer.address, answer);
                 Ok(())
             }
             StoreProof::Missing => Err(Refusal::new(Reason::OTHER_STORE, OTHER_STORE)),
             StoreProof::Postponed => Err(Refusal {
-                unproven: Some(directory.id()),
-                ..Refusal::new(Reason::BUSY, UNPROVEN)
+                store: Some(directory.id()),
+                ..Refusal::new(Reason::UNPROVEN, UNPROVEN)
             }),
         }
     }
@@ -96,8 +90,8 @@ impl Links {
     /// Turns a refusal into a failed dial. If the peer couldn't check the store, this nest may still
     /// see that the two differ.
     pub(super) async fn check_refuser(&self, refusal: Refusal) -> DialFailed {
-        if let (Some(directory), Some(row)) = (self.directory(), refusal.unproven)
-            && directory.prove(row, true).await == StoreProof::Missing
+        if let (Some(directory), Some(row)) = (self.directory(), refusal.store)
+            && directory.prove(row).await == StoreProof::Missing
         {
             return DialFailed::PeerRejected(Refusal::new(Reason::OTHER_STORE, OTHER_STORE));
         }

@@ -7,8 +7,7 @@ mod handshakes;
 mod keep_alive;
 #[cfg(feature = "noise")]
 mod keys;
-#[cfg(feature = "testing")]
-mod stores;
 #[cfg(feature = "tls")]
 mod tls;
 mod unauthenticated;
+mod versions;

@@ -192,8 +192,9 @@ struct Hello {
     clock: u64,
     link: &'static str,
     nonce: u64,
-    seats: u8,
-    seat: Option<u8>,
+    workers: u8,
+    worker: Option<u8>,
+    accepted: bool,
 }
 
 #[derive(Serialize)]
@@ -207,20 +208,21 @@ fn words() -> Vec<Vec<u8>> {
     let hello = Hello {
         magic: "flock",
         flock: "canaries",
-        min: 1,
-        max: 1,
+        min: WIRE_VERSION,
+        max: WIRE_VERSION,
         nest: "nest-1",
         id: 7,
         address: "127.0.0.1:7101",
         clock: 9,
         link: "Control",
         nonce: 11,
-        seats: 2,
-        seat: None,
+        workers: 2,
+        worker: None,
+        accepted: false,
     };
-    let welcome = Hello { link: "Data", seat: Some(1), ..hello.clone() };
+    let welcome = Hello { link: "Data", worker: Some(1), ..hello.clone() };
     let refuse = Refuse { code: 4, why: "no", above: 8 };
-    let word = |kind, body: Vec<u8>| [&[WIRE_VERSION, kind], &body[..]].concat();
+    let word = |kind, body: Vec<u8>| [&[1, kind], &body[..]].concat();
     vec![word(1, named(&hello)), word(2, named(&welcome)), word(3, named(&refuse)), vec![1, 6, 2]]
 }
 

@@ -57,7 +57,7 @@ fn decode_data(frame: &[u8]) {
 }
 
 fn with_body(kind: u8, body: &[u8]) -> Vec<u8> {
-    let mut frame = vec![1, kind];
+    let mut frame = vec![flock_proto::wire::WIRE_VERSION, kind];
     frame.resize(HEADER, 0);
     frame.extend_from_slice(body);
     frame

@@ -14,6 +14,7 @@ use crate::base::runtime::host::Host;
 use crate::base::runtime::lock;
 use crate::base::runtime::sockets::Listener;
 use crate::base::runtime::threads::Executors;
+use crate::cluster::transport::frame::WIRE;
 use crate::cluster::transport::hello::{Hello, LinkKind};
 use crate::cluster::transport::interface::{
     ControlSink, DataLink, DataSink, Links as _, NestHandle,
@@ -238,11 +239,11 @@ pub(super) async fn pass_frames_of_all_sizes(a: &TestNest, b: &TestNest, record:
 }
 
 pub(super) fn control(text: &str) -> Vec<u8> {
-    [&[1, 10], text.as_bytes()].concat()
+    [&[WIRE, 10], text.as_bytes()].concat()
 }
 
 pub(super) fn data(text: &str) -> Vec<u8> {
-    [&[1, 100], text.as_bytes()].concat()
+    [&[WIRE, 100], text.as_bytes()].concat()
 }
 
 #[track_caller]

@@ -61,14 +61,6 @@ async fn a_nest_of_another_flock_is_refused() {
 }
 
 #[tokio::test]
-async fn a_nest_that_speaks_only_another_version_is_refused() {
-    let a = nest("a", 1).await;
-    let mut hello = stranger("b", 2);
-    (hello.min, hello.max) = (7, 9);
-    assert_eq!(refusal(&a.address, &HandshakeFrame::Hello(hello)).await, Some(Reason::VERSION));
-}
-
-#[tokio::test]
 async fn a_nest_whose_clock_is_far_off_is_refused_and_an_event_says_so() {
     let a = nest("a", 1).await;
     for hour in [3_600_000_000, -3_600_000_000_i64] {
@@ -117,15 +109,6 @@ async fn a_nest_that_is_refused_for_its_clock_reports_that_once() {
     }
     let [Event::Refused { why, .. }] = &a.events()[..] else { panic!("{:?}", a.events()) };
     assert!(why.contains("behind that of b, and clocks may differ by 10s"), "{why}");
-}
-
-#[tokio::test]
-async fn a_nest_that_also_speaks_this_version_is_welcome() {
-    let a = nest("a", 1).await;
-    let mut hello = stranger("b", 2);
-    hello.max = 9;
-    let answer = exchange(&a.address, &HandshakeFrame::Hello(hello).encode()).await;
-    assert!(matches!(answer, Some(HandshakeFrame::Welcome(_))));
 }
 
 #[tokio::test]

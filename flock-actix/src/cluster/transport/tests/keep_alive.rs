@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use flock_proto::{CallId, DataFrame};
-
 use crate::base::runtime::lock;
 use crate::cluster::transport::LinkConfig;
 use crate::cluster::transport::tests::fixture::{TestNest, data, nest_with, until};
@@ -21,11 +19,11 @@ async fn either_end_sends_keep_alive_frames_over_an_idle_data_link() {
         until(|| lock(&b.recorded.frames).len() == 1).await;
         a.links.keep_alive();
         b.links.keep_alive();
-        let (recorded, me) = if of_a == soon { (&b.recorded, b.id) } else { (&a.recorded, a.id) };
-        let probed = |frame: &Vec<u8>| match DataFrame::read(frame) {
-            Ok(DataFrame::Reply(head, [])) => head.id == CallId::default() && head.dest == me,
-            _ => false,
-        };
-        until(|| lock(&recorded.frames).iter().any(probed)).await;
+        let (sender, receiver) = if of_a == soon { (&a, &b) } else { (&b, &a) };
+        let writes = || sender.links.written.read()[0];
+        let before = writes();
+        until(|| writes() > before + 1).await;
+        assert_eq!(lock(&a.recorded.frames).len() + lock(&b.recorded.frames).len(), 1);
+        assert_eq!(receiver.links.counts.read(), [0; 4], "the frames count as no error");
     }
 }

@@ -19,6 +19,7 @@ use crate::cluster::transport::tests::fixture::{
     FOREIGN, TestNest, answered, assert_traffic_is_protected, control, data, nest, nest_with,
     no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
 };
+use crate::cluster::transport::tests::versions::assert_refuses_0_1_8;
 
 async fn keyed_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> TestNest {
     let config = LinkConfig {
@@ -291,4 +292,9 @@ async fn the_error_for_a_seed_that_is_no_nest_says_so() {
 async fn a_link_that_ends_returns_no_frame_that_was_delivered() {
     let (a, b) = (keyed("a", 1, &[1]).await, keyed("b", 2, &[1]).await);
     no_frame_is_both_delivered_and_returned(a, b).await;
+}
+
+#[tokio::test]
+async fn a_nest_of_version_0_1_8_with_the_same_key_is_refused_for_good() {
+    assert_refuses_0_1_8(&keyed("old", 2, &[1]).await, &keyed("a", 1, &[1]).await).await;
 }

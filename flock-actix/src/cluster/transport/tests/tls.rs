@@ -23,6 +23,7 @@ use crate::cluster::transport::tests::fixture::{
     self, FOREIGN, TestNest, answered, assert_traffic_is_protected, nest, nest_with,
     no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
 };
+use crate::cluster::transport::tests::versions::assert_refuses_0_1_8;
 
 #[path = "../../../../tests/common/authority.rs"]
 mod authority;
@@ -383,4 +384,10 @@ async fn a_link_that_ends_returns_no_frame_that_was_delivered() {
     let authority = Authority::new();
     let (a, b) = (certified("a", 1, &authority).await, certified("b", 2, &authority).await);
     no_frame_is_both_delivered_and_returned(a, b).await;
+}
+
+#[tokio::test]
+async fn a_nest_of_version_0_1_8_with_a_certificate_is_refused_for_good() {
+    let by = Authority::new();
+    assert_refuses_0_1_8(&certified("old", 2, &by).await, &certified("a", 1, &by).await).await;
 }

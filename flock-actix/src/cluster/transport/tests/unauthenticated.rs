@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::cluster::transport::LinkConfig;
+use crate::cluster::transport::frame::WIRE;
 use crate::cluster::transport::tests::fixture::{TestNest, control, nest, nest_with, until};
 
 async fn still_links(a: &TestNest) {
@@ -84,8 +85,8 @@ async fn a_frame_that_is_too_long_closes_only_its_own_link() {
 async fn frames_of_unknown_kinds_are_skipped_and_counted() {
     let (a, b) = (nest("a", 1).await, nest("b", 2).await);
     b.is_linked_to(&a).await;
-    b.links.send(a.id, &[1, 250, 0]);
-    b.links.send(a.id, &[2, 10, 0]);
+    b.links.send(a.id, &[WIRE, 250, 0]);
+    b.links.send(a.id, &[WIRE + 1, 10, 0]);
     b.links.send(a.id, &[]);
     b.links.send(a.id, &control("known"));
     until(|| a.frames() == [control("known")]).await;

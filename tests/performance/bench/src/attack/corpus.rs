@@ -13,8 +13,11 @@ use flock_tests::counter_bird::One;
 use flock_tests::samples::{ONE, ONE_BODY, TALLY, control_frames, data_frames};
 
 use super::peer::{
-    BARRED, FLOCK, HELLO, Hello, Key, LOCK, REFUSE, UNLOCK, WELCOME, WIRE, framed, lock,
+    BARRED, FLOCK, HANDSHAKE, HELLO, Hello, Key, LOCK, REFUSE, UNLOCK, WELCOME, framed, lock,
 };
+
+/// The frame that keeps an idle data link open.
+const KEEP_ALIVE: &[u8] = &[WIRE_VERSION, 199];
 
 /// The maximum length of a frame, as `docs/internals/wire.md` specifies it.
 const MAX_FRAME: u32 = 16 * 1024 * 1024 + 64 * 1024;
@@ -95,7 +98,7 @@ pub(super) fn control(me: NestId, victim: NestId, seed: u64) -> Vec<Vec<u8>> {
     // Unknown frame kinds, and kinds that don't belong on a control link.
     frames.extend((0..=255).map(|kind| with_body(kind, &[0xc0])));
     for kind in 0..=255 {
-        frames.push(vec![WIRE, kind]);
+        frames.push(vec![WIRE_VERSION, kind]);
     }
     // A duplicate key, a trailing byte, and an empty frame.
     frames.push(with_body(22, b"\x82\xa3seq\x07\xa3seq\x08"));
@@ -150,7 +153,7 @@ pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec
             frames.push([fixed, &[length], &name, ONE_BODY].concat());
         }
     }
-    frames.extend((0..=255).map(|kind| vec![WIRE, kind]));
+    frames.extend((0..=255).map(|kind| vec![WIRE_VERSION, kind]));
     frames.push(Vec::new());
     frames.extend(noise(seed, 2000));
     frames.retain(|frame| is_bad_data(frame, victim));
@@ -158,6 +161,9 @@ pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec
 }
 
 fn is_bad_data(frame: &[u8], victim: NestId) -> bool {
+    if frame == KEEP_ALIVE {
+        return false;
+    }
     let Ok(DataFrame::Call(head, body)) = DataFrame::read(frame) else { return true };
     let is_retry = matches!(head.kind, CallKind::Retry { .. });
     if head.dest != victim && is_retry {
@@ -175,7 +181,7 @@ fn noise(seed: u64, pieces: usize) -> Vec<Vec<u8>> {
         let bytes = std::iter::repeat_with(|| chance.next_u64().to_le_bytes()[0]).take(length);
         let mut bytes: Vec<u8> = bytes.collect();
         if n.is_multiple_of(2) && bytes.len() > 2 {
-            bytes[0] = WIRE;
+            bytes[0] = WIRE_VERSION;
             bytes[1] = bytes[1] % 190 + 10;
         }
         bytes
@@ -187,13 +193,13 @@ fn noise(seed: u64, pieces: usize) -> Vec<Vec<u8>> {
 pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Vec<u8>>> {
     let hello = Hello::good(77, "Control");
     let body = hello.frame().split_off(6);
-    let plain = |kind: u8, body: &[u8]| framed(&[&[WIRE, kind], body].concat());
+    let plain = |kind: u8, body: &[u8]| framed(&[&[HANDSHAKE, kind], body].concat());
     let mut words = Vec::new();
     // Truncations and single-bit flips of valid opening messages.
     let mut whole = vec![hello.frame()];
     let other = Key::from(std::array::from_fn(|n| (n as u8).wrapping_mul(91) ^ 0x5c));
     let with = key.unwrap_or(&other);
-    whole.push(lock(FLOCK, WIRE, with)?);
+    whole.push(lock(FLOCK, HANDSHAKE, with)?);
     whole.push(plain(UNLOCK, &[7; 48]));
     whole.push(plain(BARRED, &[1]));
     whole.push(plain(WELCOME, &body));
@@ -205,13 +211,13 @@ pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Ve
         [0, 1, 1023, 1024, 1025, MAX_FRAME - 1, MAX_FRAME, MAX_FRAME + 1, 1 << 31, u32::MAX]
     {
         words.push(length.to_le_bytes().to_vec());
-        words.push([&length.to_le_bytes()[..], &[WIRE; 1100]].concat());
+        words.push([&length.to_le_bytes()[..], &[HANDSHAKE; 1100]].concat());
     }
     // Out-of-order messages: open the connection with a message that is only valid later.
     words.extend((0..=255).map(|kind| plain(kind, &body)));
     words.extend(bombs().iter().map(|bomb| plain(HELLO, &bomb[..bomb.len().min(1000)])));
     words.push(plain(HELLO, &[&body[..], &[0]].concat()));
-    words.push(plain(HELLO, &[&[0x8b][..], &body[1..], b"\xa5nonce\x07"].concat()));
+    words.push(plain(HELLO, &[&[0x8d][..], &body[1..], b"\xa5nonce\x07"].concat()));
     for bad in bad_hellos(&hello) {
         words.push(bad.frame());
     }
@@ -229,12 +235,12 @@ pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Ve
         }
     }
     // Handshakes with another key, flock name or protocol version.
-    words.push(lock(FLOCK, WIRE, &other)?);
-    words.push(lock("sparrows", WIRE, with)?);
-    words.push(lock(FLOCK, WIRE + 1, with)?);
+    words.push(lock(FLOCK, HANDSHAKE, &other)?);
+    words.push(lock("sparrows", HANDSHAKE, with)?);
+    words.push(lock(FLOCK, HANDSHAKE + 1, with)?);
     // Send a valid first message, then continue without waiting for the nest's answer: either with
     // the same message again, or with a `Hello`.
-    let good = lock(FLOCK, WIRE, with)?;
+    let good = lock(FLOCK, HANDSHAKE, with)?;
     words.push([&good[..], &good].concat());
     words.push([&good[..], &hello.frame()].concat());
     words.extend(noise(seed, 500));
@@ -255,7 +261,7 @@ fn bad_hellos(good: &Hello) -> Vec<Hello> {
         and(|hello| hello.magic = "flick".into()),
         and(|hello| hello.flock = "sparrows".into()),
         and(|hello| hello.flock = "<b>sparrows</b>\n\u{1b}[2J".into()),
-        and(|hello| (hello.min, hello.max) = (2, 9)),
+        and(|hello| (hello.min, hello.max) = (WIRE_VERSION + 1, 9)),
         and(|hello| hello.clock = Hlc(0)),
         and(|hello| hello.clock = Hlc(u64::MAX)),
         and(|hello| hello.link = "\u{1b}]0;title\u{7}".into()),
@@ -271,7 +277,7 @@ fn bad_hellos(good: &Hello) -> Vec<Hello> {
 fn is_good_hello(word: &[u8]) -> bool {
     let Some((length, frame)) = word.split_first_chunk() else { return false };
     let frame = frame.get(..u32::from_le_bytes(*length) as usize);
-    let Some([WIRE, HELLO, body @ ..]) = frame else { return false };
+    let Some([HANDSHAKE, HELLO, body @ ..]) = frame else { return false };
     // `rmp_serde` would overflow the stack with deeply nested input, so check the depth first.
     check_payload(body).is_ok()
         && rmp_serde::from_slice::<Hello>(body).is_ok_and(|hello| {
@@ -281,7 +287,7 @@ fn is_good_hello(word: &[u8]) -> bool {
 
 /// Whether these recorded bytes begin like the first message of an encrypted handshake.
 pub(super) const fn is_lock(bytes: &[u8]) -> bool {
-    matches!(bytes, [50, 0, 0, 0, WIRE, LOCK, ..])
+    matches!(bytes, [50, 0, 0, 0, HANDSHAKE, LOCK, ..])
 }
 
 #[cfg(test)]

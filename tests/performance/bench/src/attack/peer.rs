@@ -6,11 +6,13 @@ use std::net::TcpStream;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail, ensure};
+use flock_proto::wire::WIRE_VERSION;
 use flock_proto::{Hlc, NestId, Time};
 use serde::{Deserialize, Serialize};
 use snow::StatelessTransportState;
 
-pub(super) const WIRE: u8 = 1;
+/// The first byte of each handshake frame, in every wire version.
+pub(super) const HANDSHAKE: u8 = 1;
 pub(super) const HELLO: u8 = 1;
 pub(super) const WELCOME: u8 = 2;
 pub(super) const REFUSE: u8 = 3;
@@ -43,6 +45,8 @@ pub(crate) struct Hello {
     pub(crate) clock: Hlc,
     pub(crate) link: String,
     pub(crate) nonce: u64,
+    pub(crate) workers: u8,
+    pub(crate) accepted: bool,
 }
 
 impl Hello {
@@ -52,21 +56,23 @@ impl Hello {
         Self {
             magic: "flock".into(),
             flock: FLOCK.into(),
-            min: WIRE,
-            max: WIRE,
+            min: WIRE_VERSION,
+            max: WIRE_VERSION,
             nest: format!("mallory-{who}"),
             id: id(who),
             address: "127.0.0.1:1".into(),
             clock: Hlc::at(Time::default() + now),
             link: link.into(),
             nonce: 7,
+            workers: 0,
+            accepted: false,
         }
     }
 
     /// Reads a nest's answer to a `Hello`.
     pub(crate) fn in_welcome(frame: &[u8]) -> anyhow::Result<Self> {
         match frame {
-            [WIRE, WELCOME, body @ ..] => {
+            [HANDSHAKE, WELCOME, body @ ..] => {
                 rmp_serde::from_slice(body).context("cannot parse the welcome")
             }
             other => bail!("the nest refused the connection: {}", String::from_utf8_lossy(other)),
@@ -75,7 +81,7 @@ impl Hello {
 
     pub(crate) fn frame(&self) -> Vec<u8> {
         let body = rmp_serde::to_vec_named(self).unwrap_or_default();
-        framed(&[&[WIRE, HELLO], &body[..]].concat())
+        framed(&[&[HANDSHAKE, HELLO], &body[..]].concat())
     }
 }
 
@@ -197,7 +203,7 @@ pub(super) fn lock(flock: &str, version: u8, key: &Key) -> anyhow::Result<Vec<u8
     let mut first = vec![0; 48];
     let length = caller(flock, version, key)?.write_message(&[], &mut first)?;
     first.truncate(length);
-    Ok(framed(&[&[WIRE, LOCK], &first[..]].concat()))
+    Ok(framed(&[&[HANDSHAKE, LOCK], &first[..]].concat()))
 }
 
 fn caller(flock: &str, version: u8, key: &Key) -> anyhow::Result<snow::HandshakeState> {
@@ -207,13 +213,13 @@ fn caller(flock: &str, version: u8, key: &Key) -> anyhow::Result<snow::Handshake
 }
 
 fn shake_hands(stream: &mut TcpStream, flock: &str, key: &Key) -> anyhow::Result<Seal> {
-    let mut state = caller(flock, WIRE, key)?;
+    let mut state = caller(flock, HANDSHAKE, key)?;
     let mut first = vec![0; 48];
     let length = state.write_message(&[], &mut first)?;
     first.truncate(length);
-    stream.write_all(&framed(&[&[WIRE, LOCK], &first[..]].concat()))?;
+    stream.write_all(&framed(&[&[HANDSHAKE, LOCK], &first[..]].concat()))?;
     let answer = read_frame(stream)?;
-    let [WIRE, UNLOCK, second @ ..] = answer.as_slice() else {
+    let [HANDSHAKE, UNLOCK, second @ ..] = answer.as_slice() else {
         bail!("the nest refused the handshake: {answer:?}")
     };
     state.read_message(second, &mut [])?;
