@@ -17,6 +17,7 @@ mod sqlite;
 mod sqlite_resources;
 mod sqlite_sharing;
 mod urls;
+mod versions;
 #[path = "../common/waiting.rs"]
 mod waiting;
 mod wrappers;

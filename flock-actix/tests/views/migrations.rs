@@ -238,13 +238,14 @@ async fn each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own(sit
     }
 }
 
-on!(postgres: a_nest_runs_on_the_store_of_the_last_release_without_any_ddl);
-async fn a_nest_runs_on_the_store_of_the_last_release_without_any_ddl(site: &Site) {
+on!(postgres: the_store_of_the_last_release_lacks_only_the_check_of_versions);
+async fn the_store_of_the_last_release_lacks_only_the_check_of_versions(site: &Site) {
     let database = Guarded::new(site);
     database.install(RELEASES[RELEASES.len() - 1]);
     // The DDL of a flock isn't in the release's files.
     let script = crate::wallets::wallets(database.builder()).pending_ddl().await.unwrap();
-    assert!(!script.contains("Pending: the migration"), "{script}");
+    let pending = script.lines().filter_map(|line| line.strip_prefix("-- Pending: the migration "));
+    assert!(pending.eq(["15-versions"]), "{script}");
     database.try_to_apply(&script).unwrap();
     let nest = crate::wallets::wallets(database.builder()).local().await.unwrap();
     insert(site, &[["wallet-1", "book", r#"{"cents": 5}"#]]);

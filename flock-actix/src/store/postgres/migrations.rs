@@ -55,6 +55,7 @@ migrations! {
     Calls: "12-calls", Inbox, [ChangeCheck::Condition(REPLICAS_FOLLOW_IDS)];
     Writes: "13-writes", Core, [ChangeCheck::Body("flock_wake", "with_entries")];
     Groups: "14-groups", Core, [];
+    Versions: "15-versions", Core, [ChangeCheck::Body("flock_announce", "a newer version of Flock")];
 }
 
 const REPLICAS_FOLLOW_IDS: &str = "EXISTS (

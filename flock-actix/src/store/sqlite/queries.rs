@@ -155,6 +155,9 @@ pub(super) fn species(db: &Connection, flock: &str) -> Result<Vec<String>, Failu
 }
 
 pub(super) fn announce(db: &Connection, flock: &str, nest: &NestRow) -> Result<(), Failure> {
+    // Not with the other tables: running nests of wire version 1 would take this trigger for the application's, and
+    // commit more slowly. A nest announces itself only once it has found none of these.
+    db.execute_batch(include_str!("schema-versions.sql"))?;
     let sql = "REPLACE INTO flock_nests (flock, id, name, address, announced_at)
                VALUES (?1, ?2, ?3, ?4, ?5)";
     db.execute(sql, (flock, nest.id.cast_signed(), &nest.name, &nest.address, now()))?;

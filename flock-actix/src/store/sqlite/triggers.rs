@@ -13,7 +13,8 @@ use crate::store::views::sql::FORMAT;
 
 const OF_THE_APPLICATION: &str = "
     SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
-    AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete', 'flock_remove_copies')
+    AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete', 'flock_remove_copies',
+        'flock_refuse_version_1')
     AND name NOT GLOB 'flock_inbox_*_insert' AND name NOT GLOB 'flock_inbox_*_delete'
     AND NOT (name GLOB 'flock_calls_*' AND (tbl_name = 'flock_inbox' OR tbl_name GLOB 'flock_calls_*'))";
 
