@@ -7,14 +7,12 @@
 //! - `spans`: the spans for traces.
 //! - `shell`: quotes the words of printed commands.
 //! - `collections`: maps, sets and sorting that are quick to compile.
-//! - `older`: lists what exists only for older releases.
 
 pub(crate) mod codec;
 pub(crate) mod collections;
 #[doc(hidden)]
 pub(crate) mod documents;
 pub(crate) mod error;
-pub(crate) mod older;
 pub(crate) mod runtime;
 pub(crate) mod shell;
 pub(crate) mod spans;
