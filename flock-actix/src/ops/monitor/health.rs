@@ -205,8 +205,8 @@ pub enum Problem {
         /// The name of the type.
         job_type: &'static str,
     },
-    /// A nest may run a type of job without its limits for the whole flock, because it has an older version
-    /// of Flock, or a build without them. One nest reports it.
+    /// A nest may run a type of job without its limits for the whole flock, because it has a build without them.
+    /// One nest reports it.
     #[non_exhaustive]
     JobLimitsIgnored {
         /// The name of the type.

@@ -153,7 +153,7 @@ impl Databases {
         rusqlite::Connection::open(path(&self.folder, "shop.db")).unwrap()
     }
 
-    /// What versions up to 0.1.6 compare with 1 before they use the store.
+    /// The number that a nest checks before it uses the store.
     fn format_of_production(&self) -> i32 {
         let sql = "SELECT max(version) FROM flock_format";
         match &self.server {
