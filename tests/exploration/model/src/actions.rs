@@ -102,7 +102,10 @@ impl Step<'_> {
             self.repeats(&mut next.due, |request| Action::Repeat { request });
         }
         self.chance(&mut next.chance);
-        if self.config.profiles {
+        // Only with placement can a single operation change an owner. Elsewhere, partial deliveries
+        // would let two sides of a healing partition replace each other's records without end. Real
+        // nests do that at most once a second, but the model has no clock.
+        if self.config.has_placement() {
             next.chance.extend(next.due.iter().filter_map(|&due| self.push_instead_of(due)));
         }
         next
@@ -377,9 +380,7 @@ impl Step<'_> {
             Frame::Hatched { name, life } | Frame::Gone { name, life } => {
                 self.on_taken(me, name.into(), life)
             }
-            Frame::Refused { name, life, view } => {
-                self.on_refused(me, from, name.into(), life, view)
-            }
+            Frame::Refused { name, life } => self.on_refused(me, from, name.into(), life),
             Frame::Ended(ended) => self.on_ended(me, from, ended),
             Frame::Delegated { request, birth, claimed } => {
                 self.on_delegated(me, request.into(), birth, claimed);

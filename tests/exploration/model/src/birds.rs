@@ -14,7 +14,7 @@ impl Step<'_> {
         if !self.is_uniform(me) {
             self.follow_owner(me, name);
         }
-        if self.config.profiles && self.follows(Rule::LostStatesFollowOwners) {
+        if self.follows(Rule::LostStatesFollowOwners) {
             self.redirect_lost(me, name);
         }
         match self.here(me, name).bird {
@@ -87,9 +87,6 @@ impl Step<'_> {
             return had_offers;
         }
         let moves = offer.is_some() || snap.is_some_and(|snap| Some(snap.life.birth) == winner);
-        if winner.is_some() && offer.is_none() && !self.may_take_over(me) {
-            return had_offers;
-        }
         let stopping = self.is_stopping(me, name);
         if let Some(birth) = winner.filter(|&birth| !stopping && !self.eligible(birth).has(me))
             && self.follows(Rule::HatchOnlyEligible)
@@ -187,8 +184,7 @@ impl Step<'_> {
         let left = self.left_by(me, name, bird);
         self.report_ended(me, name, bird.life, left);
         if self.registration(me, name).is_some() || self.here(me, name).lost.is_some() {
-            let reported_to =
-                self.owner(me, name).filter(|_| self.config.profiles).map(|id| id as u8);
+            let reported_to = self.owner(me, name).map(|id| id as u8);
             self.here_mut(me, name).lost = Some(Lost { life: bird.life, reported_to, left });
         }
     }

@@ -320,7 +320,7 @@ impl Step<'_> {
         }
         for &id in running {
             let here = self.here(id, name);
-            if self.config.profiles && here.listed.iter().any(Option::is_some) {
+            if here.listed.iter().any(Option::is_some) {
                 // A stale entry in `listed` would keep this nest from hatching a later bird of this
                 // name.
                 let what = format!("nest {id} waits for an instance of {called} that never comes");
@@ -401,7 +401,7 @@ impl Step<'_> {
                 let rewritten = register
                     .each(register.records(known, planned.name))
                     .any(|(_, op)| op.kind == OpKind::Overwrite);
-                let excused = rewritten && self.config.profiles && !self.is_whole();
+                let excused = rewritten && self.config.has_placement() && !self.is_whole();
                 if is_back && !excused {
                     self.fail(
                         "promises",
@@ -431,7 +431,7 @@ impl Step<'_> {
             // The winner of a conflict inherits the loser's state. So once the winner has ended,
             // that state may be lost too.
             let register = &self.world.register;
-            let winner_over = self.config.profiles
+            let winner_over = self.config.has_placement()
                 && register.each(self.nest(first).known).any(|(_, op)| {
                     op.kind == OpKind::Overwrite
                         && op.covers >> birth & 1 == 1

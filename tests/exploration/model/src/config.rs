@@ -70,10 +70,6 @@ pub struct Config {
     pub policy: Policy,
     /// Whether birds take their states along when they move.
     pub migrates: bool,
-    /// Whether nests announce which birds they can run. If `false`, any nest can run any bird, and
-    /// a stop request removes the record at once. That models a real flock in which some nest still
-    /// runs version 0.1.0.
-    pub profiles: bool,
     /// For each bird that exists at the beginning: the nests that can't run it, one bit each.
     pub ineligible: [u8; NAMES],
     /// Whether every request must be answered without a retry.
@@ -184,16 +180,10 @@ impl Config {
         self.with(RequestKind::Stop, name, at, When::Cut)
     }
 
-    /// Makes nests announce which birds they can run.
-    pub const fn profiles(mut self) -> Self {
-        self.profiles = true;
-        self
-    }
-
     /// Restricts the initial bird `name` to these nests (one bit each).
     pub const fn bird_on(mut self, name: Name, nests: u8) -> Self {
         self.ineligible[name] = !nests;
-        self.profiles()
+        self
     }
 
     /// Restricts the bird of the preceding `start` call to these nests (one bit each).
@@ -201,13 +191,13 @@ impl Config {
         if let Some(start) = self.requests.last_mut() {
             start.ineligible = !nests;
         }
-        self.profiles()
+        self
     }
 
     /// Lets the placement rule change up to this many times.
     pub const fn rule_changes(mut self, changes: u8) -> Self {
         self.budget.rule_changes = changes;
-        self.profiles()
+        self
     }
 
     /// Requires that every request is answered without a retry.
@@ -224,13 +214,18 @@ impl Config {
 
     /// Whether all nests in the ring of this view can run the same birds.
     pub(crate) fn is_uniform(&self, view: View) -> bool {
-        if !self.profiles {
-            return true;
-        }
         let ups = view.ups().0;
         let mut sets =
             self.requests.iter().map(|request| request.ineligible).chain(self.ineligible);
         sets.all(|set| set & ups == 0 || set & ups == ups)
+    }
+
+    /// Whether a name can change its owner although no nest joins or leaves. The invariants accept
+    /// a few outcomes only in such configurations.
+    pub(crate) fn has_placement(&self) -> bool {
+        self.budget.rule_changes > 0
+            || self.ineligible != [0; NAMES]
+            || self.requests.iter().any(|request| request.ineligible != 0)
     }
 
     /// The side of the network partition on which a nest is: 0 or 1.

@@ -30,8 +30,7 @@ impl Step<'_> {
     /// Whether this nest was asked to hatch a bird but still waits for the bird's registry record.
     pub(crate) fn awaits_record(&self, me: Id, birth: Birth) -> bool {
         let nest = self.nest(me);
-        self.config.profiles
-            && nest.known >> birth & 1 == 0
+        nest.known >> birth & 1 == 0
             && nest.view.has(self.world.register.op(birth).origin.into())
             && self.follows(Rule::AwaitDelegatedRecords)
     }

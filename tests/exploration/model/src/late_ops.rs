@@ -14,7 +14,7 @@ use crate::step::Step;
 
 impl Step<'_> {
     pub(crate) fn minds_late_ops(&self) -> bool {
-        self.config.profiles && self.config.policy == Policy::Majority
+        self.config.policy == Policy::Majority
     }
 
     /// Makes this nest reject view confirmations from members that are behind. From now on, a

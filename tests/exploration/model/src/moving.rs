@@ -53,16 +53,10 @@ impl Step<'_> {
             self.drop_snap(me, name);
             return true;
         }
-        // Hand the bird over only if the owner has the same view. Otherwise the two nests might
-        // each regard the other as the owner, and the bird would be sent back. With
-        // `config.profiles`, the same view isn't enough, because ownership also depends on the
-        // registry. So wait for the owner's `Ready` message.
-        let agrees = if self.config.profiles {
-            nest.ready[owner] == nest.view
-        } else {
-            nest.seals[owner].is_some_and(|kept| kept.seal.view == nest.view)
-        };
-        if !agrees && self.follows(Rule::DepartToSealed) {
+        // Wait for the owner's `Ready` message. Otherwise the two nests might each regard the other
+        // as the owner, and the bird would be sent back. The same view isn't enough, because
+        // ownership also depends on the registry.
+        if nest.ready[owner] != nest.view && self.follows(Rule::DepartToSealed) {
             return false;
         }
         self.send_depart(me, owner, name);
@@ -116,7 +110,7 @@ impl Step<'_> {
 
     /// Handles a `Refused` message: the peer doesn't regard itself as the owner of the bird's name.
     /// Marks the bird as unsent, so that it is handed over again.
-    pub(crate) fn on_refused(&mut self, me: Id, from: Id, name: Name, life: Instance, view: View) {
+    pub(crate) fn on_refused(&mut self, me: Id, from: Id, name: Name, life: Instance) {
         if !self.is_my_snap(me, name, life) {
             return;
         }
@@ -126,7 +120,7 @@ impl Step<'_> {
             snap.sent_to = None;
         }
         let mine = self.nest(me).view;
-        if self.config.profiles {
+        if self.follows(Rule::RefusalsUnseal) {
             // Even a nest with the same view may refuse, if its registry differs. Ask it for new
             // `Seal` and `Ready` messages.
             let nest = self.nest_mut(me);
@@ -136,15 +130,6 @@ impl Step<'_> {
                 kept.seal.view = View::default();
                 self.send_seal(me, from);
             }
-        } else if self.follows(Rule::RefusalsUnseal)
-            && self.nest(me).seals[from].is_some_and(|kept| kept.seal.view == mine)
-        {
-            // The refusal shows that the other nest's view has changed since its last `Seal`
-            // message. Invalidate that message, and ask for a new one.
-            if let Some(kept) = &mut self.nest_mut(me).seals[from] {
-                kept.seal.view = view;
-            }
-            self.send_seal(me, from);
         }
     }
 
@@ -169,14 +154,13 @@ impl Step<'_> {
             return self.send(me, from, Frame::Gone { name: id, life });
         }
         if !self.owns(me, name) {
-            let view = self.nest(me).view;
             if !self.follows(Rule::RefusalsEndNoWait) {
                 self.unlist(me, name, from);
                 if let Some(kept) = &mut self.nest_mut(me).seals[from] {
                     kept.seal.listing[name] = None;
                 }
             }
-            return self.send(me, from, Frame::Refused { name: id, life, view });
+            return self.send(me, from, Frame::Refused { name: id, life });
         }
         let offers = &mut self.here_mut(me, name).offers;
         offers.retain(|offer| usize::from(offer.from) != from);
@@ -257,13 +241,13 @@ impl Step<'_> {
             let from = usize::from(from);
             let here = self.here(me, name);
             let kept = here.snap.is_none() && here.bird.is_none() && !view.has(from);
-            if self.config.profiles && view.has(from) && self.nest(from).dead {
+            if self.config.has_placement() && view.has(from) && self.nest(from).dead {
                 // The sender has crashed, but this nest doesn't know yet. Refusing the bird drops
                 // the last copy of its state, so allow that loss.
                 carried.clone().into_all().for_each(|state| self.world.excused |= state.memory);
             }
             if view.has(from) || self.follows(Rule::RefuseAll) {
-                self.send(me, from, Frame::Refused { name: name as u8, life, view });
+                self.send(me, from, Frame::Refused { name: name as u8, life });
             }
             if kept && self.follows(Rule::KeepOrphans) {
                 self.here_mut(me, name).snap = Some(Handover { life, carried, sent_to: None });

@@ -26,8 +26,7 @@ impl Step<'_> {
 
     /// The owner of a name in `view`, according to this nest's registry.
     pub(crate) fn owner_in(&self, me: Id, view: View, name: Name) -> Option<Id> {
-        if self.config.profiles
-            && self.follows(Rule::EligibleOwners)
+        if self.follows(Rule::EligibleOwners)
             && let Some(birth) = self.registration(me, name)
             && let Some(runner) = view.first(name, self.eligible(birth))
         {

@@ -28,17 +28,15 @@ impl Rule {
                 States("join")
             }
             Self::SealLinks | Self::RepeatDeparts => States("join-break"),
-            Self::KeepSeals => States("misjudged-leave"),
             Self::AskForSeals => States("misjudged"),
             Self::ListSnaps | Self::DepartToSealed => States("join-leave"),
             Self::SealsNameViews => States("leave"),
-            Self::SealsOnce => Ways("majority-4", 1, 2_000_000),
+            Self::SealsOnce => Ways("majority-cut-4", 1, 2_000_000),
             Self::CoverSeals | Self::ServeSettled | Self::ClaimCopies => States("join-stop-3"),
             Self::NewcomersSeal | Self::MinorityStops | Self::MajorityWaits => States("majority-3"),
-            Self::AwaitEveryBirth | Self::TellEnds | Self::TellEndedSnaps | Self::StopAfterEnd => {
-                States("join-start")
-            }
+            Self::TellEnds | Self::StopAfterEnd => States("join-start"),
             Self::AwaitEveryListing | Self::TellMissing => Ways("majority-join-4", 1, 2_000_000),
+            Self::AwaitInheritedNames => Ways("majority-join-4", 7, 200_000),
             Self::RefusalsEndNoWait | Self::ClaimAnswers => Ways("smooth-4", 1, 2_000_000),
             Self::EndsInOrder => States("join-ends"),
             Self::EndsReachSeals => States("cut-requests"),
@@ -56,9 +54,8 @@ impl Rule {
             Self::TwoHolders => States("crash-start-3"),
             Self::KeepTokens => States("crash-token-3"),
             Self::RememberAnswers => Ways("requests-4", 1, 1_000_000),
-            Self::KnowListed => States("cut-deny"),
             Self::LosersEnd => States("cut-starts"),
-            Self::LivesOutlive => States("cut-ends"),
+            Self::LivesOutlive | Self::TellEndedSnaps => States("cut-ends"),
             Self::CarryStates | Self::MergeStates => States("cut-told"),
             Self::MergeOnce => Ways("misjudged-4", 1, 1_000_000),
             Self::MinorityIdle => States("majority-start-3"),
@@ -89,10 +86,13 @@ impl Rule {
             }
             Self::RunnersAnswerFirstClaim => Ways("runner-repeat-3", 1, 4_000_000),
             Self::ForwardToRequesters => States("delegate-twice"),
-            Self::PinFirstCopies => States("delegate-rule-3"),
+            Self::ClaimInMixed => States("delegate-rule-3"),
             Self::FreshGrants => States("delegate-repeat-3"),
             Self::GrantOnlyOwners => Ways("runner-repeat-3", 1, 4_000_000),
             Self::RefusalsUnseal
+            | Self::KeepSeals
+            | Self::AwaitEveryBirth
+            | Self::KnowListed
             | Self::FormerOwnersRefuse
             | Self::MarksDelayRequests
             | Self::SentSnapsWait

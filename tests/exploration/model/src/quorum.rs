@@ -33,7 +33,6 @@ impl Step<'_> {
             return;
         }
         for id in gone.iter().filter(|&id| id != me) {
-            let profiles = self.config.profiles;
             let nest = self.nest_mut(me);
             if nest.cards[id] == Card::Left {
                 continue;
@@ -42,41 +41,36 @@ impl Step<'_> {
             for name in (0..NAMES).filter(|&name| before.ring_owner(name) == Some(id)) {
                 nest.awaited |= 1 << name;
             }
-            if profiles {
-                nest.last_seen[id] = before;
-                let listed = nest.names.iter().any(|here| here.listed[id].is_some());
-                if listed || nest.has_gains() || !nest.newcomers.is_empty() {
-                    nest.awaited = u8::MAX;
-                }
+            nest.last_seen[id] = before;
+            let listed = nest.names.iter().any(|here| here.listed[id].is_some());
+            if listed || nest.has_gains() || !nest.newcomers.is_empty() {
+                nest.awaited = u8::MAX;
             }
         }
     }
 
-    /// Whether the bird may still run on an unreachable nest that used to own its name.
+    /// Whether the bird may still run on an unreachable nest. That nest owned the name, or may have
+    /// had to hand the bird over to the nest that did.
     pub(crate) fn may_run_on_missing(&self, me: Id, name: Name) -> bool {
         let nest = self.nest(me);
-        let owned = |id: Id| self.owner_in(me, nest.last_seen[id], name) == Some(id);
-        nest.awaited >> name & 1 == 1
-            || (self.follows(Rule::AwaitMissingRunners) && nest.missing.iter().any(owned))
+        let may_run = |id: Id| match self.owner_in(me, nest.last_seen[id], name) {
+            Some(owner) if owner == id => self.follows(Rule::AwaitMissingRunners),
+            Some(owner) => owner != me && self.follows(Rule::AwaitInheritedNames),
+            None => false,
+        };
+        nest.awaited >> name & 1 == 1 || nest.missing.iter().any(may_run)
     }
 
     /// Adds the nests that a peer reported as unreachable. They may still run birds, so this nest
     /// must wait for them too, even if it has never met them.
     pub(crate) fn add_missing(&mut self, me: Id, missing: Set) {
         let missing = Set(missing.0 & !self.nest(me).view.members().0);
-        let known = if self.config.profiles { self.nest(me).missing.0 } else { 0 };
+        let known = self.nest(me).missing.0;
         if missing.0 & !known != 0 && self.follows(Rule::TellMissing) {
             let nest = self.nest_mut(me);
             nest.missing.0 |= missing.0;
             nest.awaited = u8::MAX;
         }
-    }
-
-    /// Whether this nest may hatch birds that ran on unreachable nests. This nest needs a quorum,
-    /// and the unreachable nests must have had time to stop their birds. With `config.profiles`,
-    /// the second condition is checked per name instead, by [`Self::may_run_on_missing`].
-    pub(crate) fn may_take_over(&self, me: Id) -> bool {
-        (self.config.profiles || self.nest(me).missing.is_empty()) && !self.must_stay_idle(me)
     }
 
     /// Stops waiting for unreachable nests that are back in the view, and lets this nest run birds

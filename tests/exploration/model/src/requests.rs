@@ -49,10 +49,8 @@ impl Step<'_> {
     fn send_ask(&mut self, request: usize) {
         let me = self.asker(request);
         let Some(owner) = self.owner(me, self.name_of(request)) else { return };
-        let pins = !self.is_uniform(me) && self.follows(Rule::PinFirstCopies);
         let ask = &mut self.world.asks[request];
         ask.to = Some(owner as u8);
-        ask.pinned = pins && !ask.again;
         let again = std::mem::replace(&mut ask.again, true);
         if owner == me {
             self.on_request(me, request, 0, again, true);
@@ -80,7 +78,6 @@ impl Step<'_> {
             if self.asker(request) == me
                 && self.is_open(request)
                 && self.world.asks[request].to != owner
-                && !self.world.asks[request].pinned
                 && self.world.asks[request].pending.is_none()
             {
                 self.send_ask(request);
@@ -121,7 +118,9 @@ impl Step<'_> {
         if !self.owns(me, name) {
             return self.forward(me, request, hops, again);
         }
-        let claim = if fresh && !again && hops == 0 { Claim::Unneeded } else { Claim::Due };
+        let is_mixed = !self.is_uniform(me) && self.follows(Rule::ClaimInMixed);
+        let claim =
+            if fresh && !again && hops == 0 && !is_mixed { Claim::Unneeded } else { Claim::Due };
         self.nest_mut(me).served[request] =
             Some(Served { hops, again, claim, stage: Stage::New, delegated: false });
     }
@@ -199,7 +198,7 @@ impl Step<'_> {
             && !self.must_stay_idle(me)
             && !self.nest(me).stopped
             && !(self.is_stopping(me, name) && self.follows(Rule::MarksDelayRequests))
-            && (!self.config.profiles || self.is_over(me, name) || !self.follows(awaits_ends))
+            && (self.is_over(me, name) || !self.follows(awaits_ends))
     }
 
     /// Executes a request. If several copies may exist, asks the requesting nest for permission
@@ -226,7 +225,7 @@ impl Step<'_> {
     /// Makes this nest ignore replies to its earlier `Claim` messages, because it no longer owns
     /// the name.
     pub(crate) fn void_claims(&mut self, me: Id, request: usize) {
-        if self.config.profiles && self.follows(Rule::FreshGrants) {
+        if self.follows(Rule::FreshGrants) {
             self.nest_mut(me).claim_numbers[request] += 1;
         }
     }
@@ -243,7 +242,7 @@ impl Step<'_> {
     fn grant(&mut self, request: usize, to: Id) {
         let ask = &mut self.world.asks[request];
         ask.decider = Some(to as u8);
-        ask.grants = (ask.grants + u8::from(self.config.profiles)).min(2);
+        ask.grants = (ask.grants + 1).min(2);
     }
 
     /// Handles a `Claim` message on the requesting nest: permits the sender to execute the request
@@ -355,14 +354,7 @@ impl Step<'_> {
             return self.forget(me, request);
         }
         let another = bird.is_none_or(|bird| bird.life.birth != birth);
-        if self.config.profiles {
-            return another && self.answer_unhatched(me, request, birth);
-        }
-        // Another user may have stopped the bird before it hatched. The start request then counts
-        // as successful.
-        another
-            && !self.is_alive(me, name, birth)
-            && self.answer_held(me, request, op, Outcome::Started)
+        another && self.answer_unhatched(me, request, birth)
     }
 
     /// Whether all instances of stopped birds with this name have ended. Includes instances that

@@ -35,7 +35,8 @@ rules! {
     /// When a link opens, a nest resends its `Seal` message, which may have been lost.
     SealLinks,
     /// A `Seal` message for a view that the receiver hasn't entered yet is kept until the receiver
-    /// enters that view.
+    /// enters that view. (No tested configuration fails without this rule: see this crate's
+    /// `README.md`.)
     KeepSeals,
     /// When a nest sends a peer a `Seal` message, it also asks for the peer's `Seal` message if it
     /// has none for the current view.
@@ -70,7 +71,8 @@ rules! {
     /// sender has handed it over or reported that it has ended.
     AwaitListed,
     /// If peers report several birds of one name, the new owner waits until each was handed over or
-    /// has ended. Waiting only for the winner of the conflict isn't enough.
+    /// has ended. It doesn't wait only for the winner of the conflict. (No tested configuration
+    /// fails without this rule: see this crate's `README.md`.)
     AwaitEveryBirth,
     /// If several peers report the same bird, the new owner waits for all of them, not only for the
     /// first hand-over.
@@ -96,11 +98,12 @@ rules! {
     AwaitReady,
     /// The old owner ignores a `Ready` message that answers a `Seal` message from an earlier view.
     FreshReady,
-    /// A nest hands a bird over only after the new owner has confirmed the same view.
+    /// A nest hands a bird over only after the new owner has sent a `Ready` message for the same
+    /// view.
     DepartToSealed,
-    /// If a peer refuses a hand-over, its last `Seal` message becomes invalid. The refusal shows
-    /// that the peer's view has changed. (No tested configuration fails without this rule: see
-    /// this crate's `README.md`.)
+    /// If a peer refuses a hand-over, its last `Seal` and `Ready` messages become invalid. The
+    /// refusal shows that the peer's view or registry differs. (No tested configuration fails
+    /// without this rule: see this crate's `README.md`.)
     RefusalsUnseal,
     /// The old owner keeps a moving bird's state until the new owner has acknowledged the
     /// hand-over.
@@ -167,7 +170,8 @@ rules! {
     /// A nest remembers its answers, and doesn't execute an answered request again.
     RememberAnswers,
     /// If a `Seal` message lists a bird, the receiver waits for the bird's start operation before
-    /// it executes requests for that name.
+    /// it executes requests for that name. (No tested configuration fails without this rule: see
+    /// this crate's `README.md`.)
     KnowListed,
     /// A stop request is answered only after the instance has ended.
     StopAfterEnd,
@@ -210,6 +214,10 @@ rules! {
     /// A `Seal` message lists the unreachable nests that may still run birds, so that the receiver
     /// waits for them too. A new member might otherwise never hear of these nests.
     TellMissing,
+    /// While a nest waits for an unreachable nest, it also waits with each name that it gains from
+    /// a third nest. Only that third nest may have known that the unreachable one still has the
+    /// bird.
+    AwaitInheritedNames,
 
     // Rules of placement. A view is *mixed* if its nests differ in which birds they can run.
     /// A bird belongs to the first nest on the ring that can run it. If the bird has conflicting
@@ -314,11 +322,10 @@ rules! {
     /// along, without knowing that when it sent the request. Applies if nests differ in which birds
     /// they can run.
     ForwardToRequesters,
-    /// A view change doesn't resend a request that was sent only once. Otherwise both copies could
-    /// be executed, because the first copy needs no permission from the requester. Its receiver
-    /// could lose the name, regain it without a `Seal` message, and then execute that copy too.
-    /// Applies if nests differed in which birds they could run when the request was sent.
-    PinFirstCopies,
+    /// Even the first copy of a request is executed only with the requester's permission. Its
+    /// receiver could lose the name and regain it without a `Seal` message, while another nest
+    /// executes a retry. Applies if nests differ in which birds they can run.
+    ClaimInMixed,
     /// Once a nest stops owning a name, it ignores replies to its earlier `Claim` messages.
     FreshGrants,
     /// The requester permits only the name's current owner to execute a request. Applies if nests

@@ -167,6 +167,7 @@ pub fn vast() -> Vec<Config> {
             .stop_in_cut(0, 0)
             .start_in_cut(0, 1)
             .stop(0, 2),
+        four("majority-cut-4", 0b1111, 0b1).cut(0b1).majority(),
         four("majority-4", 0b1111, 0b11).cut(0b1).majority().leaves(1).breaks(1).crashes(1).told(3),
         four("majority-requests-4", 0b1111, 0b1)
             .cut(0b11)

@@ -168,7 +168,7 @@ impl Step<'_> {
             });
             if let Some(mut kept) = due {
                 kept.readied = true;
-                if self.config.profiles {
+                if self.config.has_placement() {
                     // Record that this nest stays ready until the view changes. A registry change
                     // may later assign more of the peer's birds to this nest. The peer may hand
                     // those over without a second `Ready` message.

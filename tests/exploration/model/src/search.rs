@@ -134,10 +134,10 @@ impl Model {
         const CHANCES: u64 = 6;
         /// Maximum length of a run. A longer run counts as a livelock.
         const LONGEST: usize = 2000;
-        // With `config.profiles`, each run picks a quarter of the possible actions and strongly
-        // delays them, for example all deliveries on one link. Many races between owners occur only
-        // if a message is dozens of steps late.
-        let redraws = if self.config.profiles { 8 } else { 0 };
+        // With placement, each run picks a quarter of the possible actions and strongly delays
+        // them, for example all deliveries on one link. Many races between owners occur only if a
+        // message is dozens of steps late.
+        let redraws = if self.config.has_placement() { 8 } else { 0 };
         let mut walked = Walked::default();
         let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
         let mut draw = move |below: usize| {
@@ -225,6 +225,7 @@ impl Space for Model {
     /// While two registries differ, one nest may keep handing over a bird that the other keeps
     /// refusing. Gossip ends this cycle, so it isn't a livelock.
     fn may_cycle(&self, due: &[Action]) -> bool {
-        self.config.profiles && due.iter().any(|action| matches!(action, Action::Gossip { .. }))
+        self.config.has_placement()
+            && due.iter().any(|action| matches!(action, Action::Gossip { .. }))
     }
 }

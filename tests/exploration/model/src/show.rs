@@ -177,8 +177,8 @@ fn told(frame: &Frame) -> String {
         Frame::Hatched { name, life: instance } => {
             format!("Hatched {} {}", named(*name), life(*instance))
         }
-        Frame::Refused { name, life: instance, view: at } => {
-            format!("Refused {} {} in {}", named(*name), life(*instance), view(*at))
+        Frame::Refused { name, life: instance } => {
+            format!("Refused {} {}", named(*name), life(*instance))
         }
         Frame::Gone { name, life: instance } => {
             format!("Gone {} {}", named(*name), life(*instance))

@@ -232,8 +232,7 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Lost {
     pub(crate) life: Instance,
-    /// The owner that was last told that this instance has ended. Used only with
-    /// `Config::profiles`.
+    /// The owner that was last told that this instance has ended.
     pub(crate) reported_to: Option<u8>,
     /// The state that the instance left behind.
     pub(crate) left: Option<Snapshot>,
@@ -438,8 +437,7 @@ pub(crate) struct Nest {
     /// A member's confirmation of the view counts only if the member had these registry operations.
     /// Ignored if all nests can run the same birds.
     pub(crate) must_know: Ops,
-    /// For each nest in `missing`: the last view that contained it. Used only with
-    /// `Config::profiles`.
+    /// For each nest in `missing`: the last view that contained it.
     pub(crate) last_seen: [View; NESTS],
     /// The version of the placement rule, as far as this nest knows it.
     pub(crate) rule: u8,
@@ -503,7 +501,7 @@ pub(crate) enum Frame {
     Ready { view: View, entered: u8 },
     Depart { name: u8, life: Instance, carried: Carried },
     Hatched { name: u8, life: Instance },
-    Refused { name: u8, life: Instance, view: View },
+    Refused { name: u8, life: Instance },
     Gone { name: u8, life: Instance },
     Ended(Ended),
     Request { request: u8, hops: u8, again: bool, ops: Ops },
@@ -524,13 +522,9 @@ pub(crate) struct Ask {
     /// Whether the request was resent because no answer had arrived. If so, a receiver needs the
     /// requesting nest's permission to execute it.
     pub(crate) repeated: bool,
-    /// If set, the request isn't resent when the view changes. The first copy can be executed
-    /// without permission, so resending could make the request execute twice.
-    pub(crate) pinned: bool,
     /// The nest that has permission to execute the request. Answers from other nests are ignored.
     pub(crate) decider: Option<u8>,
-    /// How often a nest was permitted to execute the request, capped at 2. Used only with
-    /// `Config::profiles`.
+    /// How often a nest was permitted to execute the request, capped at 2.
     pub(crate) grants: u8,
     /// A buffered answer, as `(sender, result, operation)`. It waits until this nest has received
     /// that registry operation.

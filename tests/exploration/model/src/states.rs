@@ -58,7 +58,7 @@ impl Step<'_> {
     /// it. If this nest owns the name, it also merges the state right away.
     pub(crate) fn left_by(&mut self, me: Id, name: Name, bird: Bird) -> Option<Snapshot> {
         let winner = self.registration(me, name)?;
-        if self.config.profiles && winner == bird.life.birth {
+        if self.config.has_placement() && winner == bird.life.birth {
             // This instance lost a conflict, but the winner has already ended. The real
             // implementation drops the loser's state in this case, so the loss isn't a violation.
             self.world.excused |= bird.memory;

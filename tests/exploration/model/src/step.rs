@@ -145,7 +145,7 @@ impl<'m> Step<'m> {
         let next = self.world.register.len() as u8;
         let birth = birth.unwrap_or(next);
         let mut op = Op { kind, name: name as u8, origin: me as u8, birth, covers, request };
-        if self.config.profiles && !op.writes() {
+        if !op.writes() {
             // Also remove each bird's original record, even if a newer record has replaced it.
             // Another nest may receive this removal before the replacement, and would otherwise
             // keep the original record.

@@ -13,7 +13,7 @@ impl Step<'_> {
     pub(crate) fn is_stopping(&self, me: Id, name: Name) -> bool {
         let register = &self.world.register;
         let is_mark = |op| register.op(op).kind == OpKind::Mark;
-        self.config.profiles && register.winner(self.nest(me).known, name).is_some_and(is_mark)
+        register.winner(self.nest(me).known, name).is_some_and(is_mark)
     }
 
     /// Executes a stop request: removes the bird's records, or marks them as stopping. `birth`
@@ -37,10 +37,9 @@ impl Step<'_> {
         let passes_name = self.nest(me).view.ring_owner(name) != Some(me);
         let is_new = self.nest(me).since.iter().any(|view| view.ring_owner(name) != Some(me));
         let moves = here.listed.iter().any(Option::is_some) || here.snap.is_some();
-        self.config.profiles
-            && ((passes_name && self.follows(Rule::RunnersMark))
-                || (is_new && self.follows(Rule::NewRingOwnersMark))
-                || (moves && self.follows(Rule::MarkMovingBirds)))
+        (passes_name && self.follows(Rule::RunnersMark))
+            || (is_new && self.follows(Rule::NewRingOwnersMark))
+            || (moves && self.follows(Rule::MarkMovingBirds))
     }
 
     /// Executes a stop request again if a concurrent operation has overwritten the record's

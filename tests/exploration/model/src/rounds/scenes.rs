@@ -26,7 +26,7 @@ pub(super) struct Plan {
     pub(super) calls: &'static [usize],
     /// Those of them that it doesn't name.
     pub(super) finds: &'static [usize],
-    /// The birds for which it queues at first. With none it goes alone, as on a nest of version 0.1.5.
+    /// The birds for which it queues at first. With none it goes alone.
     pub(super) wanted: &'static [usize],
     /// A bird at which its turn exceeds a limit.
     pub(super) unsealable_at: Option<usize>,
