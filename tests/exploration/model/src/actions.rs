@@ -29,10 +29,10 @@ pub enum Action {
     /// A nest receives one registry operation directly from its author. The operation may overtake
     /// earlier operations of other nests.
     Push { to: u8, op: u8 },
-    /// The placement rule changes.
-    ChangeRule,
-    /// A nest learns the current placement rule.
-    LearnRule { me: u8 },
+    /// A nest's profile changes, which reassigns names.
+    ChangeProfile,
+    /// A nest learns the current profile.
+    LearnProfile { me: u8 },
     /// A nest confirms its view again with a new `Seal` message. The receiver couldn't accept the
     /// previous message, because the sender lacked some registry operations at the time.
     Reseal { from: u8, to: u8 },
@@ -185,8 +185,8 @@ impl Step<'_> {
                 due.push(Action::Release { me: id, request: request as u8 });
             }
         }
-        if nest.rule != self.world.rule {
-            due.push(Action::LearnRule { me: id });
+        if nest.profiles != self.world.profiles {
+            due.push(Action::LearnProfile { me: id });
         }
         if self.may_come_up(me) {
             due.push(Action::ComeUp { me: id });
@@ -292,8 +292,8 @@ impl Step<'_> {
         for request in (0..self.config.requests.len()).filter(|&request| self.may_ask(request)) {
             chance.push(Action::Ask { request: request as u8 });
         }
-        if budget.rule_changes > 0 {
-            chance.push(Action::ChangeRule);
+        if budget.profile_changes > 0 {
+            chance.push(Action::ChangeProfile);
         }
         if budget.repeats > 0 {
             self.repeats(chance, |request| Action::RepeatEarly { request });
@@ -318,13 +318,14 @@ impl Step<'_> {
                 self.round(id(to));
             }
             Action::Reseal { from, to } => self.send_seal(id(from), id(to)),
-            Action::ChangeRule => {
-                self.world.budget.rule_changes -= 1;
-                let next = self.world.rule + 1;
-                self.world.rule = if self.follows(Rule::VersionRules) { next } else { next % 2 };
+            Action::ChangeProfile => {
+                self.world.budget.profile_changes -= 1;
+                let next = self.world.profiles + 1;
+                self.world.profiles =
+                    if self.follows(Rule::VersionProfiles) { next } else { next % 2 };
             }
-            Action::LearnRule { me } => {
-                self.nest_mut(id(me)).rule = self.world.rule;
+            Action::LearnProfile { me } => {
+                self.nest_mut(id(me)).profiles = self.world.profiles;
                 self.round(id(me));
             }
             Action::Learn { me, other, card } => self.learn_card(id(me), id(other), card),

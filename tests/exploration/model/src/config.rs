@@ -194,9 +194,9 @@ impl Config {
         self
     }
 
-    /// Lets the placement rule change up to this many times.
-    pub const fn rule_changes(mut self, changes: u8) -> Self {
-        self.budget.rule_changes = changes;
+    /// Lets profiles change up to this many times. Each change reassigns names.
+    pub const fn profile_changes(mut self, changes: u8) -> Self {
+        self.budget.profile_changes = changes;
         self
     }
 
@@ -223,7 +223,7 @@ impl Config {
     /// Whether a name can change its owner although no nest joins or leaves. The invariants accept
     /// a few outcomes only in such configurations.
     pub(crate) fn has_placement(&self) -> bool {
-        self.budget.rule_changes > 0
+        self.budget.profile_changes > 0
             || self.ineligible != [0; NAMES]
             || self.requests.iter().any(|request| request.ineligible != 0)
     }

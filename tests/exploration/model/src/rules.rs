@@ -225,11 +225,11 @@ rules! {
     EligibleOwners,
     /// An owner that doesn't meet a bird's placement constraints doesn't hatch the bird.
     HatchOnlyEligible,
-    /// A `Seal` message confirms a view only if both nests follow the same placement rule.
-    SealsNameRules,
-    /// The placement rule has a version number. So if the rule changes from A to B and back,
-    /// delayed `Seal` messages from the first A are ignored.
-    VersionRules,
+    /// A `Seal` message confirms a view only if both nests know the same profiles.
+    SealsNameProfiles,
+    /// A profile has a version number. So if a profile changes from A to B and back, delayed
+    /// `Seal` messages from the first A are ignored.
+    VersionProfiles,
     /// A nest may act on a newly owned name only after all members have confirmed its view. If
     /// nests differ in which birds they can run, the ring alone doesn't tell which names are newly
     /// owned. So the nest computes each name's owner from its current record, in every view since

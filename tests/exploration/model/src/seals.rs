@@ -31,8 +31,8 @@ impl Step<'_> {
     /// Stores a `Seal` message in place of the sender's previous one, and applies it if it is for
     /// the current view. A message for another view is kept, because this nest may enter that view.
     pub(crate) fn on_seal(&mut self, me: Id, from: Id, mut seal: Seal) {
-        if !self.follows(Rule::SealsNameRules) {
-            seal.view = seal.view.with_rule(self.nest(me).rule);
+        if !self.follows(Rule::SealsNameProfiles) {
+            seal.view = seal.view.with_profiles(self.nest(me).profiles);
         }
         let fits = seal.view == self.nest(me).view;
         if !fits && !self.follows(Rule::KeepSeals) {

@@ -106,7 +106,7 @@ impl Model {
             broken: Default::default(),
             apart: false,
             cut: Cut::Not,
-            rule: 0,
+            profiles: 0,
             fences: [fence; 2],
             asks: Default::default(),
             budget: config.budget,

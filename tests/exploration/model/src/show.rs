@@ -69,8 +69,8 @@ impl Action {
             }
             Self::Push { to, op } => format!("nest {to} gets operation {op}"),
             Self::Reseal { from, to } => format!("nest {from} confirms its view to {to} again"),
-            Self::ChangeRule => "the placement rule changes".to_owned(),
-            Self::LearnRule { me } => format!("nest {me} learns the placement rule"),
+            Self::ChangeProfile => "a profile changes".to_owned(),
+            Self::LearnProfile { me } => format!("nest {me} learns the new profile"),
             Self::Learn { me, other, card } => {
                 format!("nest {me} learns that nest {other} is {}", state(card))
             }
@@ -136,8 +136,9 @@ fn view(view: View) -> String {
         _ => None,
     };
     let members: Vec<String> = (0..NESTS).filter_map(member).collect();
-    let rule = if view.rule() == 0 { String::new() } else { format!(" rule {}", view.rule()) };
-    format!("{{{}}}{rule}", members.join(" "))
+    let profiles =
+        if view.profiles() == 0 { String::new() } else { format!(" profiles {}", view.profiles()) };
+    format!("{{{}}}{profiles}", members.join(" "))
 }
 
 fn life(life: Instance) -> String {

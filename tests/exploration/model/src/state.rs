@@ -77,20 +77,19 @@ pub enum Card {
     Left,
 }
 
-/// A nest's view: the nests in the ring, those that are leaving, and the placement rule. The lower
-/// byte holds two bits per nest, and the upper byte holds the rule's version.
+/// A nest's view: the nests in the ring, those that are leaving, and their profiles. The lower
+/// byte holds two bits per nest, and the upper byte holds the version of the profiles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct View(pub u16);
 
 impl View {
-    /// The same members under this version of the placement rule.
-    pub(crate) const fn with_rule(self, version: u8) -> Self {
+    /// The same members with this version of the profiles.
+    pub(crate) const fn with_profiles(self, version: u8) -> Self {
         Self(self.0 & 0xFF | (version as u16) << 8)
     }
 
-    /// The version of the placement rule. Even versions model the plain hash ring, and odd versions
-    /// the load-balanced ring.
-    pub(crate) const fn rule(self) -> u8 {
+    /// The version of the members' profiles. The model has one version for all members.
+    pub(crate) const fn profiles(self) -> u8 {
         (self.0 >> 8) as u8
     }
 
@@ -135,12 +134,12 @@ impl View {
     }
 
     /// Returns the first nest of `among` in the name's ring order. The model has no real hash ring:
-    /// each name has a hard-coded order of nests per placement rule. The two names have different
-    /// orders, so a view change can move one name without the other.
+    /// each name has a hard-coded order of nests for even and for odd versions of the profiles. The
+    /// two names have different orders, so a view change can move one name without the other.
     pub(crate) fn first(self, name: Name, among: Set) -> Option<Id> {
-        const PLAIN: [[Id; NESTS]; NAMES] = [[0, 1, 2, 3], [1, 2, 0, 3]];
-        const BALANCED: [[Id; NESTS]; NAMES] = [[2, 1, 3, 0], [1, 3, 0, 2]];
-        let orders = if self.rule() % 2 == 1 { &BALANCED } else { &PLAIN };
+        const EVEN: [[Id; NESTS]; NAMES] = [[0, 1, 2, 3], [1, 2, 0, 3]];
+        const ODD: [[Id; NESTS]; NAMES] = [[2, 1, 3, 0], [1, 3, 0, 2]];
+        let orders = if self.profiles() % 2 == 1 { &ODD } else { &EVEN };
         orders[name].into_iter().find(|&id| self.is_up(id) && among.has(id))
     }
 }
@@ -439,8 +438,8 @@ pub(crate) struct Nest {
     pub(crate) must_know: Ops,
     /// For each nest in `missing`: the last view that contained it.
     pub(crate) last_seen: [View; NESTS],
-    /// The version of the placement rule, as far as this nest knows it.
-    pub(crate) rule: u8,
+    /// The version of the profiles, as far as this nest knows it.
+    pub(crate) profiles: u8,
 }
 
 impl Nest {
@@ -564,8 +563,8 @@ pub struct Budget {
     pub repeats: u8,
     /// How many more times birds' states may be updated.
     pub told: u8,
-    /// How many times the placement rule may still change.
-    pub rule_changes: u8,
+    /// How many times a profile may still change.
+    pub profile_changes: u8,
 }
 
 /// A state of the whole flock, including messages in transit.
@@ -583,9 +582,9 @@ pub(crate) struct World {
     /// there are two flocks until they meet.
     pub(crate) apart: bool,
     pub(crate) cut: Cut,
-    /// The current version of the placement rule. Each nest learns of a new version in a separate
+    /// The current version of the profiles. Each nest learns of a new version in a separate
     /// step.
-    pub(crate) rule: u8,
+    pub(crate) profiles: u8,
     /// The last fencing token that was used on each side of the network partition.
     pub(crate) fences: [u8; 2],
     pub(crate) asks: [Ask; REQUESTS],

@@ -11,7 +11,7 @@ impl Step<'_> {
         let nest = self.nest(me);
         let present = (0..NESTS).filter(|&id| id == me || nest.alive.has(id));
         let view = present.fold(View::default(), |view, id| view.with(id, nest.cards[id]));
-        let view = view.with_rule(nest.rule);
+        let view = view.with_profiles(nest.profiles);
         if view != nest.view {
             self.enter(me, view);
         }

@@ -1,5 +1,5 @@
-//! Configurations that test placement: nests differ in which birds they can run, or the placement
-//! rule changes. Initially, the ring assigns name 0 to the nest with the lowest number.
+//! Configurations that test placement: nests differ in which birds they can run, or a profile
+//! changes. Initially, the ring assigns name 0 to the nest with the lowest number.
 
 use crate::config::Config;
 use crate::scenes::called;
@@ -32,11 +32,15 @@ pub(super) fn small() -> Vec<Config> {
         bird("mixed-cut", 2, 0b11, 0b10).cut(0b1).stop(0, 0).start(0, 0).on(0b1),
         conflict("mixed-conflict", 2, [0b1, 0b10]).told(2),
         conflict("mixed-conflict-ends", 2, [0b1, 0b10]).ends(1),
-        bird("rule", 2, 0b11, 0b11).rule_changes(2).told(1).breaks(1),
-        called("rules-start", 2, 0b11, 0).start(0, 0).rule_changes(3),
-        bird("rule-restart", 2, 0b11, 0b11).rule_changes(1).stop(0, 0).start(0, 1).ends(1),
-        bird("mixed-rule", 2, 0b11, 0b11).rule_changes(2).stop(0, 0).start(0, 1).on(0b1),
-        bird("runner-rule-restart", 2, 0b11, 0b10).rule_changes(1).stop(0, 1).start(0, 0).on(0b1),
+        bird("profile", 2, 0b11, 0b11).profile_changes(2).told(1).breaks(1),
+        called("profiles-start", 2, 0b11, 0).start(0, 0).profile_changes(3),
+        bird("profile-restart", 2, 0b11, 0b11).profile_changes(1).stop(0, 0).start(0, 1).ends(1),
+        bird("mixed-profile", 2, 0b11, 0b11).profile_changes(2).stop(0, 0).start(0, 1).on(0b1),
+        bird("runner-profile-restart", 2, 0b11, 0b10)
+            .profile_changes(1)
+            .stop(0, 1)
+            .start(0, 0)
+            .on(0b1),
         called("delegate-crash-3", 3, 0b111, 0).start(0, 2).on(0b110).crashes(1),
         bird("restart-3", 3, 0b111, 0b10).stop(0, 2).start(0, 1).on(0b100).stop(0, 0).ends(1),
         bird("mixed-join-3", 3, 0b101, 0b110).joins(1).told(1).ends(1),
@@ -59,8 +63,12 @@ pub(super) fn large() -> Vec<Config> {
         conflict("mixed-conflict-leave", 2, [0b1, 0b10]).leaves(1).told(1),
         called("delegate-repeat-3", 3, 0b111, 0).start(0, 2).on(0b10).stop(0, 1).repeats(2),
         called("delegate-leave-3", 3, 0b111, 0).start(0, 0).on(0b110).leaves(1),
-        bird("mixed-rule-3", 3, 0b111, 0b11).rule_changes(1).stop(0, 1),
-        called("delegate-rule-3", 3, 0b111, 0).start(0, 0).on(0b100).stop(0, 1).rule_changes(1),
+        bird("mixed-profile-3", 3, 0b111, 0b11).profile_changes(1).stop(0, 1),
+        called("delegate-profile-3", 3, 0b111, 0)
+            .start(0, 0)
+            .on(0b100)
+            .stop(0, 1)
+            .profile_changes(1),
     ]
 }
 
@@ -70,15 +78,15 @@ pub(super) fn vast() -> Vec<Config> {
     vec![
         bird("runner-repeat-3", 3, 0b111, 0b10).start(0, 2).on(0b10).ends(2).repeats(3),
         bird("mixed-restart-3", 3, 0b101, 0b110).joins(1).stop(0, 1).start(0, 0).on(0b1).ends(1),
-        bird("rule-restart-3", 3, 0b111, 0b1).rule_changes(1).stop(0, 0).start(0, 2).on(0b10),
+        bird("profile-restart-3", 3, 0b111, 0b1).profile_changes(1).stop(0, 0).start(0, 2).on(0b10),
         bird("leave-restart-3", 3, 0b110, 0b111)
             .leaves(1)
             .joins(1)
             .stop(0, 1)
             .start(0, 2)
             .on(0b110),
-        bird("rule-ends-3", 3, 0b111, 0b11)
-            .rule_changes(1)
+        bird("profile-ends-3", 3, 0b111, 0b11)
+            .profile_changes(1)
             .ends(1)
             .stop(0, 1)
             .start(0, 2)
@@ -100,7 +108,7 @@ pub(super) fn vast() -> Vec<Config> {
             .on(0b101)
             .ends(1),
         conflict("mixed-conflict-3", 3, [0b1, 0b100]).told(1),
-        conflict("conflict-ends-3", 3, [0b101, 0b10]).rule_changes(1).ends(1),
+        conflict("conflict-ends-3", 3, [0b101, 0b10]).profile_changes(1).ends(1),
         bird("mixed-majority-3", 3, 0b111, 0b110).cut(0b10).majority(),
         conflict("majority-conflict-3", 3, [0b100, 0b10]).majority(),
         bird("majority-restart-3", 3, 0b111, 0b110)
@@ -114,13 +122,13 @@ pub(super) fn vast() -> Vec<Config> {
         restart("mixed-requests-4", 0b1111)
             .start(0, 1)
             .on(0b110)
-            .rule_changes(2)
+            .profile_changes(2)
             .repeats(2)
             .ends(1)
             .breaks(1),
-        restart("mixed-crashes-4", 0b1101).joins(1).leaves(1).crashes(1).rule_changes(1).told(2),
+        restart("mixed-crashes-4", 0b1101).joins(1).leaves(1).crashes(1).profile_changes(1).told(2),
         restart("mixed-majority-4", 0b1111).cut(0b10).majority().breaks(1).told(2),
-        conflict("majority-conflict-4", 4, [0b1100, 0b11]).majority().stop(0, 2).rule_changes(1),
+        conflict("majority-conflict-4", 4, [0b1100, 0b11]).majority().stop(0, 2).profile_changes(1),
         four("mixed-cut-4", 0b1111).cut(0b11).leaves(2).breaks(1).told(4).ends(1),
         conflict("mixed-conflict-4", 4, [0b11, 0b1100])
             .stop(0, 2)
@@ -128,6 +136,11 @@ pub(super) fn vast() -> Vec<Config> {
             .breaks(1)
             .told(3)
             .ends(1),
-        bird("unplaced-4", 4, 0b111, 0b1010).leaves(1).joins(1).rule_changes(6).breaks(1).told(2),
+        bird("unplaced-4", 4, 0b111, 0b1010)
+            .leaves(1)
+            .joins(1)
+            .profile_changes(6)
+            .breaks(1)
+            .told(2),
     ]
 }
