@@ -35,9 +35,11 @@ impl Rule {
             Self::CoverSeals | Self::ServeSettled | Self::ClaimCopies => States("join-stop-3"),
             Self::NewcomersSeal | Self::MinorityStops | Self::MajorityWaits => States("majority-3"),
             Self::TellEnds | Self::StopAfterEnd => States("join-start"),
-            Self::AwaitEveryListing | Self::TellMissing => Ways("majority-join-4", 1, 2_000_000),
-            Self::AwaitInheritedNames => Ways("majority-join-4", 7, 200_000),
-            Self::RefusalsEndNoWait | Self::ClaimAnswers => Ways("smooth-4", 1, 2_000_000),
+            Self::AwaitEveryListing | Self::TellMissing | Self::AwaitInheritedNames => {
+                Ways("majority-join-4", 1, 2_000_000)
+            }
+            Self::RefusalsEndNoWait => Ways("smooth-4", 1, 2_000_000),
+            Self::ClaimAnswers => Ways("mixed-requests-4", 2, 2_000_000),
             Self::EndsInOrder => States("join-ends"),
             Self::EndsReachSeals => States("cut-requests"),
             Self::FreshReady => States("cut-leave"),
