@@ -29,7 +29,7 @@ impl Rule {
             }
             Self::SealLinks | Self::RepeatDeparts => States("join-break"),
             Self::AskForSeals => States("misjudged"),
-            Self::ListSnaps | Self::DepartToSealed => States("join-leave"),
+            Self::ListSnaps | Self::DepartToSealed | Self::RefusalsUnseal => States("join-leave"),
             Self::SealsNameViews => States("leave"),
             Self::SealsOnce => Ways("majority-cut-4", 1, 2_000_000),
             Self::CoverSeals | Self::ServeSettled | Self::ClaimCopies => States("join-stop-3"),
@@ -91,8 +91,7 @@ impl Rule {
             Self::ClaimInMixed => States("delegate-profile-3"),
             Self::FreshGrants => States("delegate-repeat-3"),
             Self::GrantOnlyOwners => Ways("runner-repeat-3", 1, 4_000_000),
-            Self::RefusalsUnseal
-            | Self::KeepSeals
+            Self::KeepSeals
             | Self::AwaitEveryBirth
             | Self::KnowListed
             | Self::FormerOwnersRefuse

@@ -102,8 +102,7 @@ rules! {
     /// view.
     DepartToSealed,
     /// If a peer refuses a hand-over, its last `Seal` and `Ready` messages become invalid. The
-    /// refusal shows that the peer's view or registry differs. (No tested configuration fails
-    /// without this rule: see this crate's `README.md`.)
+    /// refusal shows that the peer's view or registry differs.
     RefusalsUnseal,
     /// The old owner keeps a moving bird's state until the new owner has acknowledged the
     /// hand-over.
