@@ -3,7 +3,6 @@
 pub(crate) mod cause;
 pub(crate) mod config;
 pub(crate) mod diversion;
-pub(crate) mod features;
 pub(crate) mod histogram;
 pub(crate) mod hosting;
 pub(crate) mod ids;

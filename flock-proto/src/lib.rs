@@ -59,7 +59,6 @@ pub mod wire;
 
 pub use crate::base::cause::Cause;
 pub use crate::base::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
-pub use crate::base::features::Features;
 pub use crate::base::histogram::Histogram;
 pub use crate::base::hosting::{Exclusion, Hosting, SpeciesRules};
 pub use crate::base::ids::{
@@ -89,7 +88,7 @@ pub use crate::nest::{
     Share, Suspension, WhatIf, WhatIfError,
 };
 pub use crate::placement::profile::{Arguments, Needs, Profile, with_labels};
-pub use crate::placement::ring::{MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule, Segment};
+pub use crate::placement::ring::{MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Segment};
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Halt, Joined, Opening, Ranges,

@@ -16,41 +16,7 @@
 use bytes::Bytes;
 
 use crate::base::diversion::Diversion;
-use crate::{BuildId, Features, NestId, SpeciesId};
-
-/// A behaviour that a flock uses only while all its members support it: see `View::supports`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Capability {
-    /// Since 0.1.1. Without it, placement ignores species and labels, and a start with labels
-    /// fails.
-    Eligibility,
-    /// Since 0.1.1. Without it, no call starts a bird, and idle birds stay in the registry.
-    OnDemand,
-    /// Since 0.1.1. Without it, no reminder can be set.
-    Reminders,
-    /// Since 0.1.1. Without it, a stop removes the record at once, and the name is free before the
-    /// instance has ended.
-    TwoStepStops,
-    /// Since 0.1.2. Without it, no reminder with a value can be set, and older nests get
-    /// placeholders for the existing ones (`nest/reminders/sync.rs`).
-    ReminderValues,
-    /// Since 0.1.2. Without it, a retried stop is judged by timestamps alone.
-    ExecutedRequests,
-    /// Since 0.1.2. Without it, only its own nest knows which states an idle bird has merged.
-    SavedStates,
-}
-
-impl Capability {
-    /// The feature that all members must have announced. `None` if their profiles are enough, which
-    /// all nests since version 0.1.1 send.
-    pub(crate) const fn feature(self) -> Option<Features> {
-        match self {
-            Self::Eligibility | Self::OnDemand | Self::Reminders | Self::TwoStepStops => None,
-            Self::ReminderValues => Some(Features::REMINDER_VALUES),
-            Self::ExecutedRequests | Self::SavedStates => Some(Features::EXECUTED_REQUESTS),
-        }
-    }
-}
+use crate::{BuildId, NestId, SpeciesId};
 
 /// A bird that is being stopped is sent as grounded, with this reason and crash count. Real counts
 /// are at least 1.
@@ -62,10 +28,6 @@ pub(crate) const UNDECODABLE: &str = "its arguments are not decodable";
 
 /// A bird that a call has started is sent with this idempotency key.
 pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
-
-/// The mark of a bird that must not be left asleep is sent as the placeholder of a reminder with this
-/// name. Nests up to version 0.1.7 replicate it, and never fire it.
-pub(crate) const MARK: &str = "flock.keep-running";
 
 /// The need for a store, and a nest's durable species, are sent as labels that begin like this.
 /// Users' labels have no control characters.

@@ -8,14 +8,13 @@
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
-//! single birds, use a label: older releases understand labels, and an idle or stored bird keeps
-//! them. A nest's settings are in `Hosting`. Users set them through `api/builder/hosting.rs` and
+//! single birds, use a label, which an idle or stored bird
+//! keeps. A nest's settings are in `Hosting`. Users set them through `api/builder/hosting.rs` and
 //! `settings.rs` of `flock-actix`, and `docs/reference/configuration.md` lists them.
 //!
 //! The steps for a new rule depend on its kind:
 //!
 //! - a rule about a species and a nest's own settings: see `SpeciesRules` in `base/hosting.rs`;
-//! - a way to spread names over nests: see `Rule` in `ring.rs`;
 //! - any other rule: see the header of `profile.rs`.
 //!
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
@@ -23,11 +22,9 @@
 //! view's fingerprint covers. And between two uniform views, it may move a name only to a nest that has
 //! joined or gained weight, or from one that has left or lost weight, as `Ring::may_gain` assumes.
 //!
-//! Released nests must compute the same owners and fingerprints as new ones. So a nest must
-//! announce in its `Profile` that it supports the rule, and `Placement::new` and `fingerprint`
-//! (`view.rs`) must ignore the rule until all members support it. For a `Rule` of the ring,
-//! `agreed_rule` does that for both. If nests differ in the birds that they can run, requests,
-//! seals and hand-overs work differently, too: see the callers of `View::is_uniform`.
+//! All nests must compute the same owners and fingerprints, so a change of either needs a new wire
+//! version. If nests differ in the birds that they can run, requests, seals and hand-overs work
+//! differently, too: see the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod non_durable_hosts;

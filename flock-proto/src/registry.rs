@@ -280,11 +280,6 @@ impl Registry {
         })
     }
 
-    /// The species of which at least one bird exists.
-    pub(crate) fn species(&self) -> impl Iterator<Item = SpeciesId> {
-        self.live.species()
-    }
-
     pub(crate) fn log_length(&self) -> usize {
         self.log.len()
     }

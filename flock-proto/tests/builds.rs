@@ -5,8 +5,8 @@ use flock_proto::{BirdName, BuildId};
 
 use crate::common::{SECOND, flock_on, names, nests};
 
-const OLD: Option<BuildId> = Some(BuildId(0));
-const NEW: Option<BuildId> = Some(BuildId(1));
+const OLD: BuildId = BuildId(0);
+const NEW: BuildId = BuildId(1);
 const CANARY: usize = 2;
 
 fn with_canary(birds: &[BirdName]) -> World {
@@ -25,7 +25,7 @@ fn rest(world: &mut World) {
     assert_eq!(world.broken(), None);
 }
 
-fn deploy(world: &mut World, host: usize, program: Option<BuildId>) {
+fn deploy(world: &mut World, host: usize, program: BuildId) {
     world.leave(host);
     assert!(world.run_until(30 * SECOND, |world| world.nest(host).is_none()));
     world.set_build(host, Build { program, ..Build::default() });
@@ -79,16 +79,5 @@ fn after_a_rollback_each_bird_is_where_the_ring_places_it() {
     divert_all(&mut world, &names(30));
     assert_ne!(world.hosts_by_bird(), before);
     deploy(&mut world, CANARY, OLD);
-    assert_eq!(world.hosts_by_bird(), before);
-}
-
-#[test]
-fn beside_a_nest_that_announces_no_build_no_bird_is_diverted() {
-    let mut world = with_canary(&names(30));
-    let before = world.hosts_by_bird();
-    divert_all(&mut world, &names(30));
-    deploy(&mut world, 1, None);
-    assert!(!is_any_diverted(&world), "version 0.1.6 couldn't run such a bird");
-    divert_all(&mut world, &names(30));
     assert_eq!(world.hosts_by_bird(), before);
 }

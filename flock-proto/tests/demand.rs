@@ -535,28 +535,6 @@ fn the_loser_of_a_name_keeps_its_reminder_if_the_winner_goes_idle_without_it() {
 }
 
 seeded!(
-    #[test]
-    #[seeds(1..=SEEDS, few = 2)]
-    fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set(seed: u64) {
-        tell(seed, |scene| {
-            scene.call(0)?;
-            scene.world.set_build(4, Build { old: true, ..Build::default() });
-            scene.world.leave(3);
-            scene.world.run(3 * SECOND);
-            scene.world.add_host();
-            scene.world.run(3 * SECOND);
-            let (host, call) = (scene.call(0)?, scene.world.call(0, &name("other")));
-            let req = scene.world.remind(host, &scene.bird, &name("rent"), SECOND, ONCE);
-            ensure!(
-                scene.end(call) == Some(CallEnd::NoSuchBird)
-                    && answer(&mut scene.world, req) == Some(Answer::OldNests)
-            );
-            Ok(())
-        });
-    }
-);
-
-seeded!(
     /// Many runs are needed: only about one in a hundred shuts down an idle bird just as a partition
     /// heals.
     #[test]

@@ -7,7 +7,6 @@ mod common;
 mod corners;
 mod demand;
 mod direct;
-mod features;
 mod fences;
 mod groundings;
 mod hints;

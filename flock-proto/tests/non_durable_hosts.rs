@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_proto::wire::Frame;
-use flock_proto::{BirdName, Exclusion, Features, Input, Me, NestState, SpeciesRules, Why};
+use flock_proto::{BirdName, Exclusion, Input, Me, NestState, SpeciesRules, Why};
 
 use crate::common::SECOND;
 use crate::direct::{Direct, SPECIES};
@@ -89,7 +89,7 @@ fn a_non_durable_host_is_excluded_once_the_last_one_is_gone() {
     flock.pass(5 * SECOND);
     let late = add(&mut flock, false);
     flock.pass(20 * SECOND);
-    let why = Exclusion::NonDurableHost(SPECIES);
+    let why = Exclusion(SPECIES);
     assert_eq!(flock.excluded, [((1, late), why), ((2, late), why)].into());
     assert_eq!(flock.nest(late).view().my_state(), Some(NestState::Joining));
     assert_eq!(flock.nest(1).view().members().len(), 2);
@@ -140,26 +140,4 @@ fn a_flock_of_non_durable_hosts_does_not_merge_with_one_that_has_none() {
     flock.feed(stranger, Input::Hints(vec!["0".into()]));
     flock.pass(20 * SECOND);
     assert_eq!((flock.nest(0).view().members().len(), flock.excluded.len()), (1, 1));
-}
-
-#[test]
-fn a_nest_whose_card_comes_before_its_profile_is_admitted() {
-    let mut flock = flock(&[true]);
-    let late = add(&mut flock, true);
-    flock.meet(late, 0);
-    while flock
-        .bring_one_but(|frame| matches!(frame, Frame::SupportedFeatures(_) | Frame::Profile(_)))
-    {
-    }
-    assert!(!flock.wire.is_empty() && flock.excluded.is_empty(), "{:?}", flock.excluded);
-    flock.come_up();
-}
-
-#[test]
-fn a_nest_that_never_sends_a_profile_is_excluded() {
-    let mut flock = flock(&[true]);
-    let old = flock.add(Duration::ZERO, |_, config| config.features = Features::NONE);
-    flock.pass(5 * SECOND);
-    assert_eq!(flock.excluded, [((0, old), Exclusion::OldHost)].into());
-    assert_eq!(flock.nest(old).view().my_state(), Some(NestState::Joining));
 }

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Config, NestId, NestName, Rebalancing, Ring, Rule, hash64};
+use flock_proto::{NestId, NestName, Ring, hash64};
 
 use crate::common::{SECOND, flock_on, frames, names, nests};
 
 fn ring(prefix: &str, nests: impl IntoIterator<Item = u64>) -> Ring {
     let name = |n| (NestId(n), NestName::new(&format!("{prefix}-{n}")).expect("a name"));
     let nests: Vec<_> = nests.into_iter().map(name).collect();
-    Ring::new(nests.iter().map(|(id, name)| (*id, name, 1))).with_rule(Rule::Balanced)
+    Ring::new(nests.iter().map(|(id, name)| (*id, name, 1)))
 }
 
 fn hashes(count: u32) -> Vec<u64> {
@@ -43,7 +43,7 @@ fn shares_are_even_and_a_join_moves_only_the_new_share() {
 }
 
 #[test]
-fn the_balanced_rule_is_the_same_in_every_version() {
+fn owners_never_change() {
     let ring = ring("nest", 1..=5);
     let owners = hashes(32).into_iter().filter_map(|hash| Some(ring.owner(hash)?.to_string()));
     assert_eq!(owners.collect::<String>(), "34555225143545121251231333554523");
@@ -76,63 +76,6 @@ fn redeploy(world: &mut World, host: usize, build: Build) {
     world.set_build(host, build);
     world.boot(host);
     rest(world);
-}
-
-fn follows(world: &World, rule: Rule) -> bool {
-    nests(world).all(|nest| nest.view().ring().rule() == rule)
-}
-
-/// Creates a flock in which one nest runs an old version, and then upgrades that nest.
-fn upgraded(config: Config) -> World {
-    let mut world = World::with(7, config);
-    world.set_build(2, Build { old: true, ..Build::default() });
-    let mut world = flock_on(world, 3, &names(90));
-    assert!(follows(&world, Rule::Plain));
-    redeploy(&mut world, 2, Build::default());
-    world
-}
-
-#[test]
-fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit() {
-    let config = Config {
-        rebalancing: Rebalancing::Passive,
-        moves_per_second: Some(5),
-        ..Config::default()
-    };
-    let mut world = upgraded(config);
-    (0..2).for_each(|host| redeploy(&mut world, host, Build::default()));
-    world.rebalance(0);
-    let (waited, before) = (
-        world.nest(1).is_some_and(|nest| nest.view().ring().rule() == Rule::Plain),
-        world.events["moved"],
-    );
-    world.run(2 * SECOND);
-    let moved = world.events["moved"] - before;
-    world.run_until_converged(SECOND);
-    assert!(waited && follows(&world, Rule::Balanced));
-    assert!((1..=33).contains(&moved), "{moved} moves");
-    assert_eq!(world.broken(), None);
-}
-
-#[test]
-fn a_change_of_the_rule_alone_is_a_new_view() {
-    let mut world = World::with(7, Config { cool_down: 10 * SECOND, ..Config::default() });
-    world.set_build(2, Build { old: true, ..Build::default() });
-    let mut world = flock_on(world, 3, &names(30));
-    world.leave(2);
-    world.run(5 * SECOND);
-    assert!(follows(&world, Rule::Plain), "the rule changed too early");
-    world.run(10 * SECOND);
-    assert!(follows(&world, Rule::Balanced));
-    rest(&mut world);
-}
-
-#[test]
-fn a_nest_that_comes_back_in_an_old_version_restores_the_plain_ring() {
-    let mut world = upgraded(Config::default());
-    assert!(follows(&world, Rule::Balanced));
-    redeploy(&mut world, 1, Build { old: true, ..Build::default() });
-    assert!(follows(&world, Rule::Plain));
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! Reminders with a value: their retries, their size, and nests of version 0.1.1.
+//! Reminders with a value: their retries, and conflicts.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::sim::{Build, World};
-use flock_proto::{Answer, BirdName, ReminderAction};
+use flock_proto::sim::World;
+use flock_proto::{Answer, BirdName};
 
 use crate::common::{SECOND, answer, flock_on, name, names};
 use crate::seeds::seeded;
@@ -27,14 +27,6 @@ fn charge(world: &mut World, bird: &BirdName, after: Duration, errors: u8) -> Op
     let host = call(world, bird);
     let req = world.remind_with(host, bird, &name("rent"), after, vec![errors].into());
     answer(world, req)
-}
-
-fn join(world: &mut World, lacks_values: bool) -> usize {
-    world.set_build(world.len(), Build { lacks_values, ..Build::default() });
-    let host = world.add_host();
-    assert!(world.run_until(5 * SECOND, |world| world.is_up(host)));
-    world.run(3 * SECOND);
-    host
 }
 
 fn values(world: &World, host: usize, bird: &BirdName) -> Vec<Option<Bytes>> {
@@ -78,55 +70,8 @@ fn a_nest_that_has_missed_errors_pulls_them() {
 
 seeded!(
     #[test]
-    #[seeds(1..=4, few = 2)]
-    fn an_old_nest_neither_fires_nor_loses_a_reminder_with_a_value(seed: u64) {
-        let (mut world, birds) = (flock(seed, 2), names(24));
-        for bird in &birds {
-            assert_eq!(charge(&mut world, bird, 30 * SECOND, 0), Some(Answer::Stored));
-            let host = call(&mut world, bird);
-            world.idle(host, bird);
-        }
-        let old = join(&mut world, true);
-        assert_eq!(charge(&mut world, &name("late"), SECOND, 0), Some(Answer::OldNests));
-        // This nest may get the placeholders before the values.
-        let new = join(&mut world, false);
-        for bird in &birds {
-            assert_eq!(values(&world, old, bird), [None]);
-            assert_eq!(values(&world, new, bird), [Some(vec![0].into())]);
-        }
-        assert!(world.events.contains_key("reminder values unsupported"), "{:?}", world.events);
-
-        world.run(60 * SECOND);
-        let nest = world.nest(new).expect("a nest");
-        let is_on_old = |bird| nest.owner_of(bird) == world.nest(old).map(|nest| nest.id());
-        let waiting = birds.iter().filter(|&bird| is_on_old(bird)).count();
-        assert!(waiting > 0 && world.reminded.len() == birds.len() - waiting, "seed {seed}");
-        assert_eq!(world.nest(old).map(|nest| nest.reminder_count()), Some(waiting));
-
-        world.leave(old);
-        world.run(10 * SECOND);
-        assert_eq!(world.reminded.len(), birds.len(), "seed {seed}");
-    }
-);
-
-#[test]
-fn a_bird_on_an_old_nest_can_cancel_a_reminder_with_a_value() {
-    let (mut world, birds) = (flock(1, 2), names(24));
-    for bird in &birds {
-        assert_eq!(charge(&mut world, bird, 60 * SECOND, 0), Some(Answer::Stored));
-    }
-    let old = join(&mut world, true);
-    let bird = birds.iter().find(|bird| call(&mut world, bird) == old).expect("one has moved");
-    let req = world.ask_about_reminders(old, bird, ReminderAction::Cancel { key: name("rent") });
-    assert_eq!(answer(&mut world, req), Some(Answer::Stored));
-    world.run(SECOND);
-    assert!((0..3).all(|host| values(&world, host, bird).is_empty()));
-}
-
-seeded!(
-    #[test]
     #[seeds(1..=12, few = 2)]
-    fn the_winner_of_a_name_conflict_inherits_the_value_beside_an_old_nest(seed: u64) {
+    fn the_winner_of_a_name_conflict_inherits_the_value(seed: u64) {
         let (mut world, bird) = (flock(seed, 2), name("flat"));
         world.cut(&[0], &[1]);
         world.run(12 * SECOND);
@@ -137,13 +82,12 @@ seeded!(
         let req = world.remind_with(0, &bird, &name("rent"), 90 * SECOND, vec![0].into());
         assert_eq!(answer(&mut world, req), Some(Answer::Stored));
 
-        // The old nest joins the side with the reminder, and is the first to learn of the winner.
-        world.set_build(2, Build { lacks_values: true, ..Build::default() });
-        let old = world.add_empty_host(0);
-        world.cut(&[old], &[1]);
-        world.boot(old);
+        // A third nest joins the side with the reminder, and is the first to learn of the winner.
+        let third = world.add_empty_host(0);
+        world.cut(&[third], &[1]);
+        world.boot(third);
         world.run(10 * SECOND);
-        assert_eq!(values(&world, old, &bird), [None]);
+        assert_eq!(values(&world, third, &bird), [Some(vec![0].into())]);
         world.slow(1, 0, SECOND / 4);
         world.heal();
         world.run(20 * SECOND);

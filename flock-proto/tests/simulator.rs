@@ -88,14 +88,6 @@ seeded!(
 
 seeded!(
     #[test]
-    #[seeds(1..=200, few = 4)]
-    fn nests_of_older_releases_break_no_invariant(seeds: &[u64]) {
-        tell_all(module_path!(), seeds, Kind::Releases, &["renewals"]);
-    }
-);
-
-seeded!(
-    #[test]
     #[seeds(1..=100, few = 8)]
     fn birds_that_move_to_other_builds_break_no_invariant(seeds: &[u64]) {
         tell_all(module_path!(), seeds, Kind::Builds, &["renewals"]);

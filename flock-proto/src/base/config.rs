@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::{Features, NestName, SpeciesId};
+use crate::{NestName, SpeciesId};
 
 /// The identity of a nest and what it can run. Fixed while the process runs.
 #[derive(Clone, Debug)]
@@ -110,9 +110,6 @@ pub struct Config {
     /// declared dead only if their connections are all refused as well. Otherwise a firewall that
     /// blocks just this nest could make the peer look dead.
     pub witnesses: usize,
-    /// The features that this nest announces. Tests remove some to imitate a nest of an earlier
-    /// release.
-    pub features: Features,
     /// Settings of the SWIM failure detector.
     pub swim: SwimConfig,
     /// How long to delay adding a joining nest to the ring. Nests that join during the delay are
@@ -300,7 +297,6 @@ impl Default for Config {
             probe_for: Duration::from_secs(3),
             lone_refusals: 4,
             witnesses: 3,
-            features: Features::OURS,
             swim: SwimConfig::default(),
             coalesce_joins: Duration::from_millis(250),
             refresh_every: Duration::from_millis(20),

@@ -17,8 +17,11 @@ pub struct Hosting {
     pub zone: Option<String>,
     /// A species without an entry has the default rules.
     pub species: LiteMap<SpeciesId, SpeciesRules>,
-    /// The build of each species. If this is `None`, the nest acts like one of version 0.1.6.
-    pub builds: Option<BTreeMap<SpeciesId, BuildId>>,
+    /// The build of each species.
+    pub builds: BTreeMap<SpeciesId, BuildId>,
+    /// Whether the driver answers the live page's queries, which arrive as
+    /// [`Effect::Posted`](crate::Effect::Posted).
+    pub answers_queries: bool,
 }
 
 /// Where and when the birds of one species run.
@@ -26,10 +29,9 @@ pub struct Hosting {
 /// A new placement rule about a species and a nest's own settings changes no message or record.
 /// Add it here, and leave the species out in `own_profile`
 /// (`nest/io/peers.rs`), as `Bird::NEST_LABELS` does. `supervision/bird_supervisor.rs` of
-/// `flock-actix` builds `SpeciesRules`, and so does `sim/placement.rs`. Placement ignores labels
-/// and species while a member runs version 0.1.0, so a rule that must hold even then also belongs
-/// in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
-/// `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest.
+/// `flock-actix` builds `SpeciesRules`, and so does `sim/placement.rs`. In `flock-actix`,
+/// `delivery/missing_labels.rs`, `error.rs`, `monitor/health.rs` and `inspector/birds.rs` tell users
+/// why a bird has no nest.
 ///
 /// Such a rule has two side effects. `View::is_uniform` becomes false if nests then differ in their
 /// species (see its callers). And if all members leave a durable species out,
@@ -63,29 +65,11 @@ impl Hosting {
     }
 }
 
-/// Why a nest can't be in one flock with durable birds. The error texts are written for the
-/// operator of the refused nest.
+/// Why a nest can't be in one flock with durable birds: it runs this species without a store, and no
+/// member does that any more. The text is written for the operator of the refused nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum Exclusion {
-    /// The nest runs this species without a store, and no member does that any more.
-    #[error(
-        "the species is durable in this flock, and the refused nest would run its birds \
-         without their stored state; start a build in which it is durable, or one without \
-         the species"
-    )]
-    NonDurableHost(SpeciesId),
-    /// The nest runs version 0.1.0 and has a weight, so it may be a non-durable host.
-    #[error(
-        "this flock has durable birds, which a nest of version 0.1.0 would run without \
-         their stored state; upgrade that nest, or give it weight 0"
-    )]
-    OldHost,
-    /// The flock would have durable birds, a non-durable host, and a nest of version 0.1.0, which
-    /// makes the non-durable host ignore what those birds need.
-    #[error(
-        "with a nest of version 0.1.0 in the flock, durable birds could run on nests where \
-         their species isn't durable yet; replace the nests of version 0.1.0 first"
-    )]
-    MixedReleases,
-}
+#[error(
+    "the species is durable in this flock, and the refused nest would run its birds without their \
+     stored state; start a build in which it is durable, or one without the species"
+)]
+pub struct Exclusion(pub SpeciesId);

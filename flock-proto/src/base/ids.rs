@@ -285,7 +285,9 @@ impl fmt::Debug for Dot {
 }
 
 /// Tells the builds of one species apart. It says nothing about their order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct BuildId(pub u64);
 
 #[cfg(test)]

@@ -9,8 +9,7 @@ use crate::NestId;
 pub struct BirdState {
     /// The snapshot, as the bird's code encoded it.
     pub bytes: Bytes,
-    /// What the driver knows about the state's origin. Empty if the state has passed through a nest
-    /// of version 0.1.6 or older.
+    /// What the driver knows about the state's origin.
     pub history: Bytes,
 }
 

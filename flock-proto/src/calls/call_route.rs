@@ -110,7 +110,7 @@ mod tests {
             state,
             weight: 1,
             due: 0,
-            profile: None,
+            profile: Default::default(),
             via,
         };
         View::new(

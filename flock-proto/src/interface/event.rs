@@ -113,9 +113,6 @@ pub enum Event {
     /// Both sides of a partition ran this bird. The instance on this nest continues. If the other
     /// instance had a state, the surviving instance has received it.
     Merged(BirdName),
-    /// A bird is assigned to this nest, but this build lacks its species. The bird doesn't run
-    /// until it is assigned to another nest.
-    UnknownSpecies(BirdName),
     /// No nest has the species and the labels that this bird needs. The bird hatches when such a
     /// nest joins.
     NoEligibleNest(BirdName),
@@ -270,20 +267,12 @@ pub enum Event {
         /// Whether the message returns to its sender. It is dropped if the sender was deleted.
         is_returned: bool,
     },
-    /// This member runs a version of Flock whose reminders have no values, and the flock has such
-    /// reminders. They don't fire while their birds run on that member, and are lost if no newer
-    /// nest remains.
-    ReminderValuesUnsupported(NestName),
     /// This nest has left as the last one that held the reminders in memory. Those of durable birds
     /// aren't affected.
     RemindersLost {
         /// How many reminders will never fire.
         count: usize,
     },
-    /// This member runs an older version of Flock. Until it leaves, newer features are off in the
-    /// whole flock: placement ignores species and labels, calls don't start birds, idle birds keep
-    /// running, and reminders can't be set.
-    OldNest(NestName),
     /// A nest tried to join under the name of a nest that is alive, and was refused.
     NameTaken(NestName),
     /// This nest refused a peer's connection, or a peer refused this nest's connection.
@@ -409,13 +398,6 @@ impl Event {
                 f,
                 "{b} ran on both sides of a partition; the instance on this nest continues"
             ),
-            Self::UnknownSpecies(b) => {
-                write!(
-                    f,
-                    "{b} can't hatch on this nest, which doesn't know its species; register the \
-                     species with `.species::<B>()` on every nest"
-                )
-            }
             Self::NoEligibleNest(b) => {
                 write!(f, "no nest is eligible for {b}; start a nest with its species and labels")
             }
@@ -430,11 +412,6 @@ impl Event {
             Self::NotHatched { bird, reason } => {
                 write!(f, "{bird} couldn't hatch, and its next call tries again: {reason}")
             }
-            Self::OldNest(n) => write!(
-                f,
-                "{n} runs an older version of Flock; until it is upgraded, the plain ring places all \
-                 birds, and labels, birds on demand, idle ends and new reminders are unavailable"
-            ),
             Self::NotSaved { bird, why } => {
                 write!(f, "{bird} stays awake because it couldn't save its state: {why}")
             }
@@ -506,11 +483,6 @@ impl Event {
             Self::NotWoken { bird, why } => {
                 write!(f, "{bird} didn't wake from the store, and this nest tries again: {why}")
             }
-            Self::ReminderValuesUnsupported(n) => write!(
-                f,
-                "{n} runs an older version of Flock; reminders with a value wait while their birds \
-                 run there, and are lost if no newer nest remains"
-            ),
             Self::ReminderFailed { bird, reminder, why } => {
                 write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")
             }

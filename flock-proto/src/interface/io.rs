@@ -459,8 +459,6 @@ pub enum Route {
         /// The message of the last crash.
         reason: String,
     },
-    /// Nowhere: this nest owns the bird's name, but its build doesn't include the bird's species.
-    UnknownSpecies(SpeciesId),
     /// Nowhere: no nest has the species and the labels that the bird needs.
     NoEligibleNest,
     /// The bird's previous route may be outdated. Discard that route, and route the calls again.
@@ -536,8 +534,6 @@ pub enum Answer {
     NoOwner,
     /// No nest has the species and the labels that the bird needs. Nothing changed.
     NoEligibleNest,
-    /// A member runs a version that doesn't support the request. Nothing changed.
-    OldNests,
     /// The reminder was set or cancelled. The change is stored on two nests, unless the flock has
     /// only one.
     Stored,

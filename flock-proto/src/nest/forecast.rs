@@ -204,7 +204,7 @@ fn members_after(view: &View, what: &WhatIf) -> Result<Vec<Member>, WhatIfError>
             weight: *weight,
             due: 0,
             via: Via::Nothing,
-            profile: view.member(view.me()).and_then(|me| me.profile.clone()),
+            profile: view.member(view.me()).map(|me| me.profile.clone()).unwrap_or_default(),
         }),
         WhatIf::Leave(nest) => {
             let gone = members.remove(at(&members, nest)?);
@@ -219,12 +219,7 @@ fn members_after(view: &View, what: &WhatIf) -> Result<Vec<Member>, WhatIfError>
                 (member.weight, member.due) = if waits { (0, *weight) } else { (*weight, 0) };
             }
         }
-        WhatIf::Rebalance => {
-            take_shares(&mut members);
-            for profile in members.iter_mut().filter_map(|member| member.profile.as_mut()) {
-                Arc::make_mut(profile).keeps_plain_ring = false;
-            }
-        }
+        WhatIf::Rebalance => take_shares(&mut members),
     }
     Ok(members)
 }

@@ -3,7 +3,6 @@
 
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;
-use crate::nest::membership::rebalance::Balance;
 use crate::wire::{Frame, Header, Seal};
 use crate::{Effect, NestId};
 
@@ -21,10 +20,6 @@ impl Nest {
                 }
             }
             Frame::Goodbye(()) => self.on_goodbye(from),
-            Frame::SupportedFeatures(supported) => {
-                self.io.peers_mut().on_supported_features(from, supported.features)
-            }
-            Frame::Profile(profile) => self.on_profile(from, profile),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),
@@ -39,17 +34,11 @@ impl Nest {
     }
 
     fn on_seal(&mut self, from: NestId, seal: Seal) {
-        let is_old_nest = seal.rule == 0;
         match self.birds.receive_seal(&self.io, from, seal) {
-            Received::Ignored => {}
+            Received::Ignored | Received::ForOtherView => {}
             Received::LacksVector => self.birds.send_seal_and(&mut self.io, from, true),
-            Received::Stored { is_first, confirmation } => {
-                if is_old_nest {
-                    Balance::on_old_nest(&mut self.io, from, is_first);
-                }
-                if let Some(confirmation) = confirmation {
-                    self.birds.on_confirmation(&mut self.io, from, confirmation);
-                }
+            Received::Current(confirmation) => {
+                self.birds.on_confirmation(&mut self.io, from, confirmation);
             }
         }
     }

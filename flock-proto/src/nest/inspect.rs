@@ -11,12 +11,9 @@ use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
-use crate::older::Capability;
 use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
-use crate::{
-    BirdName, Dot, Features, Hlc, Location, NestId, NestName, NestState, SpeciesId, Time, View,
-};
+use crate::{BirdName, Dot, Hlc, Location, NestId, NestName, NestState, SpeciesId, Time, View};
 
 /// A bird as [`Nest::scan`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,14 +155,6 @@ impl Nest {
         self.birds.registry().log_length()
     }
 
-    /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
-    /// while a member runs version 0.1.0, because placement then ignores species.
-    pub fn lacks_species(&self) -> bool {
-        !self.io.view().supports(Capability::Eligibility)
-            && self.io.view().member(self.io.id()).is_some_and(|me| me.weight > 0)
-            && self.birds.registry().species().any(|species| !self.io.me.species.contains(&species))
-    }
-
     /// How many birds the flock has.
     pub fn count(&self) -> usize {
         self.birds.registry().len()
@@ -301,13 +290,7 @@ impl Nest {
         self.io.peers().leaves_without_successor()
     }
 
-    /// The features that another nest has announced.
-    pub fn features_of(&self, nest: NestId) -> Features {
-        self.io.peers().features_of(nest)
-    }
-
-    /// How many microseconds each peer's clock is ahead of this nest's clock. Nests of version
-    /// 0.1.0 aren't listed, because they don't send their time.
+    /// How many microseconds each peer's clock is ahead of this nest's clock.
     pub fn clock_offsets(&self) -> Vec<(NestName, i64)> {
         self.io.clock_offsets()
     }
@@ -420,7 +403,7 @@ impl Nest {
     /// The reminders of a bird, the earliest first.
     pub fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
         let mut all = self.birds.parts().reminders.reminders_of(name);
-        all.retain(|entry| !entry.is_mark());
+        all.retain(|entry| !entry.is_mark);
         all
     }
 

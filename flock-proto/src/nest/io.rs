@@ -57,7 +57,7 @@ impl Io {
         let id = NestId::draw(&mut rng, now);
         let swim = Swim::new(id, me.name.clone(), config.swim, rng.next_u64());
         Self {
-            peers: Peers::new(id, swim, own_profile(&me, &config), config.has_store),
+            peers: Peers::new(id, swim, own_profile(&me).into(), config.has_store),
             clocks: Clocks::new(config.max_clock_skew),
             timers: Timers::new(now, &config),
             counters: Counters::default(),

@@ -5,8 +5,7 @@
 //! - `names.rs`: which nest may have a name.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `views.rs`: from the list of members to the view.
-//! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule
-//!   changes.
+//! - `rebalance.rs`: when a new nest takes its share of the ring.
 //! - `builds.rs`: when placement tells the builds of a program apart.
 //! - `withholding.rs`: the species that this nest leaves to others for a while.
 //!
@@ -18,7 +17,6 @@ pub(super) mod builds;
 pub(super) mod card_gossip;
 pub(super) mod join;
 pub(super) mod names;
-mod plain_ring;
 pub(super) mod rebalance;
 pub(super) mod views;
 pub(super) mod withholding;

@@ -122,7 +122,6 @@ impl Nest {
         self.birds.drop_late(&self.io);
         self.birds.ask_missing_seals(&mut self.io);
         self.repeat_over_relays();
-        self.judge_peers_without_profile();
         self.send_held_to_joiners();
         self.birds.expire_temporary_state(&self.io);
     }

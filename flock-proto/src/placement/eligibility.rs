@@ -19,16 +19,15 @@ use std::sync::Arc;
 use litemap::LiteMap;
 
 use crate::collections::nest_map::NestMap;
-use crate::{BuildId, Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
+use crate::{BuildId, Member, Needs, NestId, NestState, Profile, Ring, SpeciesId};
 
 /// The hash ring, and which birds each nest can run. Depends only on data that is hashed into
 /// `View::fingerprint`.
 #[derive(Debug)]
 pub(crate) struct Placement {
     pub(super) ring: Arc<Ring>,
-    /// The species and labels of each nest that is on the ring, or will be after a rebalance. If
-    /// any member has sent no `Profile`, this is `None`, and placement ignores species and labels.
-    hosts: Option<NestMap<Arc<Profile>>>,
+    /// The species and labels of each nest that is on the ring, or will be after a rebalance.
+    hosts: NestMap<Arc<Profile>>,
     /// `None` if all hosts can run the same birds.
     mixed: Option<Mixed>,
     builds: Builds,
@@ -37,8 +36,6 @@ pub(crate) struct Placement {
 /// What the hosts' builds mean for placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Builds {
-    /// A member runs a version of Flock that doesn't announce them.
-    Unknown,
     /// Each species has one build.
     Same,
     /// They differ, but no member has asked to tell them apart.
@@ -56,34 +53,18 @@ struct Mixed {
     waiting: Ring,
 }
 
-/// The placement rule that all members accept. `None` if a member has sent no `Profile`.
-pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
-    let mut rule = Rule::Balanced;
-    for member in members.iter().filter(|member| member.state != NestState::Joining) {
-        if member.profile.as_ref()?.keeps_plain_ring {
-            rule = Rule::Plain;
-        }
-    }
-    Some(rule)
-}
-
 impl Placement {
     pub(super) fn new(members: &[Member], weight: impl Fn(&Member) -> u32) -> Self {
-        let agreed = agreed_rule(members);
         let up = || members.iter().filter(|member| member.state == NestState::Up);
         let ring_by = |weight: &dyn Fn(&Member) -> u32| {
             Ring::new(up().map(|member| (member.id, &member.name, weight(member))))
-                .with_rule(agreed.unwrap_or(Rule::Plain))
         };
         let ring = Arc::new(ring_by(&weight));
         let hosts = up().filter(|member| weight(member) > 0 || member.due > 0);
-        let hosts: Option<NestMap<_>> = agreed.map(|_| {
-            hosts.filter_map(|member| Some((member.id, member.profile.clone()?))).collect()
-        });
-        let builds = hosts.as_ref().map_or(Builds::Unknown, |hosts| Builds::of(members, hosts));
-        let is_mixed = |hosts: &&NestMap<_>| builds == Builds::Separated || differ(hosts);
-        let mixed = hosts.as_ref().filter(is_mixed).map(|hosts| Mixed {
-            by_species: rings_by_species(&ring, hosts),
+        let hosts: NestMap<_> = hosts.map(|member| (member.id, member.profile.clone())).collect();
+        let builds = Builds::of(members, &hosts);
+        let mixed = (builds == Builds::Separated || differ(&hosts)).then(|| Mixed {
+            by_species: rings_by_species(&ring, &hosts),
             // Give every waiting nest weight 1 instead of its pending weight `due`. The view's
             // fingerprint doesn't include the value of `due`, and views with equal fingerprints
             // must place birds alike.
@@ -96,18 +77,12 @@ impl Placement {
         self.builds
     }
 
-    pub(super) const fn has_profiles(&self) -> bool {
-        self.hosts.is_some()
-    }
-
     pub(super) const fn is_uniform(&self) -> bool {
         self.mixed.is_none()
     }
 
     pub(super) fn is_eligible(&self, nest: NestId, needs: Needs<'_>) -> bool {
-        self.hosts
-            .as_ref()
-            .is_none_or(|hosts| hosts.get(&nest).is_some_and(|profile| profile.meets(needs)))
+        self.hosts.get(&nest).is_some_and(|profile| profile.meets(needs))
     }
 
     pub(super) fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
@@ -128,7 +103,7 @@ impl Placement {
     }
 
     fn build(&self, nest: NestId, species: SpeciesId) -> Option<BuildId> {
-        self.hosts.as_ref()?.get(&nest)?.build(species)
+        self.hosts.get(&nest)?.build(species)
     }
 
     pub(super) fn first_eligible(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
@@ -145,11 +120,7 @@ impl Placement {
 
 impl Builds {
     fn of(members: &[Member], hosts: &NestMap<Arc<Profile>>) -> Self {
-        let members = members.iter().filter(|member| member.state != NestState::Joining);
-        let mut profiles = members.filter_map(|member| member.profile.as_deref());
-        if profiles.clone().any(|profile| profile.builds.is_none()) {
-            return Self::Unknown;
-        }
+        let mut members = members.iter().filter(|member| member.state != NestState::Joining);
         let mut first = LiteMap::<SpeciesId, Option<BuildId>>::new();
         let is_same = hosts.values().all(|host| {
             host.species.iter().all(|&species| {
@@ -159,7 +130,7 @@ impl Builds {
         });
         if is_same {
             Self::Same
-        } else if profiles.any(|profile| profile.separates_builds) {
+        } else if members.any(|member| member.profile.separates_builds) {
             Self::Separated
         } else {
             Self::Several

@@ -35,7 +35,6 @@ use crate::{BuildId, SpeciesId};
 
 /// What a nest can run. Its labels and its zone don't change while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "WireProfile", into = "WireProfile")]
 pub struct Profile {
     /// The species that the nest can run. The nest has the code and the required labels for each.
     pub species: BTreeSet<SpeciesId>,
@@ -45,11 +44,10 @@ pub struct Profile {
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or an availability zone.
     pub zone: Option<String>,
-    /// Whether the nest blocks the flock's switch to [`Rule::Balanced`](crate::Rule::Balanced). The
-    /// switch moves birds, so the nest delays it like any other rebalance.
-    pub keeps_plain_ring: bool,
-    /// The build of each species. `None` if the nest runs version 0.1.6 or older.
-    pub builds: Option<BTreeMap<SpeciesId, BuildId>>,
+    /// The build of each species.
+    pub builds: BTreeMap<SpeciesId, BuildId>,
+    /// Whether the nest answers the live page's queries.
+    pub answers_queries: bool,
     /// Whether the nest asks that placement tell builds apart, because some birds need a certain one.
     pub separates_builds: bool,
     /// Grows with each change.
@@ -70,9 +68,9 @@ impl Profile {
         self.durable.contains(&species)
     }
 
-    /// The nest's build of this species, if it runs the species and has announced its builds.
+    /// The nest's build of this species, if it runs the species.
     pub fn build(&self, species: SpeciesId) -> Option<BuildId> {
-        self.builds.as_ref()?.get(&species).copied().filter(|_| self.species.contains(&species))
+        self.builds.get(&species).copied().filter(|_| self.species.contains(&species))
     }
 
     /// Whether the nest runs this species without a store.
@@ -82,59 +80,18 @@ impl Profile {
 
     /// Adds everything that determines eligibility to a hash.
     pub(super) fn hash_into(&self, hash: &mut Xxh3) {
-        hash.update(&(self.species.len() as u64).to_le_bytes());
-        self.species.iter().for_each(|species| hash.update(&species.0.to_le_bytes()));
-        for label in &self.wire_labels() {
+        // The version covers `separates_builds`, and keeps a fingerprint from recurring when a
+        // profile changes back. The builds never change within an incarnation.
+        hash.update(&self.version.to_le_bytes());
+        for set in [&self.species, &self.durable] {
+            hash.update(&(set.len() as u64).to_le_bytes());
+            set.iter().for_each(|species| hash.update(&species.0.to_le_bytes()));
+        }
+        for label in &self.labels {
             hash.update(label.as_bytes());
             hash.update(b"\n");
         }
         hash.update(&[0]);
-    }
-
-    fn wire_labels(&self) -> BTreeSet<String> {
-        let reserved = self.durable.iter().map(|&species| durable_label(species));
-        self.labels.iter().cloned().chain(reserved).collect()
-    }
-}
-
-/// A [`Profile`] as it is sent. Durable species are labels here, because nests of version 0.1.1
-/// must compute the same placement, and know only species and labels.
-#[derive(Serialize, Deserialize)]
-struct WireProfile {
-    species: BTreeSet<SpeciesId>,
-    labels: BTreeSet<String>,
-    zone: Option<String>,
-    keeps_plain_ring: bool,
-    version: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    builds: Option<BTreeMap<SpeciesId, BuildId>>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    separates_builds: bool,
-}
-
-impl From<Profile> for WireProfile {
-    fn from(profile: Profile) -> Self {
-        let labels = profile.wire_labels();
-        let Profile { species, zone, keeps_plain_ring, version, builds, separates_builds, .. } =
-            profile;
-        Self { species, labels, zone, keeps_plain_ring, version, builds, separates_builds }
-    }
-}
-
-impl From<WireProfile> for Profile {
-    fn from(wire: WireProfile) -> Self {
-        let WireProfile {
-            species,
-            mut labels,
-            zone,
-            keeps_plain_ring,
-            version,
-            builds,
-            separates_builds,
-        } = wire;
-        let mut durable = species.clone();
-        durable.retain(|&species| labels.remove(&durable_label(species)));
-        Self { species, durable, labels, zone, keeps_plain_ring, builds, separates_builds, version }
     }
 }
 
@@ -248,19 +205,6 @@ mod tests {
             labels: labels.iter().map(|&label| label.into()).collect(),
             ..Profile::default()
         }
-    }
-
-    #[test]
-    fn a_durable_species_is_sent_and_hashed_as_the_label_that_older_nests_see() {
-        let (typed, spelled) = (host(&["gpu"], &[ROOM]), host(&["gpu", ROOM_LABEL], &[]));
-        let sent = |profile| rmp_serde::to_vec_named(profile).unwrap();
-        let hash = |profile: &Profile| {
-            let mut hash = Xxh3::new();
-            profile.hash_into(&mut hash);
-            hash.digest()
-        };
-        assert_eq!((sent(&typed), hash(&typed)), (sent(&spelled), hash(&spelled)));
-        assert_eq!(rmp_serde::from_slice::<Profile>(&sent(&spelled)).unwrap(), typed);
     }
 
     #[test]

@@ -1,12 +1,11 @@
 //! The consistent hash ring, which determines the owner of each name.
 //!
-//! `HashRing::get_with_replicas` of the crate `hashring` clones the ring, and may return one nest
-//! several times. So this file keeps its own sorted list of points, to find the nests that follow a
-//! name.
+//! A name is hashed to 48 positions, and each position measures its distance to the next point on
+//! the ring. The point with the shortest distance gets the name. `slots.rs` precomputes that for the
+//! whole ring, and a search among some of the nests walks the ring itself.
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
-use std::sync::OnceLock;
 
 use hashring::HashRing;
 use xxhash_rust::xxh3::xxh3_64;
@@ -25,25 +24,7 @@ pub const POINTS_PER_WEIGHT: u32 = 256;
 /// ring.
 pub const MAX_WEIGHT: u32 = 64;
 
-/// The algorithm that maps a name's hash to a nest on the ring.
-///
-/// To add a way to spread names over nests, add a variant here, and choose it in
-/// `agreed_rule` in `eligibility.rs`. The compiler doesn't flag `Ring::owner`, `Ring::arcs` and
-/// `Ring::gained`, which tell the rules apart only by their slots. Switching to a new rule moves
-/// most birds at once. To delay the switch, follow `nest/membership/plain_ring.rs`, and also update
-/// `nest/membership/rebalance.rs` and `nest/forecast.rs`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
-    /// Classic consistent hashing: a name belongs to the first point at or after its hash. Version
-    /// 0.1.0 knows only this rule.
-    Plain = 1,
-    /// Multi-probe consistent hashing, which spreads names more evenly. A name is hashed to 48
-    /// positions, and each position measures its distance to the next point on the ring. The point
-    /// with the shortest distance gets the name.
-    Balanced = 2,
-}
-
-/// A consistent hash ring, which assigns each name to a nest by a [`Rule`].
+/// A consistent hash ring, which assigns each name to a nest.
 ///
 /// The same members with the same weights give the same owners on every machine and in every build:
 /// positions are xxh3 hashes of bytes, and a test compares them with fixed values.
@@ -51,20 +32,12 @@ pub enum Rule {
 /// Source: Karger et al., "Consistent Hashing and Random Trees", 1997.
 #[derive(Clone)]
 pub struct Ring {
-    /// Built at its first use, because [`Rule::Balanced`] never needs it.
-    circle: OnceLock<Circle>,
-    /// In ascending order.
-    points: Vec<Point>,
-    /// Set if all points belong to one nest, which saves the search.
-    only: Option<NestId>,
+    circle: HashRing<Point, BuildHasherDefault<PassThrough>>,
     /// The nests that have points, with their weights.
     weights: NestMap<u32>,
-    rule: Rule,
-    /// Set under [`Rule::Balanced`], if there are several nests.
+    /// Set if there are several nests.
     slots: Option<Slots>,
 }
-
-type Circle = HashRing<Point, BuildHasherDefault<PassThrough>>;
 
 impl Ring {
     /// Creates a ring over these nests, in any order. A nest with weight 0 gets no points.
@@ -85,56 +58,31 @@ impl Ring {
         Self::with(points, weights)
     }
 
-    /// Returns the same ring under another rule. A new ring has [`Rule::Plain`].
-    #[must_use]
-    pub fn with_rule(self, rule: Rule) -> Self {
-        let has_slots = match rule {
-            Rule::Plain => false,
-            Rule::Balanced => self.weights.len() > 1,
-        };
-        let slots = has_slots.then(|| {
-            let index = |nest| self.weights.find_index(&nest).unwrap_or_default() as u16;
+    fn with(points: Vec<Point>, weights: NestMap<u32>) -> Self {
+        let slots = (weights.len() > 1).then(|| {
+            let index = |nest| weights.find_index(&nest).unwrap_or_default() as u16;
             Slots::new(
-                &self.points.iter().map(|point| (point.at, index(point.nest))).collect::<Vec<_>>(),
+                &points.iter().map(|point| (point.at, index(point.nest))).collect::<Vec<_>>(),
             )
         });
-        Self { rule, slots, ..self }
+        let mut circle = HashRing::with_hasher(BuildHasherDefault::new());
+        // `add` would sort the whole ring again for each point.
+        circle.batch_add(points);
+        Self { circle, weights, slots }
     }
 
     /// Returns the ring with only these nests, which must be sorted.
     pub(super) fn only(&self, nests: &[NestId]) -> Self {
         let mut weights = self.weights.clone();
         weights.retain(|nest, _| nests.binary_search(nest).is_ok());
-        let points = self.points.iter().filter(|point| weights.contains_key(&point.nest));
-        Self::with(points.copied().collect(), weights).with_rule(self.rule)
-    }
-
-    /// The rule by which the ring assigns names.
-    pub const fn rule(&self) -> Rule {
-        self.rule
-    }
-
-    fn with(points: Vec<Point>, weights: NestMap<u32>) -> Self {
-        let first = points.first().map(|point| point.nest);
-        let only = first.filter(|&nest| points.iter().all(|point| point.nest == nest));
-        Self { circle: OnceLock::new(), points, only, weights, rule: Rule::Plain, slots: None }
-    }
-
-    fn circle(&self) -> &Circle {
-        self.circle.get_or_init(|| {
-            let mut circle = HashRing::with_hasher(BuildHasherDefault::new());
-            // `add` would sort the whole ring again for each point.
-            circle.batch_add(self.points.clone());
-            circle
-        })
+        let points = self.points_from(0).filter(|point| weights.contains_key(&point.nest));
+        Self::with(points.copied().collect(), weights)
     }
 
     /// The nest that owns this hash. `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
-        match &self.slots {
-            Some(slots) => self.weights.get_indexed(slots.owner(hash)?).map(|(nest, _)| *nest),
-            None => self.only.or_else(|| self.circle().get(&hash).map(|point| point.nest)),
-        }
+        let index = self.slots.as_ref().map_or(Some(0), |slots| slots.owner(hash))?;
+        self.weights.get_indexed(index).map(|(nest, _)| *nest)
     }
 
     /// The nest that would own this hash if the ring had only the nests that `accepts` selects.
@@ -144,12 +92,6 @@ impl Ring {
             return Some(owner);
         }
         self.weights.keys().find(|&&nest| accepts(nest))?;
-        match self.rule {
-            Rule::Plain => {
-                return self.points_from(hash).map(|point| point.nest).find(|&nest| accepts(nest));
-            }
-            Rule::Balanced => {}
-        }
         let (mut best, mut distance) = (None, u64::MAX);
         for probe in probes(hash) {
             let mut closer = self
@@ -162,17 +104,17 @@ impl Ring {
         best
     }
 
-    /// All points, beginning with the first one at or after this hash. The corresponding function
-    /// of `hashring` would clone the ring.
-    fn points_from(&self, hash: u64) -> impl Iterator<Item = &Point> {
-        let start = self.points.partition_point(|point| point.at < hash);
-        let (before, after) = self.points.split_at(start);
-        after.iter().chain(before)
+    /// All points, beginning with the first one at or after this hash. `HashRing::get_with_replicas`
+    /// would clone the ring.
+    fn points_from(&self, mut hash: u64) -> impl Iterator<Item = &Point> {
+        (0..self.circle.len()).map_while(move |_| {
+            self.circle.get(&hash).inspect(|point| hash = point.at.wrapping_add(1))
+        })
     }
 
     /// Whether the ring has no points, so that nobody owns any name.
     pub fn is_empty(&self) -> bool {
-        self.points.is_empty()
+        self.weights.is_empty()
     }
 
     /// The nest's weight in the ring; 0 if the nest isn't part of it.
@@ -182,14 +124,13 @@ impl Ring {
 
     /// Whether each name has the same owner in both rings.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.rule == other.rule && self.weights == other.weights
+        self.weights == other.weights
     }
 
     pub(crate) fn may_gain(&self, before: &Self, nest: NestId) -> bool {
         let shrank = |(id, weight): (&NestId, &u32)| *id != nest && self.weight(*id) < *weight;
         let grew = self.weight(nest) > before.weight(nest);
-        self.weight(nest) > 0
-            && (grew || self.rule != before.rule || before.weights.iter().any(shrank))
+        self.weight(nest) > 0 && (grew || before.weights.iter().any(shrank))
     }
 
     /// The fraction of all hashes that a nest owns, from 0 to 1.
@@ -201,54 +142,42 @@ impl Ring {
     /// The hash ranges that a nest owns, in ascending order.
     pub fn arcs(&self, nest: NestId) -> impl Iterator<Item = Segment> + '_ {
         let mut arcs = Vec::<Segment>::new();
-        if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
-            for (first, to) in slots.owned_by(index) {
-                let after = first.wrapping_sub(1);
-                match arcs.last_mut() {
-                    Some(last) if last.to == after => last.to = to,
-                    _ => arcs.push(Segment { after, to }),
-                }
+        for (first, to) in self.slots_of(nest) {
+            let after = first.wrapping_sub(1);
+            match arcs.last_mut() {
+                Some(last) if last.to == after => last.to = to,
+                _ => arcs.push(Segment { after, to }),
             }
-        } else {
-            let previous = self.points.last().into_iter().chain(&self.points);
-            let owned = previous.zip(&self.points).filter(|(_, point)| point.nest == nest);
-            arcs.extend(
-                owned.map(|(previous, point)| Segment { after: previous.at, to: point.at }),
-            );
+        }
+        if self.slots.is_none() && self.weights.contains_key(&nest) {
+            arcs.push(Segment::whole());
         }
         arcs.into_iter()
     }
 
     /// The hash ranges that `nest` owns in this ring but didn't own in `before`. If only one of the
-    /// rings has slots, returns all ranges of `nest`.
+    /// rings has several nests, returns all ranges of `nest`.
     pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Segment> {
-        if self.slots.is_some() != before.slots.is_some() {
-            return self.arcs(nest).collect();
+        match (&self.slots, &before.slots) {
+            (Some(_), Some(_)) => {
+                let gained = self.slots_of(nest).filter(|&(_, to)| before.owner(to) != Some(nest));
+                gained.map(|(first, to)| Segment { after: first.wrapping_sub(1), to }).collect()
+            }
+            (None, None) if before.weights.contains_key(&nest) => Vec::new(),
+            _ => self.arcs(nest).collect(),
         }
-        if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
-            let gained = slots.owned_by(index).filter(|&(_, to)| before.owner(to) != Some(nest));
-            return gained
-                .map(|(first, to)| Segment { after: first.wrapping_sub(1), to })
-                .collect();
-        }
-        let parts = self.arcs(nest).flat_map(|arc| before.split(arc));
-        parts.filter(|part| before.owner(part.to) != Some(nest)).collect()
     }
 
-    /// Splits a hash range at the points of this ring, so that each part has a single owner.
-    fn split(&self, arc: Segment) -> impl Iterator<Item = Segment> {
-        let inner = self.points_from(arc.after.wrapping_add(1)).map(|point| point.at);
-        let inner = inner.take_while(move |&at| at != arc.to && arc.contains(at));
-        let mut after = arc.after;
-        inner
-            .chain([arc.to])
-            .map(move |to| Segment { after: std::mem::replace(&mut after, to), to })
+    /// The first and the last hash of each slot that a nest owns.
+    fn slots_of(&self, nest: NestId) -> impl Iterator<Item = (u64, u64)> {
+        let owner = self.slots.as_ref().zip(self.weights.find_index(&nest).ok());
+        owner.into_iter().flat_map(|(slots, index)| slots.owned_by(index))
     }
 }
 
 impl fmt::Debug for Ring {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Ring({} points)", self.points.len())
+        write!(f, "Ring({} points)", self.circle.len())
     }
 }
 
@@ -415,36 +344,15 @@ mod tests {
     }
 
     #[test]
-    fn gained_arcs_are_right_at_every_hash_around_the_end_of_the_circle() {
-        let mut rng = crate::Rng::new(11);
-        // Use tiny rings, so that every nest gets to own the wrap-around range in some of them.
-        let mut small = || {
-            let count = 1 + rng.below(12);
-            let points: std::collections::BTreeMap<u64, NestId> =
-                (0..count).map(|_| (rng.below(40), NestId(1 + rng.below(3)))).collect();
-            Ring::with(
-                points.into_iter().map(|(at, nest)| Point { at, nest }).collect(),
-                NestMap::new(),
-            )
-        };
-        let (nest, mut found) = (NestId(1), 0);
-        for _ in 0..3_000 {
-            let (now, before) = (small(), small());
-            let gained = now.gained(&before, nest);
-            for hash in (0..=40).chain([u64::MAX]) {
-                let expect = now.owner(hash) == Some(nest) && before.owner(hash) != Some(nest);
-                let count = gained.iter().filter(|arc| arc.contains(hash)).count();
-                assert_eq!(
-                    count,
-                    usize::from(expect),
-                    "{hash} {:?} {:?}",
-                    now.points,
-                    before.points
-                );
-            }
-            found += gained.len();
+    fn a_lone_nest_gains_all_hashes_unless_it_was_alone_before() {
+        let names = names(2);
+        let (none, one, two) = (ring(&[]), ring(&names[..1]), ring(&names));
+        let other = Ring::new([(NestId(2), &names[1], 1)]);
+        for before in [&none, &two, &other] {
+            assert_eq!(one.gained(before, NestId(1)), [Segment::whole()]);
+            assert_eq!(one.gained(before, NestId(2)), []);
         }
-        assert!(found > 1_000, "{found}");
+        assert_eq!(one.gained(&one, NestId(1)), []);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The balanced placement rule: multi-probe consistent hashing, precomputed for 65,536 slots.
+//! Multi-probe consistent hashing, precomputed for 65,536 slots.
 //!
 //! The top 16 bits of a hash select a slot. Each slot probes the ring at [`PROBES`] positions, and
 //! each probe measures its distance to the next point. The point with the shortest distance wins
@@ -18,8 +18,8 @@ const WITHIN: u64 = u64::MAX >> SLOT_BITS;
 /// deviation below 1 %.
 const PROBES: usize = 48;
 
-/// The offsets from a slot's first hash at which the ring is probed. They must be the same in all
-/// versions.
+/// The offsets from a slot's first hash at which the ring is probed. They must be the same on all
+/// nests.
 fn offsets() -> impl Iterator<Item = u64> {
     let mut rng = Rng::new(0);
     (0..PROBES).map(move |_| rng.next_u64())

@@ -6,10 +6,9 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
-use crate::older::Capability;
-use crate::placement::eligibility::{Builds, Placement, agreed_rule};
+use crate::placement::eligibility::{Builds, Placement};
 use crate::placement::profile::{Needs, Profile};
-use crate::{BuildId, Features, Fingerprint, NestId, NestName, Ring, SpeciesId};
+use crate::{BuildId, Fingerprint, NestId, NestName, Ring, SpeciesId};
 
 /// The state that a nest announces. There is no "dead" state: a death is detected by peers, not
 /// announced.
@@ -55,14 +54,8 @@ pub struct Member {
     pub due: u32,
     /// How frames from this nest reach the member.
     pub via: Via,
-    /// What the nest can run. `None` if the nest's version sends no profile, or none has arrived yet.
-    pub profile: Option<Arc<Profile>>,
-}
-
-impl Member {
-    pub(crate) fn build(&self, species: SpeciesId) -> Option<BuildId> {
-        self.profile.as_ref()?.build(species)
-    }
+    /// What the nest can run.
+    pub profile: Arc<Profile>,
 }
 
 /// An immutable snapshot of the flock's members, from which any thread can route calls.
@@ -73,7 +66,6 @@ pub struct View {
     members: Vec<Member>,
     placement: Arc<Placement>,
     fingerprint: Fingerprint,
-    features: Features,
 }
 
 impl View {
@@ -85,14 +77,13 @@ impl View {
             members: Vec::new(),
             placement: Arc::new(Placement::new(&[], |_| 0)),
             fingerprint: fingerprint(&[]),
-            features: Features::NONE,
         };
-        empty.revised(members, Features::NONE)
+        empty.revised(members)
     }
 
-    /// Returns a copy of this view with a new member list. All members must support `features`.
+    /// Returns a copy of this view with a new member list.
     #[must_use]
-    pub fn revised(&self, mut members: Vec<Member>, features: Features) -> Self {
+    pub fn revised(&self, mut members: Vec<Member>) -> Self {
         members.sort_unstable_by_key(|m| m.id);
         members.dedup_by_key(|m| m.id);
         let fingerprint = fingerprint(&members);
@@ -101,17 +92,12 @@ impl View {
         } else {
             new_placement(fingerprint, || Placement::new(&members, weight_in_ring(&members)))
         };
-        Self { me: self.me, members, placement, fingerprint, features }
+        Self { me: self.me, members, placement, fingerprint }
     }
 
     /// The nest that this view belongs to.
     pub const fn me(&self) -> NestId {
         self.me
-    }
-
-    /// The features that all members support, including joining members.
-    pub const fn features(&self) -> Features {
-        self.features
     }
 
     /// All members that are considered alive, sorted by incarnation. Includes this nest.
@@ -121,10 +107,7 @@ impl View {
 
     /// Whether any member keeps the birds of this species in a store.
     pub fn is_durable(&self, species: SpeciesId) -> bool {
-        self.members()
-            .iter()
-            .flat_map(|member| &member.profile)
-            .any(|profile| profile.is_durable(species))
+        self.members.iter().any(|member| member.profile.is_durable(species))
     }
 
     /// The incarnations of all members, in ascending order.
@@ -154,22 +137,7 @@ impl View {
         &self.placement.ring
     }
 
-    /// Whether every member, except joining ones, has sent its `Profile`. If not, placement works
-    /// as in version 0.1.0: it ignores species and labels, and uses `Rule::Plain`.
-    pub fn has_profiles(&self) -> bool {
-        self.placement.has_profiles()
-    }
-
-    /// Whether all members support something that older releases lack.
-    #[inline]
-    pub(crate) fn supports(&self, capability: Capability) -> bool {
-        capability
-            .feature()
-            .map_or_else(|| self.has_profiles(), |feature| self.features().has(feature))
-    }
-
-    /// Whether placement depends only on a name's hash. True if all nests can run the same birds,
-    /// or if `has_profiles` is false.
+    /// Whether placement depends only on a name's hash, because all nests can run the same birds.
     #[inline]
     pub fn is_uniform(&self) -> bool {
         self.placement.is_uniform()
@@ -195,13 +163,12 @@ impl View {
     }
 
     /// The members that run this species in another build than this nest, or will when they have
-    /// joined. There are none while a member runs version 0.1.6 or older.
+    /// joined.
     pub fn other_builds(&self, species: SpeciesId) -> impl Iterator<Item = (&Member, BuildId)> {
-        let own = self.member(self.me).and_then(|me| me.build(species));
-        let own = own.filter(|_| self.builds() != Builds::Unknown);
+        let own = self.member(self.me).and_then(|me| me.profile.build(species));
         self.members.iter().filter_map(move |member| {
             let is_host = member.state != NestState::Leaving && member.weight.max(member.due) > 0;
-            let build = member.build(species).filter(|_| is_host)?;
+            let build = member.profile.build(species).filter(|_| is_host)?;
             (build != own?).then_some((member, build))
         })
     }
@@ -250,11 +217,14 @@ impl View {
 fn weight_in_ring(members: &[Member]) -> impl Fn(&Member) -> u32 + use<> {
     let up = || members.iter().filter(|m| m.state == NestState::Up);
     let (has_weights, has_planned) = (up().any(|m| m.weight > 0), up().any(|m| m.due > 0));
-    let has_profiles = agreed_rule(members).is_some();
-    move |m| match &m.profile {
-        _ if has_weights || m.state != NestState::Up => m.weight,
-        Some(profile) if has_profiles && !has_planned => profile.species.is_empty().into(),
-        _ => m.due,
+    move |m| {
+        if has_weights || m.state != NestState::Up {
+            m.weight
+        } else if has_planned {
+            m.due
+        } else {
+            m.profile.species.is_empty().into()
+        }
     }
 }
 
@@ -274,23 +244,15 @@ fn new_placement(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Pla
 /// if some peers don't see a joining nest yet.
 pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
     let weight = weight_in_ring(members);
-    let (mut hash, rule) = (Xxh3::new(), agreed_rule(members));
+    let mut hash = Xxh3::new();
     for member in members.iter().filter(|m| m.state != NestState::Joining) {
         hash.update(&member.id.0.to_le_bytes());
         hash.update(&[u8::from(member.state == NestState::Up)]);
         hash.update(&weight(member).to_le_bytes());
         hash.update(member.name.as_str().as_bytes());
         hash.update(&[0]);
-        // Without profiles, the result must equal that of version 0.1.0.
-        if let (Some(rule), Some(profile)) = (rule, &member.profile) {
-            hash.update(&[rule as u8]);
-            // Hash the profile's version too. Otherwise an old fingerprint would recur if
-            // `rule` changed and then changed back. It also covers `separates_builds`, which older
-            // nests don't know. The builds themselves never change within an incarnation.
-            hash.update(&profile.version.to_le_bytes());
-            hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);
-            profile.hash_into(&mut hash);
-        }
+        hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);
+        member.profile.hash_into(&mut hash);
     }
     Fingerprint(hash.digest())
 }
@@ -302,7 +264,7 @@ mod tests {
     fn member(id: u64, state: NestState, weight: u32, due: u32) -> Member {
         let name = NestName::new(&format!("nest-{id}")).expect("a valid name");
         Member {
-            profile: None,
+            profile: Arc::default(),
             id: NestId(id),
             name,
             address: "".into(),
@@ -322,7 +284,7 @@ mod tests {
         let up = NestState::Up;
         let waits = View::new(NestId(1), vec![member(1, up, 1, 0), member(2, up, 0, 1)]);
         assert!(owners(&waits).into_iter().all(|owner| owner == Some(NestId(1))));
-        let took = waits.revised(vec![member(1, up, 1, 0), member(2, up, 1, 0)], Features::NONE);
+        let took = waits.revised(vec![member(1, up, 1, 0), member(2, up, 1, 0)]);
         assert_ne!(took.fingerprint(), waits.fingerprint());
         assert!(owners(&took).contains(&Some(NestId(2))));
     }

@@ -71,10 +71,6 @@ impl Default for Tree {
 }
 
 impl LiveRecords {
-    pub(super) fn species(&self) -> impl Iterator<Item = crate::SpeciesId> {
-        self.tables.species()
-    }
-
     pub(super) const fn names(&self) -> usize {
         self.names
     }

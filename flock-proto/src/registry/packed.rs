@@ -90,10 +90,6 @@ impl Tables {
         dot.map_or(Sum::default(), |dot| Sum { digest: digest(packed.hash, dot), records: 1 })
     }
 
-    pub(super) fn species(&self) -> impl Iterator<Item = SpeciesId> {
-        self.species.numbers.keys().copied().map(SpeciesId)
-    }
-
     pub(super) fn written_by(&self, origin: NestId) -> usize {
         self.origins.records(origin.0)
     }

@@ -21,13 +21,10 @@ use crate::{Dot, NestId};
 pub struct Vector {
     #[serde(with = "as_map")]
     seqs: NestMap<u64>,
-    #[serde(default)]
-    #[serde(rename = "horizon")]
     watermark: NestId,
     /// The last operations of the incarnations that were most recently retired after an orderly
     /// end. They tell a peer that lags behind which of its records are gone rather than unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "finals")]
     last_ops: Vec<Dot>,
 }
 
@@ -124,20 +121,11 @@ impl Vector {
         self.watermark = self.watermark.max(watermark);
     }
 
-    /// The watermark for pruning `last` and smaller IDs. Normally it is `last`.
-    ///
-    /// The digest hashes the watermark like a nest with one operation, and that can't change, because
-    /// older releases must compute the same digest. So if `last` has issued exactly one operation,
-    /// the watermark is `last + 1`. Otherwise the digest could stay the same, and no peer would
-    /// notice the pruning.
-    pub(crate) fn watermark_for(&self, last: NestId) -> NestId {
-        NestId(last.0.saturating_add(u64::from(self.seq(last) == 1)))
-    }
-
     /// Returns a digest, for comparing vectors without sending them.
     pub(super) fn digest(&self) -> u64 {
+        // No operation has this number, so pruning a nest always changes the digest.
         let watermark =
-            (self.watermark > NestId(0)).then_some(Dot { origin: self.watermark, seq: 1 });
+            (self.watermark > NestId(0)).then_some(Dot { origin: self.watermark, seq: u64::MAX });
         let digests = self.iter().chain(watermark).map(|dot| mix(dot.origin.0 ^ mix(dot.seq)));
         digests.fold(0, u64::wrapping_add)
     }
@@ -249,7 +237,7 @@ mod tests {
         for seq in 1..=3 {
             let before: Vector = [Dot { origin: NestId(5), seq }].into_iter().collect();
             let mut after = before.clone();
-            after.retire(before.watermark_for(NestId(5)), &[NestId(5)]);
+            after.retire(NestId(5), &[NestId(5)]);
             assert!(after.is_retired(NestId(5)));
             assert_ne!(after.digest(), before.digest(), "{seq} operations");
         }
@@ -281,7 +269,6 @@ mod tests {
         #[derive(Serialize)]
         struct Map {
             seqs: BTreeMap<NestId, u64>,
-            #[serde(rename = "horizon")]
             watermark: NestId,
         }
         let vector: Vector =
@@ -290,8 +277,8 @@ mod tests {
         let bytes = rmp_serde::to_vec_named(&Map { seqs, watermark: NestId(0) })?;
         assert_eq!(rmp_serde::to_vec_named(&vector)?, bytes);
         assert_eq!(rmp_serde::from_slice::<Vector>(&bytes)?, vector);
-        // MessagePack for {"seqs": {7: 1, 3: 5, 7: 2}}: unsorted, with a duplicate.
-        let odd = [&[0x81, 0xa4][..], b"seqs", &[0x83, 7, 1, 3, 5, 7, 2]].concat();
+        // MessagePack for {"seqs": {7: 1, 3: 5, 7: 2}, "watermark": 0}: unsorted, with a duplicate.
+        let odd = [&b"\x82\xa4seqs"[..], &[0x83, 7, 1, 3, 5, 7, 2], b"\xa9watermark\x00"].concat();
         assert_eq!(rmp_serde::from_slice::<Vector>(&odd)?, vector);
         Ok(())
     }

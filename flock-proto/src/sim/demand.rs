@@ -34,12 +34,7 @@ impl World {
         let may =
             self.variety.on_demand && !self.build(host).lacks_species && envelope.made > stopped;
         let (name, made) = (envelope.name.clone(), envelope.made);
-        (may && self.nest(host)?.view().has_profiles()).then(|| FirstCall {
-            name,
-            species: SPECIES,
-            args: Bytes::new().into(),
-            made,
-        })
+        may.then(|| FirstCall { name, species: SPECIES, args: Bytes::new().into(), made })
     }
 
     /// Randomly decides whether a new bird fails to hatch. On-demand birds never fail this way,
@@ -67,12 +62,10 @@ impl World {
         }
     }
 
-    /// Begins an idle shutdown of each instance of a bird. Birds stay awake beside version 0.1.0.
+    /// Begins an idle shutdown of each instance of a bird.
     pub(super) fn idle_anywhere(&mut self, name: &BirdName) {
         for host in self.checks.hosts_of(name) {
-            if !self.is_frozen(host)
-                && self.nest(host).is_some_and(|nest| nest.view().has_profiles())
-            {
+            if !self.is_frozen(host) {
                 self.idle(host, name);
             }
         }

@@ -240,7 +240,6 @@ impl World {
                 "conflict"
             }
             Event::Moved { .. } => "moved",
-            Event::ReminderValuesUnsupported(_) => "reminder values unsupported",
             Event::Merged(name) => {
                 self.checks.check_merged(name);
                 "merged"

@@ -196,7 +196,7 @@ impl<'a> ScriptRunner<'a> {
         }
         world.variety.random = script.mixed;
         world.variety.programs = script.builds;
-        (world.variety.on_demand, world.variety.releases) = (script.demand, script.releases);
+        world.variety.on_demand = script.demand;
         let at_first = |line: &crate::sim::script::Line| match line.action {
             Action::Boot { .. } => 1,
             Action::BootMany { count } => count as usize,

@@ -1,4 +1,4 @@
-//! Simulates nests with different species, labels and versions, and birds that require a label.
+//! Simulates nests with different species, labels and builds, and birds that require a label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ const IDLE_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
 
 const GPU: &str = "gpu";
 
-/// How many builds of the program there are.
+/// How many builds of the program a bird can ask for.
 const PROGRAMS: u64 = 3;
 
 /// The build and the settings of a host's nest.
@@ -27,12 +27,8 @@ pub struct Build {
     pub gpu: bool,
     /// The nest's zone. If set, its birds' checkpoints must be stored in a different zone.
     pub zone: Option<u8>,
-    /// The nest imitates an old version that doesn't announce its species, labels and zone.
-    pub old: bool,
-    /// The nest imitates version 0.1.1, whose reminders have no values.
-    pub lacks_values: bool,
-    /// The build of the program. A nest without one imitates version 0.1.6, which announces none.
-    pub program: Option<BuildId>,
+    /// The build of the program.
+    pub program: BuildId,
 }
 
 /// How the nests and birds of a simulation differ.
@@ -45,8 +41,6 @@ pub(super) struct Variety {
     all_need_gpu: bool,
     /// Whether birds start on their first call and may shut down when idle.
     pub(super) on_demand: bool,
-    /// Whether each booting nest imitates a random release.
-    pub(super) releases: bool,
     /// Whether each booting nest gets a random build of the program.
     pub(super) programs: bool,
     pub(super) builds: BTreeMap<usize, Build>,
@@ -115,13 +109,10 @@ impl World {
                 Build { lacks_species, gpu, zone: Some(host as u8 % 3), ..Build::default() },
             );
         }
-        if self.variety.releases {
-            let (old, lacks_values) = (self.extra_rng.one_in(6), self.extra_rng.one_in(2));
-            self.set_build(host, Build { old, lacks_values, ..Build::default() });
-        }
         if self.variety.programs {
-            let program = BuildId(self.extra_rng.below(PROGRAMS));
-            let program = Some(program).filter(|_| !self.extra_rng.one_in(24));
+            let common = self.extra_rng.below(PROGRAMS);
+            // Some nests have a further build, for which no bird asks.
+            let program = BuildId(if self.extra_rng.one_in(24) { PROGRAMS } else { common });
             self.set_build(host, Build { program, ..self.build(host) });
         }
         let build = self.build(host);
@@ -136,7 +127,8 @@ impl World {
             labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
             zone: build.zone.map(|zone| zone.to_string()),
             species: [(SPECIES, rules)].into_iter().collect(),
-            builds: build.program.map(|program| [(SPECIES, program)].into()),
+            builds: [(SPECIES, build.program)].into(),
+            answers_queries: false,
         };
         ((!build.lacks_species).then_some(SPECIES).into_iter().collect(), hosting)
     }

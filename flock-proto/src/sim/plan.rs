@@ -29,8 +29,6 @@ pub enum Kind {
     Thawing,
     /// Like `Smooth` or `Rough`. Calls start birds, which become idle and set reminders.
     Demand,
-    /// Like `Demand`, but nests of older releases come and go.
-    Releases,
     /// Like `Smooth`, `Rough`, `Restless` or `Demand`. Nests run several builds of the program, and
     /// birds move from one to another.
     Builds,
@@ -66,7 +64,7 @@ impl Story {
         let seconds = match kind {
             Kind::Small | Kind::Restless | Kind::Thawing => 30,
             Kind::Smooth | Kind::Rough | Kind::Builds => 120,
-            Kind::Demand | Kind::Releases => 240,
+            Kind::Demand => 240,
         };
         Self { seed, kind, nests, names, seconds }
     }
@@ -84,7 +82,7 @@ pub fn plan(story: Story) -> Script {
     }
     if story.kind == Kind::Small {
         let script = Planner::new(story).small_script();
-        return if rng.one_in(5) && !script.releases { with_diversions(script) } else { script };
+        return if rng.one_in(5) { with_diversions(script) } else { script };
     }
     let mut planner = Planner::new(story);
     planner.gather();

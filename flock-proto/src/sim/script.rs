@@ -198,8 +198,6 @@ pub struct Script {
     pub mixed: bool,
     /// Whether birds start on their first call, and may be idle and set reminders.
     pub demand: bool,
-    /// Whether each nest imitates version 0.1.0, version 0.1.1 or the current one, by chance.
-    pub releases: bool,
     /// Whether each nest runs one of three builds of the program, by chance.
     pub builds: bool,
     /// The number of bird names.
@@ -231,7 +229,7 @@ impl fmt::Display for Script {
 
 impl Script {
     /// Returns the optional settings. The text format omits settings with value 0.
-    fn later(&self) -> [(&'static str, u64); 13] {
+    fn later(&self) -> [(&'static str, u64); 12] {
         let (passive, pace) = (self.passive.into(), self.pace.into());
         let (slow, cool) = (self.slow_hatches, self.cool_ms);
         let majority = (self.policy == Policy::Majority).into();
@@ -248,7 +246,6 @@ impl Script {
             ("standby", self.standby),
             ("mixed", self.mixed.into()),
             ("demand", self.demand.into()),
-            ("releases", self.releases.into()),
             ("builds", self.builds.into()),
         ]
     }
@@ -304,7 +301,6 @@ fn head(text: &str) -> Result<Script, String> {
             "cool" => script.cool_ms = value.into(),
             "mixed" => script.mixed = value > 0,
             "demand" => script.demand = value > 0,
-            "releases" => script.releases = value > 0,
             "builds" => script.builds = value > 0,
             "pace" => script.pace = value,
             "majority" | "quorum" if value == 0 => {}
@@ -335,7 +331,6 @@ mod tests {
         let script = Script {
             mixed: false,
             demand: true,
-            releases: true,
             builds: true,
             seed: 7,
             log_len: 64,

@@ -210,11 +210,6 @@ impl World {
         if !self.is_passive(host) {
             config.rebalancing = Rebalancing::Active;
         }
-        if self.build(host).old {
-            config.features = crate::Features::NONE;
-        } else if self.build(host).lacks_values {
-            config.features = crate::Features::PAYLOADS_2.and(crate::Features::PROFILES);
-        }
         let nest = Nest::new(me, config, seed, now);
         if self.by_id.insert(nest.id(), host).is_some() {
             // Two nests have drawn the same ID by chance, so they may have to rejoin.

@@ -38,7 +38,6 @@ pub struct Snapshot {
     /// The species whose code can read the state.
     pub species: SpeciesId,
     /// The instance that had this state.
-    #[serde(rename = "life")]
     pub instance: InstanceId,
     /// The sequence number of the checkpoint; `None` for the final state of an instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,8 +1,8 @@
 //! Frames of the control plane: membership, registry, ownership and users' requests.
 //!
 //! A frame consists of a fixed header of [`HEADER`] bytes and a body in MessagePack with field
-//! names (rmp-serde). So a later release can add fields, and nests of both releases can still read
-//! each other's frames.
+//! names (rmp-serde). A nest ignores unknown fields and skips frames of unknown kinds, so a later
+//! release can add both.
 //!
 //! | bytes | content |
 //! |---|---|
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::ids::shared_text;
 use crate::registry::{Delta, Ranges, RangesWanted, Status, Vector};
@@ -28,7 +28,7 @@ use crate::wire::carried::{CarriedSnapshots, Snapshot};
 use crate::wire::decode::Decoder;
 use crate::wire::walk::{check_body, without_preallocation};
 use crate::wire::{Claimed, Claims, Requests, Responses};
-use crate::{BirdName, Dot, Features, Fence, Fingerprint, Hlc, NestId, NestName, NestState};
+use crate::{BirdName, Dot, Fence, Fingerprint, Hlc, NestId, NestName, NestState, Profile};
 
 /// The version of the wire format. A nest speaks only this one, and refuses nests of any other.
 pub const WIRE_VERSION: u8 = 2;
@@ -130,8 +130,6 @@ frames! {
     /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
     17 Suspected(Suspected),
-    /// Announces the sender's protocol features. Lists only features added after the first release.
-    18 SupportedFeatures(SupportedFeatures),
     /// Tells a joining nest that it can't become `Up`, because the flock has no quorum.
     19 KeptOut(KeptOut),
     /// Digests of the sender's registry, to detect differences.
@@ -187,8 +185,6 @@ frames! {
     46 SystemClock(SystemClock),
     /// A query of the live status page, or its answer. The core passes it to the driver unread.
     47 Post(Bytes),
-    /// The species, labels and zone of the sender.
-    48 Profile(crate::Profile),
     /// Passes a start request on to the nest that will run the bird. The sender has already
     /// registered the bird. The receiver hatches it and answers the request.
     49 Delegated(super::Delegated),
@@ -313,17 +309,18 @@ pub struct Card {
     pub left: bool,
     /// Whether the nest is rejoining while it still runs birds. That happens when a nest was
     /// unreachable for so long that the flock forgot its previous incarnation.
-    #[serde(default)]
     pub renewed: bool,
     /// The nest's pending weight, which takes effect at the next rebalance. 0 if the nest isn't
-    /// waiting for a rebalance. While it waits, the nest publishes a `weight` of 0, so older
-    /// releases compute the same ring even though they ignore this field.
+    /// waiting for a rebalance. While it waits, the nest publishes a `weight` of 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due: u32,
     /// How many rebalances users have requested on this nest. When the number grows, every nest
     /// with a pending weight (`due`) applies that weight and takes over birds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rebalances: u64,
+    /// What the nest can run. No nest is a member without its card, so every member has a profile.
+    #[serde(deserialize_with = "shared", serialize_with = "inner")]
+    pub profile: Arc<Profile>,
     /// Increases whenever the nest changes this metadata.
     pub version: u64,
 }
@@ -333,6 +330,14 @@ impl Card {
     pub(crate) fn has_been_up(&self) -> bool {
         self.state != NestState::Joining || self.renewed
     }
+}
+
+fn shared<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<Profile>, D::Error> {
+    Profile::deserialize(from).map(Arc::new)
+}
+
+fn inner<S: Serializer>(profile: &Arc<Profile>, to: S) -> Result<S::Ok, S::Error> {
+    profile.as_ref().serialize(to)
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -371,13 +376,6 @@ pub struct Suspected {
     pub incarnation: u16,
 }
 
-/// The body of [`Frame::SupportedFeatures`], which announces protocol features.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SupportedFeatures {
-    /// The features that the sender supports. They don't change during an incarnation.
-    pub features: Features,
-}
-
 /// The body of [`Frame::KeptOut`], which tells a joining nest that the flock has no quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptOut {
@@ -411,10 +409,10 @@ pub struct JoinAck {
     pub vector: Vector,
     /// The nests that are up in the sender's view. The joining nest becomes `Up` only when all
     /// these nests have it in their views.
-    #[serde(default, deserialize_with = "without_preallocation")]
+    #[serde(deserialize_with = "without_preallocation")]
     pub up: Vec<NestId>,
     /// Under a quorum policy: how much longer the sender waits for each missing nest to stop its
-    /// birds. Empty if the sender has no quorum, or runs an older release.
+    /// birds. Empty if the sender has no quorum.
     #[serde(
         default,
         deserialize_with = "without_preallocation",
@@ -481,18 +479,10 @@ pub struct Seal {
     #[serde(deserialize_with = "without_preallocation")]
     pub listing: Vec<Listed>,
     /// How many [`SealPart`] frames preceded this frame. They carry the overflow of `listing`.
-    #[serde(default)]
     pub parts: u32,
-    /// The sender's placement [`Rule`](crate::Rule) as a number. 0 if the sender runs an old
-    /// release without `Profile` frames. The rule and all members' profiles are also inputs to the
-    /// hash in `view`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub rule: u8,
     /// The `seq` of the last seal that the sender has received from the receiver, or 0. It tells a
-    /// nest that was frozen whether this seal was written since. Sent only under a quorum policy,
-    /// and not by versions up to 0.1.7.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub received: Option<u64>,
+    /// nest that was frozen whether this seal was written since.
+    pub received: u64,
 }
 
 /// The body of [`Frame::SealPart`]: birds to hand over that didn't fit into `Seal::listing`,
@@ -519,7 +509,6 @@ pub struct SealPart {
         deserialize_with = "without_preallocation",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[serde(rename = "floors")]
     pub highest_fences: Vec<(BirdName, Fence)>,
 }
 
@@ -537,7 +526,6 @@ pub struct Ready {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Depart {
     /// The bird, with the fencing token of the instance that ended.
-    #[serde(rename = "life")]
     pub instance: InstanceKey,
     /// The age of each of the bird's crashes within the restart window.
     #[serde(deserialize_with = "without_preallocation")]
@@ -566,7 +554,6 @@ pub struct InstanceKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
     /// The bird that the sender didn't take over.
-    #[serde(rename = "life")]
     pub instance: InstanceKey,
     /// The hash of the sender's member list. Under that list, the sender doesn't own the name.
     pub view: Fingerprint,
@@ -580,12 +567,10 @@ pub struct Ended {
     /// The registry operation that started the bird.
     pub birth: Dot,
     /// The fencing token of the instance that ended.
-    #[serde(default)]
     pub fence: Fence,
     /// The sequence number of the sender's registry operation that ended the bird. The receiver
     /// must apply that operation before handling this frame. Otherwise the receiver would hatch the
     /// bird again.
-    #[serde(default)]
     pub after: u64,
     /// The final state of an instance that was ended as a duplicate. The surviving instance merges
     /// this state.
@@ -600,7 +585,6 @@ pub struct Ended {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// The bird, with the current fencing token of its instance.
-    #[serde(rename = "life")]
     pub instance: InstanceKey,
     /// The checkpoint's sequence number, counted per instance.
     pub number: u64,
@@ -624,7 +608,6 @@ pub struct Checkpointed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forget {
     /// An instance of the bird. The receiver deletes all checkpoints of earlier instances.
-    #[serde(rename = "life")]
     pub instance: InstanceKey,
     /// The receiver also deletes the checkpoints of `instance` itself, up to this sequence number.
     pub number: u64,
@@ -654,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_card_has_new_fields_only_if_its_nest_waits_for_its_share() {
+    fn a_card_has_a_pending_weight_only_if_its_nest_waits_for_its_share() {
         let mut card = Card {
             id: NestId(7),
             name: NestName::new("a").expect("a valid name"),
@@ -666,6 +649,7 @@ mod tests {
             renewed: true,
             due: 0,
             rebalances: 0,
+            profile: Arc::default(),
             version: 3,
         };
         let before = &b"\x81\xa5cards\x91"[..];
@@ -676,12 +660,18 @@ mod tests {
         .concat();
         let read = |bytes: &[u8]| Frame::decode(&[&[2, 12][..], &[0; HEADER - 2], bytes].concat());
         let roster = |card: &Card| Frame::Roster(Roster { cards: vec![card.clone()] });
-        let golden = [before, b"\x89", &ever, b"\xa7version\x03"].concat();
+        let last = [
+            &b"\xa7profile\x88\xa7species\x90\xa7durable\x90\xa6labels\x90\xa4zone\xc0"[..],
+            b"\xa6builds\x80\xafanswers_queries\xc2\xb0separates_builds\xc2\xa7version\x00",
+            b"\xa7version\x03",
+        ]
+        .concat();
+        let golden = [before, b"\x8a", &ever, &last].concat();
         assert_eq!(&roster(&card).encode(header())[HEADER..], &golden[..]);
         assert_eq!(read(&golden), Ok(roster(&card)));
         (card.due, card.rebalances) = (2, 5);
-        let more = b"\xa3due\x02\xaarebalances\x05\xa7version\x03";
-        let golden = [before, b"\x8b", &ever, more].concat();
+        let more = b"\xa3due\x02\xaarebalances\x05";
+        let golden = [before, b"\x8c", &ever, more, &last].concat();
         assert_eq!(&roster(&card).encode(header())[HEADER..], &golden[..]);
         assert_eq!(read(&golden), Ok(roster(&card)));
     }

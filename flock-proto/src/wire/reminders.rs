@@ -3,13 +3,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::older::MARK;
 use crate::wire::walk::without_preallocation;
 use crate::{BirdName, Dot, Hlc, SpeciesId};
 
 /// One entry of the replicated map of reminders. If two entries have the same `bird` and `key`, the
-/// one with the greater tuple `(set, due, value.errors, birth)` wins. A placeholder loses against
-/// every other entry with the same `set`.
+/// one with the greater tuple `(set, due, value.errors, birth)` wins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReminderEntry {
     /// The bird's name.
@@ -26,11 +24,12 @@ pub struct ReminderEntry {
     pub due: u64,
     /// The repeat interval in microseconds, or 0 for a reminder that fires only once.
     pub every: u64,
-    /// The value, if the reminder has one. Never sent to a nest that lacks
-    /// [`Features::REMINDER_VALUES`](crate::Features::REMINDER_VALUES), because it would drop the
-    /// field.
+    /// The value, if the reminder has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Box<ReminderValue>>,
+    /// Whether this entry is a mark, which says that its bird must not be left asleep. A mark never fires.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mark: bool,
 }
 
 /// The value of a reminder, and the state of its retries.
@@ -55,41 +54,19 @@ impl ReminderValue {
 
 impl ReminderEntry {
     pub(crate) const DELETED: u64 = u64::MAX;
-    /// The `due` of a placeholder.
+    /// The `due` of a mark.
     pub(crate) const NEVER: u64 = u64::MAX - 1;
 
     pub(crate) const fn is_live(&self) -> bool {
         self.due != Self::DELETED
     }
 
-    pub(crate) fn version(&self) -> (Hlc, Option<u64>, u32, Dot) {
-        (self.set, (!self.is_placeholder()).then_some(self.due), self.errors(), self.birth)
+    pub(crate) fn version(&self) -> (Hlc, u64, u32, Dot) {
+        (self.set, self.due, self.errors(), self.birth)
     }
 
     pub(crate) fn errors(&self) -> u32 {
         self.value.as_ref().map_or(0, |value| value.errors)
-    }
-
-    /// The entry that a peer receives. A peer that doesn't support values gets a *placeholder* for
-    /// a reminder with a value: a plain reminder that is never due.
-    ///
-    /// Sending nothing wouldn't do. The peer would keep a reminder that this one has replaced, and
-    /// would remove the idle bird, with all its reminders, from the registry.
-    pub(crate) fn for_peer(&self, supports_values: bool) -> Self {
-        if supports_values || self.value.is_none() {
-            return self.clone();
-        }
-        let (bird, key) = (self.bird.clone(), self.key.clone());
-        Self { bird, key, due: Self::NEVER, every: u64::MAX, value: None, ..*self }
-    }
-
-    pub(crate) const fn is_placeholder(&self) -> bool {
-        self.due == Self::NEVER && self.every == u64::MAX
-    }
-
-    /// Whether this is no reminder, but says that its bird must not be left asleep.
-    pub(crate) fn is_mark(&self) -> bool {
-        self.is_placeholder() && self.key.as_str() == MARK
     }
 }
 
@@ -112,11 +89,8 @@ pub struct Reminders {
 /// The body of [`Frame::RemindersDigest`](super::Frame::RemindersDigest).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemindersDigest {
-    /// A digest of the sender's reminders, with placeholders for those that have a value.
+    /// A digest of the sender's reminders.
     pub digest: u64,
-    /// A digest of the sender's reminders as they are. Set if the sender supports values.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub with_values: Option<u64>,
     /// If set and the digests differ, the receiver must sync with the sender before it uses its
     /// reminders again. Set, for example, after birds have changed owners.
     pub urgent: bool,
@@ -131,9 +105,6 @@ pub struct RemindersWanted {
     /// below `from` are omitted.
     #[serde(deserialize_with = "without_preallocation")]
     pub digests: Vec<(u16, u64)>,
-    /// If not set, `digests` and the answer have placeholders for reminders with a value.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub with_values: bool,
     /// The `resume` of the previous page. Entries with lower ids aren't wanted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<(u64, u64)>,

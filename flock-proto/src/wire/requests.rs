@@ -36,7 +36,6 @@ pub struct Request {
     /// The name of the bird that the request concerns.
     pub name: BirdName,
     /// The requested action.
-    #[serde(rename = "wish")]
     pub action: Action,
     /// An idempotency key, the same for each retry. A start request stores its key in the new
     /// bird's registry record, so that a retry doesn't start the bird again.
@@ -80,9 +79,8 @@ pub struct Claims {
     /// The requests that the sender wants to execute, by the ids that the receiver assigned.
     #[serde(deserialize_with = "without_preallocation")]
     pub ids: Vec<u64>,
-    /// The sequence number of this message. `None` if the sender runs version 0.1.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub number: Option<u64>,
+    /// The sequence number of this message.
+    pub number: u64,
 }
 
 /// The body of [`Frame::Claimed`](super::Frame::Claimed), which says which requests the receiver
@@ -97,13 +95,8 @@ pub struct Claimed {
     /// requests.
     #[serde(deserialize_with = "without_preallocation")]
     pub closed: Vec<u64>,
-    /// For each request in `granted`: when it was made, by the sender's clock. Empty if the sender
-    /// runs an earlier release.
-    #[serde(
-        default,
-        deserialize_with = "without_preallocation",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    /// For each request in `granted`: when it was made, by the sender's clock.
+    #[serde(deserialize_with = "without_preallocation")]
     pub made: Vec<Hlc>,
     /// The requests in `granted` that no nest has executed, unless it has listed them as
     /// [`Executed`].
@@ -112,7 +105,6 @@ pub struct Claimed {
         deserialize_with = "without_preallocation",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[serde(rename = "traced")]
     pub fully_tracked: Vec<u64>,
     /// The requests in `granted` that were granted before. Even their first copies count as
     /// retries.
@@ -123,8 +115,7 @@ pub struct Claimed {
     )]
     pub regranted: Vec<u64>,
     /// The number of the `Claims` message that this message answers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub number: Option<u64>,
+    pub number: u64,
 }
 
 /// The body of [`Frame::Responses`](super::Frame::Responses), the answers to users' requests.
@@ -185,9 +176,6 @@ pub enum Outcome {
     NoQuorum,
     /// No nest has the species and the labels that the bird needs.
     NoEligibleNest,
-    /// The start request requires labels, but a member runs an older version that doesn't support
-    /// them.
-    OldNests,
 }
 
 /// The body of [`Frame::Delegated`](super::Frame::Delegated). The sender has registered a new bird.
@@ -290,34 +278,29 @@ mod tests {
         let bytes = encode(&frame);
         let golden = [
             &b"\x85\xa6origin\x02\xa4hops\x00\xa5known\x01\xa6oldest\x04\xa8requests\x91"[..],
-            b"\x86\xa2id\x08\xa4name\xa5robin\xa4wish\x81\xa4Undo\x82\xa5start\x05\xa5token\x06",
+            b"\x86\xa2id\x08\xa4name\xa5robin\xa6action\x81\xa4Undo\x82\xa5start\x05\xa5token\x06",
             b"\xa5token\x09\xa5again\xc3\xa9remaining\x82\xa4secs\x07\xa5nanos\x00",
         ];
         assert_eq!((bytes[1], &bytes[HEADER..]), (42, &golden.concat()[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
 
-        let frame = Frame::Claims(Claims { number: None, ids: vec![8] });
+        let frame = Frame::Claims(Claims { number: 1, ids: vec![8] });
         let bytes = encode(&frame);
-        assert_eq!((bytes[1], &bytes[HEADER..]), (44, &b"\x81\xa3ids\x91\x08"[..]));
+        assert_eq!((bytes[1], &bytes[HEADER..]), (44, &b"\x82\xa3ids\x91\x08\xa6number\x01"[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
 
-        // Earlier releases omit `made` (first case); this release writes it (second case).
-        for (made, map, more) in
-            [(vec![], b"\x82", &b""[..]), (vec![Hlc(7)], b"\x83", b"\xa4made\x91\x07")]
-        {
-            let frame = Frame::Claimed(Claimed {
-                number: None,
-                granted: vec![8],
-                closed: vec![9],
-                made,
-                fully_tracked: Vec::new(),
-                regranted: Vec::new(),
-            });
-            let bytes = encode(&frame);
-            let golden = [map, &b"\xa7granted\x91\x08\xa6closed\x91\x09"[..], more].concat();
-            assert_eq!((bytes[1], &bytes[HEADER..]), (45, &golden[..]));
-            assert_eq!(Frame::decode(&bytes), Ok(frame));
-        }
+        let frame = Frame::Claimed(Claimed {
+            number: 1,
+            granted: vec![8],
+            closed: vec![9],
+            made: vec![Hlc(7)],
+            fully_tracked: Vec::new(),
+            regranted: Vec::new(),
+        });
+        let bytes = encode(&frame);
+        let golden = b"\x84\xa7granted\x91\x08\xa6closed\x91\x09\xa4made\x91\x07\xa6number\x01";
+        assert_eq!((bytes[1], &bytes[HEADER..]), (45, &golden[..]));
+        assert_eq!(Frame::decode(&bytes), Ok(frame));
 
         let op = Some(Dot { origin: NestId(3), seq: 2 });
         let response = Response { delegated: false, id: 8, outcome: Outcome::Stopped, op };

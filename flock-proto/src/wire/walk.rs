@@ -3,13 +3,12 @@
 
 use crate::wire::decode::{Decoder, Value};
 
-/// Maximum nesting depth of a control frame. Release 0.1.0 applies the same limit to payloads.
+/// Maximum nesting depth of a control frame, and of a payload in the plain format.
 /// rmp-serde's own limit of 1024 is too high: a few kilobytes of input could make the decoder
 /// allocate a gigabyte.
 pub const MAX_DEPTH: usize = 32;
 
-/// Nests of release 0.1.0 reject a payload with more values than this. Each element of a list
-/// counts as a value.
+/// The most values in a payload in the plain format. Each element of a list counts as a value.
 pub const MAX_VALUES: usize = 4 << 20;
 
 /// A control frame's body may contain `FEW + length / BYTES_EACH` values, not counting field names.
@@ -18,9 +17,12 @@ pub const MAX_VALUES: usize = 4 << 20;
 const FEW: usize = 2048;
 const BYTES_EACH: usize = 5;
 
-/// Checks whether nests of release 0.1.0 can read a payload.
+/// Checks whether a payload is within the limits of the plain format. They decide in which format a
+/// value is stored, so they must not change.
 ///
-/// # Errors Returns a description of the problem if the payload breaks one of these rules:
+/// # Errors
+///
+/// Returns a description of the problem if the payload breaks one of these rules:
 ///
 /// - The bytes are exactly one complete MessagePack value.
 /// - The value isn't nested too deeply, and contains at most 4 Mi values.

@@ -12,28 +12,23 @@ use crate::nest::agreement::Agreement;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::wire::Seal;
-use crate::{NestState, Policy, Time};
+use crate::{NestState, Policy};
 
 /// A timer that is later than this shows a pause. Timers are about a second apart, so no pause goes
 /// unnoticed that is long enough for a nest to be declared dead.
 const LATE: Duration = Duration::from_secs(1);
 
-/// How long the frames that have waited during a pause take to arrive. Nests up to version 0.1.7
-/// don't say which seal they have received, so their seals count after this time.
-const BACKLOG_FOR: Duration = Duration::from_secs(1);
-
 /// A pause of this process, after which no quorum has confirmed the view yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pause {
-    ended: Time,
     /// The number of the last seal that this nest had sent by then.
     last_seal: u64,
 }
 
 impl Pause {
     /// Whether the sender wrote this seal after the pause.
-    pub(super) fn precedes(&self, seal: &Seal, now: Time) -> bool {
-        seal.received.map_or(now >= self.ended + BACKLOG_FOR, |seq| seq > self.last_seal)
+    pub(super) const fn precedes(self, seal: &Seal) -> bool {
+        seal.received > self.last_seal
     }
 }
 
@@ -46,7 +41,7 @@ impl Agreement {
             && io.now().since(io.timers.get(Timer::Redial)) > LATE
             && io.state() != NestState::Joining
         {
-            self.pause = Some(Pause { ended: io.now(), last_seal: self.seal_seq });
+            self.pause = Some(Pause { last_seal: self.seal_seq });
             self.discard_seals();
         }
     }
@@ -72,12 +67,10 @@ mod tests {
 
     #[test]
     fn after_a_pause_only_a_seal_counts_that_was_written_since() {
-        for (policy, received, after, counts) in [
-            (Policy::Majority, Some(7), BACKLOG_FOR, false),
-            (Policy::Majority, Some(8), Duration::ZERO, true),
-            (Policy::Majority, None, Duration::ZERO, false),
-            (Policy::Majority, None, BACKLOG_FOR, true),
-            (Policy::Available, None, Duration::ZERO, true),
+        for (policy, received, counts) in [
+            (Policy::Majority, 7, false),
+            (Policy::Majority, 8, true),
+            (Policy::Available, 7, true),
         ] {
             let mut io = Io::with_peers(1, Config { policy, ..Config::default() });
             let (mut agreement, registry) = (Agreement::default(), io.registry());
@@ -85,7 +78,6 @@ mod tests {
             io.timers.set(Timer::Redial, io.now());
             io.pass(LATE * 2);
             agreement.check_pause(&io);
-            io.pass(after);
             let seal = Seal {
                 view: io.view().fingerprint(),
                 seq: 1,
@@ -94,15 +86,10 @@ mod tests {
                 vector: None,
                 listing: Vec::new(),
                 parts: 0,
-                rule: 0,
                 received,
             };
             agreement.receive_seal(&io, &registry, &mut Replication::default(), NestId(1), seal);
-            assert_eq!(
-                agreement.has_sealed(NestId(1)),
-                counts,
-                "{policy:?} {received:?} {after:?}"
-            );
+            assert_eq!(agreement.has_sealed(NestId(1)), counts, "{policy:?} {received}");
         }
     }
 }

@@ -26,7 +26,7 @@ use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
 use crate::wire::{Executed, Frame, Listed, Ready, Seal, SealPart};
-use crate::{BirdName, Config, Fence, NestId, NestState, Policy, View};
+use crate::{BirdName, Config, Fence, NestId, NestState, View};
 
 /// Maximum number of `SealPart` messages that may precede one `Seal` message. That is enough for 16
 /// million bird names. Further messages are ignored, to limit memory.
@@ -105,9 +105,9 @@ pub(crate) enum Received {
     Ignored,
     /// The peer must send it again, with its version vector.
     LacksVector,
-    /// `is_first` is true for the first seal of this peer, and `confirmation` is set if the seal is
-    /// for the current view.
-    Stored { is_first: bool, confirmation: Option<Confirmation> },
+    /// The seal is stored, but doesn't confirm the current view.
+    ForOtherView,
+    Current(Confirmation),
 }
 
 /// A peer's confirmation of the current view.
@@ -384,17 +384,13 @@ impl Agreement {
             return Received::LacksVector;
         }
         replication.note_known(peers, registry, from, seal.vector.as_ref().filter(|_| !same));
-        let is_first = !self.seals.contains_key(&from);
-        // Don't count the seal before the peer's profile has arrived. Until then, this nest's view
-        // treats the peer as version 0.1.0, and ignores all labels.
-        let is_mistaken = seal.rule != 0 && peers.profile_of(from).is_none();
-        let is_recent = self.pause.is_none_or(|pause| pause.precedes(&seal, io.now()));
+        let is_recent = self.pause.is_none_or(|pause| pause.precedes(&seal));
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !registry.vector().covers_all(v));
         let after = vector.as_ref().map(|vector| vector.seq(from));
         // A `Seal` message for another view never counts. If this nest enters that view later, it
         // requests a new message.
-        let is_current = view == peers.view.fingerprint() && !is_mistaken && is_recent;
+        let is_current = view == peers.view.fingerprint() && is_recent;
         let required = self.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| replication.has_all(from, required));
         let (awaits_ready, wants_ours) = (!listing.is_empty(), wanted);
@@ -409,9 +405,11 @@ impl Agreement {
             wants_ours,
         };
         self.seals.insert(from, sealed);
-        let confirmation =
-            is_current.then_some(Confirmation { listing, after, wants_reply: wanted });
-        Received::Stored { is_first, confirmation }
+        if is_current {
+            Received::Current(Confirmation { listing, after, wants_reply: wanted })
+        } else {
+            Received::ForOtherView
+        }
     }
 
     /// Confirms the current view to nest `to`. `wanted` asks for its confirmation in return.
@@ -444,7 +442,6 @@ impl Agreement {
         while rest.len() > most {
             send(SealPart { listing: rest.by_ref().take(most).collect(), ..SealPart::default() });
         }
-        let view_rule = io.view().ring().rule() as u8;
         let seal = Seal {
             view: io.view().fingerprint(),
             seq: self.seal_seq,
@@ -453,9 +450,7 @@ impl Agreement {
             vector: (!same).then(|| registry.vector().clone()),
             listing: rest.collect(),
             parts,
-            rule: io.peers().profile_of(io.id()).map_or(0, |_| view_rule),
-            received: (io.config.policy != Policy::Available)
-                .then(|| self.received.get(&to).copied().unwrap_or(0)),
+            received: self.received.get(&to).copied().unwrap_or(0),
         };
         io.send(to, &Frame::Seal(seal));
     }
@@ -541,8 +536,7 @@ mod tests {
                 vector: None,
                 listing: Vec::new(),
                 parts,
-                rule: 0,
-                received: None,
+                received: 0,
             };
             agreement.receive_seal(&io, &registry, &mut replication, peer, seal);
             assert_eq!(agreement.is_seal_wanted(&registry, &replication, peer), is_wanted, "{seq}");

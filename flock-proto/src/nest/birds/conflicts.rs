@@ -106,8 +106,8 @@ impl Birds {
             return self.instances.end(io, name, EndWhy::LostConflict);
         }
         if self.instances.bird(name).is_some_and(|bird| !Self::can_run(io, bird.needs())) {
-            // This nest lacks the bird's species or labels. The bird could hatch here only because
-            // a member ran version 0.1.0 at the time, so placement ignored species and labels.
+            // This nest has withheld the bird's species, and owns the name because no other nest has
+            // the bird's labels.
             return self.suspend(io, name);
         }
         self.merge_offers(io, name, birth);

@@ -25,7 +25,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::placement::eligibility::Builds;
 use crate::registry::Record;
-use crate::{BirdName, BuildId, Effect, Fence, Member, NestId, NestState, View};
+use crate::{BirdName, BuildId, Effect, Fence, NestId, NestState, View};
 
 #[derive(Debug, Default)]
 pub(super) struct Diversions {
@@ -111,7 +111,7 @@ impl Birds {
     fn next_step(&self, io: &Io, record: &Record, builds: &[BuildId]) -> Step {
         let view = io.view();
         let needs = record.needs();
-        let Some(own) = view.member(io.id()).and_then(|me| me.build(record.species)) else {
+        let Some(own) = view.member(io.id()).and_then(|me| me.profile.build(record.species)) else {
             return Step::Stay;
         };
         // If the ring itself has placed the bird here, an earlier diversion is outdated.
@@ -144,7 +144,7 @@ impl Birds {
         }
     }
 
-    /// Removes the diversions once they apply on no member. Nests of version 0.1.6 can't run such a bird.
+    /// Removes the diversions once they apply on no member.
     #[inline]
     pub(super) fn remove_outdated_diversions(&mut self, io: &mut Io) {
         // A diversion may arrive long after the search, for example from a nest that has died.
@@ -160,8 +160,8 @@ impl Birds {
             // owner wouldn't wait for that nest.
             || !self.missing.is_empty()
             // In a heal, operations arrive before their nests are members. Those nests would write the diversion again.
-|| io.joins_wait()
-|| self.quorum.lacks_quorum()
+            || io.joins_wait()
+            || self.quorum.lacks_quorum()
             || !self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)
         {
             return;
@@ -178,8 +178,10 @@ impl Birds {
 
     fn remove_diversion(&mut self, io: &mut Io, name: BirdName) {
         let Some(record) = self.registry.winner(&name) else { return };
-        let is_writer = self.owner(io, &name).is_some_and(|owner| Self::writes_for(io, owner));
-        if !is_writer || record.is_stopping() || record.needs().diversion().is_none() {
+        if !self.owns_name(io, &name)
+            || record.is_stopping()
+            || record.needs().diversion().is_none()
+        {
             return;
         }
         // If the bird ended on its old nest meanwhile, the new record could bring it back.
@@ -189,18 +191,5 @@ impl Birds {
         let args = record.args.with_diversion(None);
         let change = self.registry.change_needs(record, args);
         self.on_own_change(io, [change]);
-    }
-
-    /// Whether this nest removes the diversions of the names that `owner` owns. Normally each owner
-    /// removes its own. If the owner's version doesn't support diversions, the first member that
-    /// supports them does it instead.
-    fn writes_for(io: &Io, owner: NestId) -> bool {
-        let knows_diversions = |member: &&Member| {
-            member.state != NestState::Joining
-                && member.profile.as_ref().is_some_and(|profile| profile.builds.is_some())
-        };
-        let view = io.view();
-        let writer = view.member(owner).into_iter().chain(view.members()).find(knows_diversions);
-        writer.is_some_and(|writer| writer.id == io.id())
     }
 }

@@ -70,8 +70,7 @@ impl Birds {
 
     /// Whether this nest, which owns the name, may execute this request now.
     fn may_execute(&self, io: &Io, name: &BirdName, hash: u64, key: Key) -> bool {
-        self.may_decide(io, name, hash)
-            && (io.view().is_uniform() || !self.overtakes(io, name, key))
+        self.may_decide(name, hash) && (io.view().is_uniform() || !self.overtakes(io, name, key))
     }
 
     /// Whether this request must wait for a more urgent one, which is still waiting for its
@@ -138,8 +137,7 @@ impl Birds {
         // any bird that was started after the request was made, and with a slow clock every bird
         // would appear to be such a bird.
         let is_behind = io.wall_time().since(stamp.time()) > io.config.max_clock_skew;
-        let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
-        for (id, made) in claimed.granted.into_iter().zip(made) {
+        for (id, made) in claimed.granted.into_iter().zip(claimed.made) {
             let key = (from, id);
             let Some(name) = self.requests.take_claim(key, claimed.number) else { continue };
             if claimed.regranted.contains(&id) {
@@ -150,8 +148,7 @@ impl Birds {
             // because another nest may own the name by then.
             if self.owns(io, &name, hash) && self.may_execute(io, &name, hash, key) {
                 let is_fully_tracked = claimed.fully_tracked.contains(&id);
-                let grant =
-                    made.filter(|_| !is_behind).map(|made| Grant { made, is_fully_tracked });
+                let grant = (!is_behind).then_some(Grant { made, is_fully_tracked });
                 self.decide(io, &name, key, grant);
                 // Other requests may have waited for this one.
                 self.dirty.insert(name);

@@ -41,7 +41,7 @@ impl Birds {
                     io.send(owner, &Frame::FirstCall(call));
                 }
             }
-        } else if self.may_decide(io, name, hash) {
+        } else if self.may_decide(name, hash) {
             if let Some(route) =
                 self.demand.refusal_of(io.view(), &self.quorum, &self.requests, &call)
             {

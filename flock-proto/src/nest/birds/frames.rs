@@ -13,9 +13,7 @@ impl Birds {
             Frame::FirstCall(call) => self.demand.note_first_call(io, &mut self.dirty, call),
             Frame::Reminders(reminders) => self.on_reminders(io, from, reminders),
             Frame::RemindersStored(number) => self.reminders.on_stored(io, number),
-            Frame::RemindersDigest(digest) => {
-                self.reminders.on_digest(io.peers(), &io.config, from, digest)
-            }
+            Frame::RemindersDigest(digest) => self.reminders.on_digest(io.peers(), from, digest),
             Frame::RemindersWanted(wanted) => {
                 self.reminders.on_wanted(io, &self.registry, &mut self.replication, from, &wanted)
             }
@@ -60,8 +58,6 @@ impl Birds {
             | Frame::Probe(_)
             | Frame::Probed(_)
             | Frame::Goodbye(())
-            | Frame::SupportedFeatures(_)
-            | Frame::Profile(_)
             | Frame::Suspected(_)
             | Frame::SystemClock(_)
             | Frame::Post(_)

@@ -545,13 +545,10 @@ mod tests {
             vector: None,
             listing: Vec::new(),
             parts: 0,
-            rule: 0,
-            received: None,
+            received: 0,
         };
         match birds.receive_seal(io, from, seal) {
-            Received::Stored { confirmation: Some(confirmation), .. } => {
-                birds.on_confirmation(io, from, confirmation)
-            }
+            Received::Current(confirmation) => birds.on_confirmation(io, from, confirmation),
             other => panic!("{other:?}"),
         }
     }

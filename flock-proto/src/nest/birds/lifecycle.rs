@@ -11,8 +11,7 @@ use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
-use crate::older::Capability;
-use crate::registry::{Halt, Record, Registration};
+use crate::registry::{Record, Registration};
 use crate::wire::{CarriedSnapshots, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
 
@@ -121,13 +120,6 @@ impl Birds {
     fn must_wait(&mut self, io: &mut Io, winner: &Record) -> bool {
         if self.may_run_elsewhere(io, winner) {
             self.on_hold.insert(winner.name.clone());
-            return true;
-        }
-        if matches!(winner.halt, Some(Halt::Undecodable(_))) {
-            // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
-            // to. Clear the halt, so that the bird hatches at the next check of its name.
-            self.rewrite(io, &winner.name, None);
-            self.dirty.insert(winner.name.clone());
             return true;
         }
         self.awaits_durable_record(io, winner)
@@ -299,12 +291,7 @@ impl Birds {
             self.instances.suspended.insert(name.clone(), handover);
         }
         if self.unplaced.insert(name.clone()) {
-            let event = if io.view().supports(Capability::Eligibility) {
-                Event::NoEligibleNest
-            } else {
-                Event::UnknownSpecies
-            };
-            io.report(event(name.clone()));
+            io.report(Event::NoEligibleNest(name.clone()));
         }
     }
 }

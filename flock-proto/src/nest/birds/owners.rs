@@ -5,7 +5,6 @@ use crate::base::diversion::Diversion;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::owner_in;
-use crate::older::Capability;
 use crate::wire::Listed;
 use crate::{BirdName, Dot, Needs, NestId};
 
@@ -23,10 +22,7 @@ impl Birds {
     }
 
     pub(super) fn can_run(io: &Io, needs: Needs<'_>) -> bool {
-        io.me.species.contains(&needs.species)
-            && io.view().is_eligible(io.id(), needs)
-            // The view ignores all needs while a nest of version 0.1.0 is a member.
-            && (!needs.is_durable() || io.me.hosting.rules(needs.species).durable)
+        io.view().is_eligible(io.id(), needs)
     }
 
     /// Whether this nest may hatch and stop this bird. Assumes that this nest owns the name.
@@ -51,14 +47,13 @@ impl Birds {
 
     /// Whether this nest may execute requests for this name. First, this nest must know every
     /// instance with this name, and must have received the registry operations that started them.
-    pub(super) fn may_decide(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
-        // Wait until stopped instances have ended. A new bird may hatch on another nest, which
-        // wouldn't know that an old instance still runs.
-        let have_ended = || !io.view().supports(Capability::TwoStepStops) || self.is_over(name);
+    pub(super) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         self.is_settled(name, hash)
             && self.knows_listed(name)
             && !self.registry.is_stopping(hash, name)
-            && have_ended()
+            // Wait until stopped instances have ended. A new bird may hatch on another nest, which
+            // wouldn't know that an old instance still runs.
+            && self.is_over(name)
     }
 
     /// Whether no stopped bird of this name still has an instance. A newer bird of the same name

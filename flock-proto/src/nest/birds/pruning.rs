@@ -40,8 +40,7 @@ impl Birds {
             return false;
         }
         let last_ops = self.replication.last_ops_of(io.peers(), &self.registry, &retired);
-        let watermark =
-            retired.iter().max().map(|&last| self.registry.vector().watermark_for(last));
+        let watermark = retired.iter().max().copied();
         watermark.is_some_and(|watermark| self.retire(io, watermark, &retired, &last_ops))
     }
 

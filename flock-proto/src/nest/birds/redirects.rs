@@ -2,7 +2,6 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::older::Capability;
 use crate::{BirdName, Effect, Route};
 
 impl Birds {
@@ -68,12 +67,7 @@ impl Birds {
             && let Some(needs) = self.registry.needs(hash, name.as_str())
             && !Self::can_run(io, needs)
         {
-            let unknown = Route::UnknownSpecies(needs.species);
-            return Some(if io.view().supports(Capability::Eligibility) {
-                Route::NoEligibleNest
-            } else {
-                unknown
-            });
+            return Some(Route::NoEligibleNest);
         }
         if !settled
             || self.instances.offers.contains_key(name)

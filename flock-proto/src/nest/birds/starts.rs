@@ -4,7 +4,6 @@ use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage, StartRole, hatch_failed};
-use crate::older::Capability;
 use crate::registry::StartedBy;
 use crate::wire::{Action, Outcome};
 use crate::{BirdName, Dot, Needs, NestId};
@@ -89,7 +88,7 @@ impl Birds {
     ) {
         if self.unplaced.contains(name)
             && self.is_winner(name, birth)
-            && self.may_decide(io, name, hash)
+            && self.may_decide(name, hash)
         {
             // No remaining nest can run the bird. The start still succeeds: the bird is in the
             // registry, and hatches once a suitable nest joins.
@@ -98,7 +97,7 @@ impl Birds {
             return requests.finish_start(cx, name, key, op);
         }
         let hatches = self.instances.bird(name).is_some_and(|bird| bird.birth == birth);
-        if hatches || self.registry.is_alive(name, birth) || !self.may_decide(io, name, hash) {
+        if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
             return;
         }
         let was_stopped = self
@@ -143,9 +142,6 @@ impl Birds {
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
     fn find_runner(io: &Io, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
-        if needs.has_labels() && !io.view().supports(Capability::Eligibility) {
-            return Err(Outcome::OldNests);
-        }
         if Self::can_run(io, needs) {
             return Ok(io.id());
         }

@@ -53,7 +53,7 @@ impl Birds {
         key: Key,
         birth: Dot,
     ) {
-        if self.may_decide(io, name, hash) {
+        if self.may_decide(name, hash) {
             self.decide_stop(io, name, key, self.is_winner(name, birth), true);
         }
     }

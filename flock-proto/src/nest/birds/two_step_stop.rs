@@ -21,7 +21,6 @@ use crate::nest::birds::Birds;
 use crate::nest::demand::Demand;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage};
-use crate::older::Capability;
 use crate::registry::Record;
 use crate::{BirdName, Hlc};
 
@@ -43,7 +42,7 @@ impl Birds {
             && self.elsewhere.listed(name).next().is_none()
             && self.instances.handover(name).is_none()
             && !Demand::is_on_demand(&io.me, &record);
-        if is_simple || !io.view().supports(Capability::TwoStepStops) {
+        if is_simple {
             return false;
         }
         let change = self.registry.mark_stopping(name);

@@ -11,7 +11,6 @@ use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
-use crate::older::Capability;
 use crate::wire::KeptOut;
 use crate::{Member, NestId, NestName, NestState, Policy, View};
 
@@ -37,7 +36,7 @@ impl Birds {
         };
         let mut gone =
             before.members().iter().filter(|member| io.view().member(member.id).is_none());
-        if !gone.all(has_left) || !lists_all(io, before) {
+        if !gone.all(has_left) || !lists_all(before) {
             self.requests.lose_trace();
         }
     }
@@ -158,9 +157,7 @@ impl Birds {
     /// Schedules a check of the local birds after the ring has changed. If all nests can host the
     /// same birds, it skips the running and the unplaced birds that this nest still owns.
     fn check_birds_after(&mut self, before: &View, view: &View) {
-        let are_equal = before.is_uniform()
-            && view.is_uniform()
-            && before.supports(Capability::Eligibility) == view.supports(Capability::Eligibility);
+        let are_equal = before.is_uniform() && view.is_uniform();
         let me = Some(view.me());
         let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
         self.dirty.extend(self.unplaced.iter().filter(|name| !stays(name.hash64())).cloned());

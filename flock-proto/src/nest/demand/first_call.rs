@@ -16,7 +16,6 @@ use crate::nest::demand::Demand;
 use crate::nest::io::Io;
 use crate::nest::reminders::Reminders;
 use crate::nest::requests::Requests;
-use crate::older::Capability;
 use crate::registry::{Record, Registry, StartedBy};
 use crate::{BirdName, Config, FirstCall, Hlc, Me, Origin, Route, Time, View};
 
@@ -39,7 +38,7 @@ impl Demand {
     pub(crate) fn note_first_call(&mut self, io: &Io, dirty: &mut NameList, call: FirstCall) {
         let calls = &mut self.first_calls;
         let has_room = calls.len() < io.config.wanted_cap || calls.contains_key(&call.name);
-        if has_room && io.view().supports(Capability::OnDemand) {
+        if has_room {
             let made =
                 calls.get(&call.name).map_or(call.made, |(earlier, _)| earlier.made.max(call.made));
             dirty.insert(call.name.clone());

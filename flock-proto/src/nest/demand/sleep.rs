@@ -17,7 +17,6 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
-use crate::older::Capability;
 use crate::registry::{Record, Registry};
 use crate::{BirdName, Time};
 
@@ -54,8 +53,7 @@ impl Demand {
         reminders: &Reminders,
     ) -> bool {
         let is_healing = io.now() < self.healed_at;
-        io.view().supports(Capability::OnDemand)
-            && reminders.knows_all_reminders(io.view())
+        reminders.knows_all_reminders(io.view())
             && !is_healing
             && !Self::is_cut(io.peers(), registry, replication)
     }

@@ -12,8 +12,8 @@ use crate::bugs::{Bug, planted};
 use crate::membership::{Ping, ping_in};
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
-use crate::wire::{Card, Frame, Heartbeat, Roster, SupportedFeatures, Suspected};
-use crate::{Features, NestId, NestName, NestState, Peer, Time, wire};
+use crate::wire::{Frame, Heartbeat, Roster, Suspected};
+use crate::{NestId, NestName, NestState, Peer, Time, wire};
 
 /// An open control link.
 #[derive(Debug)]
@@ -25,8 +25,6 @@ pub(crate) struct Link {
     pub(crate) last_sent: Time,
     /// When this nest last sent the metadata of all nests to the peer.
     pub(crate) cards_at: Option<Time>,
-    /// The peer's card and its arrival time, if it came without a profile and would be refused.
-    pub(crate) unjudged: Option<Box<(Card, Time)>>,
     pings: Pings,
 }
 
@@ -38,7 +36,6 @@ impl Link {
             last_received: now,
             last_sent: now,
             cards_at: None,
-            unjudged: None,
             pings: Pings::default(),
         }
     }
@@ -89,42 +86,12 @@ impl Io {
             .collect()
     }
 
-    /// Sends a newly linked peer this nest's protocol features, its metadata, and a digest of all
-    /// nests' metadata.
+    /// Sends a newly linked peer this nest's card, and a digest of all nests' cards.
     pub(crate) fn greet(&mut self, id: NestId) {
-        // Send the features before the metadata. Otherwise the peer would add this nest to its view
-        // without features.
-        self.send_features(id);
         let mine = self.peers.roster.card(self.id()).cloned();
         self.send(id, &Frame::Roster(Roster { cards: mine.into_iter().collect() }));
         let beat = self.heartbeat_frame();
         self.send(id, &beat);
-    }
-
-    /// Sends this nest's features and profile to nest `to`. Sends nothing if it has no features.
-    ///
-    /// They can't be part of the gossiped `Card`. Nests of the first release strip unknown fields
-    /// when they forward a card, and the receiver would ignore the complete copy as a duplicate.
-    pub(crate) fn send_features(&mut self, to: NestId) {
-        if self.config.features != Features::NONE {
-            let features = self.config.features;
-            self.send(to, &Frame::SupportedFeatures(SupportedFeatures { features }));
-            self.send_profile(to);
-        }
-    }
-
-    /// Call this after a change of this nest's profile. Members without a link get it every second.
-    pub(crate) fn announce_profile(&mut self) {
-        self.peers.note_change();
-        for peer in self.peers.linked().collect::<Vec<_>>() {
-            self.send_profile(peer);
-        }
-    }
-
-    fn send_profile(&mut self, to: NestId) {
-        if let Some(profile) = self.peers.profile.as_deref().cloned() {
-            self.send(to, &Frame::Profile(profile));
-        }
     }
 
     pub(crate) const fn heartbeat_frame(&self) -> Frame {

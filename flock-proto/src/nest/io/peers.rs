@@ -11,8 +11,7 @@ use crate::nest::io::dials::Failure;
 use crate::nest::io::links::Link;
 use crate::registry::Vector;
 use crate::{
-    Config, DialFailure, Features, Me, Member, NestId, NestName, NestState, Profile, SpeciesId,
-    Time, Via, View,
+    DialFailure, Me, Member, NestId, NestName, NestState, Profile, SpeciesId, Time, Via, View,
 };
 
 /// The nests of the flock, and the links to them.
@@ -40,14 +39,10 @@ pub(crate) struct Peers {
     pub(crate) dialing: BTreeMap<String, Time>,
     /// The last failed dial of each address. Removed when the address answers.
     pub(crate) failed: BTreeMap<String, Failure>,
-    /// The protocol features of each linked peer and each other member of the view.
-    pub(crate) features: NestMap<Features>,
-    /// This nest's species, labels and zone.
-    pub(crate) profile: Option<Arc<Profile>>,
+    /// This nest's species, labels and zone. After a change, the nest must write its card again.
+    pub(crate) profile: Arc<Profile>,
     /// The species that this nest can run, but leaves out of its profile.
     pub(crate) withheld: BTreeSet<SpeciesId>,
-    /// The species, labels and zone of each nest in `features`.
-    pub(crate) profiles: NestMap<Arc<Profile>>,
     /// The linked peers and members that have passed the check in `membership/admission.rs`.
     pub(crate) admitted: BTreeSet<NestId>,
     /// The nests that are known to use the same store as this nest, or no store. `None` if this
@@ -56,12 +51,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(super) fn new(
-        id: NestId,
-        swim: Swim,
-        profile: Option<Arc<Profile>>,
-        has_store: bool,
-    ) -> Self {
+    pub(super) fn new(id: NestId, swim: Swim, profile: Arc<Profile>, has_store: bool) -> Self {
         Self {
             id,
             state: NestState::Joining,
@@ -75,10 +65,8 @@ impl Peers {
             links: NestMap::new(),
             dialing: BTreeMap::new(),
             failed: BTreeMap::new(),
-            features: NestMap::new(),
             profile,
             withheld: BTreeSet::new(),
-            profiles: NestMap::new(),
             admitted: BTreeSet::new(),
             proven: has_store.then(BTreeSet::new),
         }
@@ -158,7 +146,7 @@ impl Peers {
             state: card.state,
             weight: card.weight,
             due: card.due,
-            profile: self.profile_of(card.id).cloned(),
+            profile: card.profile.clone(),
             via: if card.id == self.id {
                 Via::Me
             } else if self.is_linked(card.id) {
@@ -195,39 +183,11 @@ impl Peers {
         self.is_leaving && self.view.ring().is_empty()
     }
 
-    pub(crate) fn features_of(&self, nest: NestId) -> Features {
-        self.features.get(&nest).copied().unwrap_or_default()
-    }
-
-    pub(crate) fn common_features(&self, own: Features, members: &[Member]) -> Features {
-        let others = members.iter().filter(|member| member.id != self.id);
-        let known = others.map(|m| self.features_of(m.id));
-        known.fold(own, Features::common)
-    }
-
-    pub(crate) fn on_supported_features(&mut self, from: NestId, features: Features) {
-        if self.is_present(from) {
-            let before = self.features.insert(from, features);
-            self.changed |= before != Some(features);
-        }
-    }
-
-    /// Forgets a nest's features. Does nothing while the nest is linked or in the view, because it
-    /// might never send its features again.
-    pub(crate) fn forget_features(&mut self, of: NestId) {
-        if !self.is_linked(of) && self.view.member(of).is_none() {
-            self.features.remove(&of);
-            self.profiles.remove(&of);
+    /// Forgets that a nest was admitted, unless it is still linked or a member.
+    pub(crate) fn forget_admission(&mut self, of: NestId) {
+        if !self.is_present(of) {
             self.admitted.remove(&of);
         }
-    }
-
-    pub(crate) fn profile_of(&self, nest: NestId) -> Option<&Arc<Profile>> {
-        if nest == self.id { self.profile.as_ref() } else { self.profiles.get(&nest) }
-    }
-
-    pub(crate) fn keeps_plain_ring(&self) -> bool {
-        self.profile.as_ref().is_some_and(|profile| profile.keeps_plain_ring)
     }
 
     /// Drops the metadata of dead nests that have been pruned from the version vector. Of the nests
@@ -243,16 +203,14 @@ impl Peers {
     }
 }
 
-/// Builds this nest's profile: its species, labels and zone. `None` if `Features::PROFILES` is off,
-/// to imitate an old release.
-pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
+/// Builds this nest's profile: its species, labels and zone.
+pub(crate) fn own_profile(me: &Me) -> Profile {
     let (labels, zone) = (me.hosting.labels.clone(), me.hosting.zone.clone());
     let mut species = me.species.clone();
     species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&label| labels.contains(label)));
     let durable = species.iter().copied().filter(|&id| me.hosting.rules(id).durable).collect();
-    let builds = me.hosting.builds.clone();
-    let profile = Profile { species, durable, labels, zone, builds, ..Profile::default() };
-    config.features.has(Features::PROFILES).then(|| Arc::new(profile))
+    let (builds, answers_queries) = (me.hosting.builds.clone(), me.hosting.answers_queries);
+    Profile { species, durable, labels, zone, builds, answers_queries, ..Profile::default() }
 }
 
 /// A former member that was declared dead.

@@ -1,7 +1,7 @@
 //! Keeps a relay from connecting nests that may have different stores.
 //!
-//! The driver opens no link between such nests. But a nest without a store has links to both, and
-//! so may one of version 0.1.2. So a peer counts as unproven until it is known to use the same
+//! The driver opens no link between such nests. But a nest without a store has links to both.
+//! So a peer counts as unproven until it is known to use the same
 //! store as this nest, or no store. An unproven nest has no route: it gets no `JoinAck`, no seal and
 //! no call, so it can't come up or take over birds.
 //!
@@ -31,17 +31,15 @@ impl Peers {
         }
         // A nest without durable species may still have a store, to call durable birds. Only a
         // failed handshake reveals that.
-        let failure = self.roster.card(peer).and_then(|card| self.failed.get(&*card.address));
-        let may_have_store =
-            self.profiles.get(&peer).is_none_or(|profile| !profile.durable.is_empty())
-                || failure.is_some_and(|failure| {
-                    matches!(failure.how, DialFailure::Barred | DialFailure::Unproven)
-                });
-        let mut profiles = self.profile.iter().chain(self.profiles.values());
-        may_have_store && profiles.any(|profile| !profile.durable.is_empty())
+        let may_have_store = self.roster.card(peer).is_none_or(|card| {
+            let failure = self.failed.get(&*card.address).map(|failure| failure.how);
+            !card.profile.durable.is_empty()
+                || matches!(failure, Some(DialFailure::Barred | DialFailure::Unproven))
+        });
+        may_have_store && self.has_durable_species()
     }
 
-    /// Whether to handle this frame. An unproven nest may only introduce itself.
+    /// Whether to handle this frame. An unproven nest may only talk to the failure detector.
     pub(super) fn takes(&mut self, header: &Header, frame: &Frame) -> bool {
         if header.hops == 0 {
             // A frame over a direct link is the proof. The open link alone isn't, because the
@@ -49,7 +47,6 @@ impl Peers {
             self.note_proof(header.author);
             return true;
         }
-        matches!(frame, Frame::SupportedFeatures(_) | Frame::Profile(_) | Frame::Swim(_))
-            || !self.is_unproven(header.author)
+        matches!(frame, Frame::Swim(_)) || !self.is_unproven(header.author)
     }
 }

@@ -49,6 +49,7 @@ impl Io {
                 renewed: false,
                 due: 0,
                 rebalances: 0,
+                profile: if id == io.id() { io.peers.profile.clone() } else { Arc::default() },
                 version: 1,
             };
             io.peers.roster.put(card);
@@ -70,7 +71,7 @@ impl Io {
             state: card.state,
             weight: card.weight,
             due: 0,
-            profile: None,
+            profile: card.profile.clone(),
             via: Via::Link,
         });
         self.peers.view = Arc::new(View::new(self.id(), members.collect()));

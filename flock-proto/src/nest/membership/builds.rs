@@ -15,18 +15,16 @@ use crate::placement::eligibility::Builds;
 pub(crate) fn review(io: &mut Io, is_needed: bool) -> bool {
     let view = io.view();
     let asks = is_needed || view.builds() == Builds::Separated;
-    let Some(profile) = io.peers().profile.as_ref().filter(|own| own.separates_builds != asks)
-    else {
-        return false;
-    };
-    // A large flock refreshes its view with a delay, so the view may not show the request yet.
-    let shown = view.member(view.me()).and_then(|me| me.profile.as_ref());
-    if !asks && shown.is_some_and(|shown| shown.version < profile.version) {
+    let profile = &io.peers().profile;
+    if profile.separates_builds == asks {
         return false;
     }
-    let Some(profile) = io.peers_mut().profile.as_mut().map(Arc::make_mut) else { return false };
+    // A large flock refreshes its view with a delay, so the view may not show the request yet.
+    if !asks && view.member(view.me()).is_some_and(|me| me.profile.version < profile.version) {
+        return false;
+    }
+    let profile = Arc::make_mut(&mut io.peers_mut().profile);
     profile.separates_builds = asks;
     profile.version += 1;
-    io.announce_profile();
     true
 }

@@ -1,4 +1,5 @@
-//! Gossip of cards. A card is the metadata that a nest publishes: address, state, weight.
+//! Gossip of cards. A card is the metadata that a nest publishes: address, state, weight
+//! and profile.
 //!
 //! A nest sends a change of its own card to all neighbours at once. Changed cards of other nests
 //! are collected for a moment, and then passed on to a few neighbours (gossip). Heartbeats carry a
@@ -115,6 +116,7 @@ impl Gossip {
             renewed: io.peers().is_renewed,
             due,
             rebalances,
+            profile: io.peers().profile.clone(),
             version: self.card_version,
         };
         io.peers_mut().roster.put(card);

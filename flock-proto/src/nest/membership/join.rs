@@ -118,9 +118,7 @@ impl Joining {
                 || needed
                     .filter(|id| **id != io.id())
                     .all(|id| self.is_held_by_up_nest(registry, *id));
-            return seeds.may_share_store_with(io, &ups)
-                && is_held
-                && Self::may_bring_species(io, seeds, &ups);
+            return seeds.may_share_store_with(io, &ups) && is_held;
         }
         // A joining or leaving peer may know of `Up` nests that this nest hasn't met yet.
         let acks = cards.iter().filter_map(|card| self.acks.get(&card.id));
@@ -154,24 +152,6 @@ impl Joining {
         Self::is_time_to_form(io, seeds, seeds.since() + patience)
             && io.peers().linked().next().is_none()
             && seeds.may_found(io)
-    }
-
-    /// Fails the join if this nest's durable birds could run without their store among these
-    /// members. Call it after they have sent `JoinAck`, which follows their profiles.
-    fn may_bring_species(io: &mut Io, seeds: &mut Seeds, members: &[NestId]) -> bool {
-        // The profile of a member without a link may still be on its way.
-        let is_old = |id| io.peers().is_linked(id) && io.peers().profile_of(id).is_none();
-        let old = members.iter().copied().filter(|&id| is_old(id));
-        let old: Vec<_> = old.filter_map(|id| io.peers().roster.card(id)).collect();
-        let applies = !old.is_empty() && !io.peers().is_renewed;
-        let Some(why) = applies.then(|| io.peers().own_exclusion()).flatten() else {
-            return true;
-        };
-        seeds.give_up(
-            io,
-            old.iter().map(|card| (card.address.to_string(), why.to_string())).collect(),
-        );
-        false
     }
 
     /// Whether this nest has waited long enough to form a flock, normally until time `at`. If not,

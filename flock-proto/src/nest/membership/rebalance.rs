@@ -27,14 +27,6 @@ pub(crate) struct Balance {
     changed: Time,
 }
 
-/// Which of the delayed changes [`Balance::take_share`] has applied.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct AppliedChanges {
-    /// This nest's card must be written again, with its configured weight.
-    pub(crate) share: bool,
-    pub(crate) rule: bool,
-}
-
 impl Balance {
     pub(crate) const fn new(weight: u32, config: &Config) -> Self {
         Self {
@@ -59,27 +51,18 @@ impl Balance {
 }
 
 /// Whether the configuration keeps a new nest out of the hash ring at first.
-pub(super) const fn delays_rebalancing(config: &Config) -> bool {
+const fn delays_rebalancing(config: &Config) -> bool {
     matches!(config.rebalancing, Rebalancing::Passive) || !config.cool_down.is_zero()
 }
 
 impl Balance {
-    /// Applies two changes that are delayed because they move birds. Each is applied as soon as it
-    /// is due:
-    ///
-    /// - Publishing this nest's configured weight instead of 0.
-    /// - Allowing the switch to `Rule::Balanced`.
-    ///
-    /// Returns what has changed.
+    /// Ends the wait for this nest's share, if that is due. Returns whether it has, so that the card
+    /// must be written again.
     #[inline]
-    pub(crate) fn take_share(&mut self, io: &mut Io, registry: &Registry) -> AppliedChanges {
-        let kept = io.peers().keeps_plain_ring();
-        if kept && (registry.is_empty() || self.has_cooled_down(io.now(), &io.config)) {
-            Self::allow_balanced_ring(io);
-        }
+    pub(crate) fn take_share(&mut self, io: &Io, registry: &Registry) -> bool {
         let takes = self.waits && io.state() == NestState::Up && self.may_take_share(io, registry);
         self.waits &= !takes;
-        AppliedChanges { share: takes, rule: kept != io.peers().keeps_plain_ring() }
+        takes
     }
 
     fn has_cooled_down(&self, now: Time, config: &Config) -> bool {
@@ -88,9 +71,8 @@ impl Balance {
 
     /// Decides whether this nest stays out of the hash ring at first. Called when it becomes `Up`.
     /// Earlier requests to rebalance are discarded.
-    pub(crate) fn begin_to_wait(&mut self, io: &mut Io, registry: &Registry) {
+    pub(crate) fn begin_to_wait(&mut self, io: &Io, registry: &Registry) {
         self.is_rebalance_requested = false;
-        Self::inherit_rule(io);
         self.waits = self.weight > 0
             && delays_rebalancing(&io.config)
             && !planted(Bug::HastyShares)
@@ -170,20 +152,19 @@ impl Balance {
         id: NestId,
         rebalance_requests: u64,
     ) -> bool {
-        (self.waits || peers.keeps_plain_ring())
+        self.waits
             && peers.roster.card(id).is_some_and(|card| rebalance_requests > card.rebalances)
             && !planted(Bug::DeafShares)
     }
 
-    pub(crate) fn on_rebalance_requested(&mut self, io: &mut Io) {
+    pub(crate) fn on_rebalance_requested(&mut self, io: &Io) {
         // A joining nest ignores requests to rebalance. It decides whether to enter the hash ring
         // when it becomes `Up`.
         self.is_rebalance_requested |= io.state() == NestState::Up;
-        Self::allow_balanced_ring(io);
     }
 
     /// Counts a local user's request to rebalance. Peers see the count on this nest's card.
-    pub(crate) fn request_rebalance(&mut self, io: &mut Io) {
+    pub(crate) fn request_rebalance(&mut self, io: &Io) {
         self.rebalance_requests += 1;
         self.on_rebalance_requested(io);
     }
@@ -217,7 +198,7 @@ mod tests {
         io.see_alive([1, 2]);
         let (mut registry, mut balance) = (io.registry(), Balance::new(WEIGHT, &io.config));
         registry.start(&bird("a"), SpeciesId(1), &[], 1, io.stamp());
-        balance.begin_to_wait(&mut io, &registry);
+        balance.begin_to_wait(&io, &registry);
         (io, registry, balance)
     }
 
@@ -232,14 +213,14 @@ mod tests {
     #[test]
     fn a_passive_nest_publishes_its_weight_only_after_a_request_that_follows_its_join() {
         let (mut io, registry, mut balance) = newcomer(passive());
-        balance.on_rebalance_requested(&mut io);
-        balance.begin_to_wait(&mut io, &registry);
+        balance.on_rebalance_requested(&io);
+        balance.begin_to_wait(&io, &registry);
         change_view(&mut balance, &mut io, |io| io.hear(3));
         io.pass(Duration::from_secs(3600));
-        assert!(!balance.take_share(&mut io, &registry).share);
+        assert!(!balance.take_share(&io, &registry).share);
         assert_eq!(balance.on_card(), (0, WEIGHT, 0));
-        balance.request_rebalance(&mut io);
-        assert!(balance.take_share(&mut io, &registry).share);
+        balance.request_rebalance(&io);
+        assert!(balance.take_share(&io, &registry).share);
         assert_eq!(balance.on_card(), (WEIGHT, 0, 1));
     }
 
@@ -247,12 +228,12 @@ mod tests {
     fn a_nest_does_not_wait_if_there_is_no_bird_or_no_other_nest_to_run_it() {
         let (mut io, _, mut balance) = newcomer(passive());
         let empty = io.registry();
-        assert!(balance.take_share(&mut io, &empty).share);
+        assert!(balance.take_share(&io, &empty).share);
 
         let (mut io, registry, mut balance) = newcomer(passive());
         for (peer, takes) in [(1, false), (2, true)] {
             io.change_card(peer, |card| card.weight = 0);
-            assert_eq!(balance.take_share(&mut io, &registry).share, takes, "peer {peer}");
+            assert_eq!(balance.take_share(&io, &registry).share, takes, "peer {peer}");
         }
     }
 
@@ -267,7 +248,7 @@ mod tests {
         for takes in [false, true] {
             io.pass(cool_down / 2);
             change_view(&mut balance, &mut io, |_| {});
-            assert_eq!(balance.take_share(&mut io, &registry).share, takes);
+            assert_eq!(balance.take_share(&io, &registry).share, takes);
         }
         assert_eq!(balance.share_at(io.peers(), &io.config), Time::NEVER);
     }
@@ -278,7 +259,7 @@ mod tests {
             let (mut io, registry, mut balance) = newcomer(passive());
             change_view(&mut balance, &mut io, |io| io.change_card(2, |card| card.weight = weight));
             change_view(&mut balance, &mut io, |io| io.lose(2));
-            assert_eq!(balance.take_share(&mut io, &registry).share, takes, "weight {weight}");
+            assert_eq!(balance.take_share(&io, &registry).share, takes, "weight {weight}");
         }
     }
 }

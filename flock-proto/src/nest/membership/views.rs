@@ -64,10 +64,7 @@ impl Views {
 
         io.timers.set(Timer::RingChange, ring_change_at);
 
-        let features = io.peers().common_features(io.config.features, &next);
-        let view = io.view();
-        (next != view.members() || features != view.features())
-            .then(|| view.revised(next, features))
+        (next != io.view().members()).then(|| io.view().revised(next))
     }
 
     /// Whether the only change is that other nests enter the hash ring: they became `Up`, or

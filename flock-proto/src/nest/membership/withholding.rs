@@ -1,8 +1,5 @@
 //! Lets a nest *withhold* species: it leaves them out of its profile, so that their birds move to other
 //! nests. Its other birds stay, which they wouldn't with a weight of 0.
-//!
-//! Nests since version 0.1.1 need nothing new for this. They take a profile with a higher version, and
-//! confirm the resulting view like any other in which nests differ.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,17 +11,16 @@ use crate::{Arguments, Needs, SpeciesId};
 /// Withholds those of these species that another member can run, and no others. Returns whether the
 /// profile has changed.
 pub(crate) fn withhold(io: &mut Io, mut species: BTreeSet<SpeciesId>) -> bool {
-    let Some(full) = own_profile(&io.me, &io.config) else { return false };
+    let full = own_profile(&io.me);
     species.retain(|&id| full.species.contains(&id) && has_other_host(io, id));
     let peers = io.peers_mut();
-    let Some(profile) = peers.profile.as_mut().filter(|_| species != peers.withheld) else {
+    if species == peers.withheld {
         return false;
-    };
-    let profile = Arc::make_mut(profile);
+    }
+    let profile = Arc::make_mut(&mut peers.profile);
     (profile.species, profile.durable) = (&full.species - &species, &full.durable - &species);
     profile.version += 1;
     peers.withheld = species;
-    io.announce_profile();
     true
 }
 
@@ -42,5 +38,5 @@ fn has_other_host(io: &Io, species: SpeciesId) -> bool {
     let (view, args) = (io.view(), Arguments::default().with_store(species));
     let is_durable = io.me.hosting.rules(species).durable;
     let needs = if is_durable { args.needs(species) } else { Needs::new(species, &[]) };
-    view.has_profiles() && view.others().any(|id| view.is_eligible(id, needs))
+    view.others().any(|id| view.is_eligible(id, needs))
 }

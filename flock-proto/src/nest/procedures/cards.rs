@@ -1,17 +1,15 @@
 //! Handles what peers say about themselves, and users' requests that change this nest's card.
 
-use std::sync::Arc;
-
 use crate::nest::Nest;
-use crate::nest::membership::admission::{Verdict, judge};
+use crate::nest::membership::admission::judge;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::names::Names;
 use crate::nest::membership::withholding;
 use crate::wire::{Card, Roster};
-use crate::{Answer, Effect, Member, NestId, NestState, Profile, ReqId, SpeciesId};
+use crate::{Answer, Effect, Member, NestId, NestState, ReqId, SpeciesId};
 
 impl Nest {
     pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
-        // In a peer's greeting, its own card follows its profile.
         let own = roster.cards.iter().find(|card| card.id == from);
         if own.is_some_and(|card| self.io.peers().is_linked(from) && !self.admit(card)) {
             return;
@@ -50,34 +48,13 @@ impl Nest {
                 self.names.on_new_card(&self.io, id);
             }
             if is_new && requests_rebalance {
-                self.balance.on_rebalance_requested(&mut self.io);
+                self.balance.on_rebalance_requested(&self.io);
             }
             self.io.peers_mut().changed |= is_new;
             of_lost |= is_new && self.birds.registry().vector().is_retired(id);
         }
         if of_lost {
             self.forget_lost_cards();
-        }
-    }
-
-    pub(crate) fn on_profile(&mut self, from: NestId, profile: Profile) {
-        let is_linked = self.io.peers().is_linked(from);
-        let is_new =
-            self.io.peers().profile_of(from).is_none_or(|known| known.version < profile.version);
-        if is_new && (is_linked || self.io.view().member(from).is_some()) {
-            self.io.peers_mut().profiles.insert(from, Arc::new(profile));
-            self.io.peers_mut().note_change();
-            if !is_linked {
-                // Introduce this nest again. The peer may have dropped the first copy, because
-                // nests drop features and profiles from senders that they don't know yet.
-                self.io.send_features(from);
-            }
-        }
-        // A linked peer is judged when its card arrives. A relayed one sends no greeting.
-        if let Some(card) = self.io.peers().roster.card(from).filter(|_| !is_linked).cloned()
-            && self.io.view().member(from).is_some()
-        {
-            self.admit(&card);
         }
     }
 
@@ -91,7 +68,7 @@ impl Nest {
         let waits = |m: &&Member| m.state == NestState::Up && m.due > 0;
         let waiting =
             self.io.view().members().iter().filter(waits).map(|m| m.name.clone()).collect();
-        self.balance.request_rebalance(&mut self.io);
+        self.balance.request_rebalance(&self.io);
         self.gossip.write_card(&mut self.io, &self.balance);
         self.io.answer(req, Answer::Rebalancing { waiting });
     }
@@ -107,7 +84,15 @@ impl Nest {
     }
 
     pub(crate) fn on_withhold(&mut self, species: Vec<SpeciesId>) {
-        withholding::withhold(&mut self.io, species.into_iter().collect());
+        if withholding::withhold(&mut self.io, species.into_iter().collect()) {
+            self.publish_profile();
+        }
+    }
+
+    /// Sends this nest's changed profile at once, ahead of the seals for the view that it causes.
+    pub(super) fn publish_profile(&mut self) {
+        self.gossip.write_card(&mut self.io, &self.balance);
+        Gossip::send_news(&mut self.io);
     }
 
     /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the
@@ -117,34 +102,22 @@ impl Nest {
         if self.io.peers().admitted.contains(&peer) {
             return true;
         }
-        match judge(&mut self.io, self.birds.registry(), card) {
-            Verdict::Open => false,
-            Verdict::Excluded(why) => {
-                self.io.emit(Effect::Exclude { peer, why });
-                self.on_link_closed(peer);
-                false
-            }
-            Verdict::Admitted => {
-                if self.io.peers().has_durable_species() {
-                    self.send_held(peer);
-                }
-                true
-            }
+        if let Some(why) = judge(&self.io, self.birds.registry(), card) {
+            self.io.emit(Effect::Exclude { peer, why });
+            self.on_link_closed(peer);
+            return false;
         }
+        self.io.peers_mut().admitted.insert(peer);
+        if self.io.peers().has_durable_species() {
+            self.send_held(peer);
+        }
+        true
     }
 
-    /// Takes up again the cards that came without a profile.
-    pub(crate) fn judge_peers_without_profile(&mut self) {
-        for peer in self.io.peers().linked().collect::<Vec<_>>() {
-            let unjudged =
-                self.io.peers_mut().links.get_mut(&peer).and_then(|link| link.unjudged.clone());
-            let Some(unjudged) = unjudged else { continue };
-            self.on_roster(peer, Roster { cards: vec![unjudged.0] });
-            if self.io.peers().admitted.contains(&peer)
-                && let Some(link) = self.io.peers_mut().links.get_mut(&peer)
-            {
-                link.unjudged = None;
-            }
+    /// Judges a member that has no link to this nest, and so sends no greeting.
+    pub(super) fn admit_relayed(&mut self, member: NestId) {
+        if let Some(card) = self.io.peers().roster.card(member).cloned() {
+            self.admit(&card);
         }
     }
 }

@@ -28,7 +28,7 @@ impl Nest {
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.forget_held();
-            self.balance.begin_to_wait(&mut self.io, self.birds.registry());
+            self.balance.begin_to_wait(&self.io, self.birds.registry());
             self.gossip.write_card(&mut self.io, &self.balance);
             self.send_held_to_joiners();
         }

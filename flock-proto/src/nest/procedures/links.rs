@@ -78,7 +78,7 @@ impl Nest {
     pub(crate) fn on_link_closed(&mut self, id: NestId) {
         let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
         self.io.peers_mut().note_change();
-        self.io.peers_mut().forget_features(id);
+        self.io.peers_mut().forget_admission(id);
         let Peer { name, address, .. } = &link.peer;
         if !self.io.peers().alive().contains(&id) {
             self.seeds.on_cut_off(&mut self.io, address);
@@ -159,12 +159,12 @@ impl Nest {
     pub(crate) fn repeat_over_relays(&mut self) {
         let view = self.io.view().clone();
         for id in without(view.others(), self.io.peers().linked()).collect::<Vec<_>>() {
+            self.admit_relayed(id);
             self.repeat_over_relay(id);
         }
     }
 
     fn repeat_over_relay(&mut self, to: NestId) {
-        self.io.send_features(to);
         if self.io.view().member(to).is_some_and(|m| m.state != NestState::Joining) {
             self.birds.send_seal(&mut self.io, to);
         }

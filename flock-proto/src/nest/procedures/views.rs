@@ -8,14 +8,18 @@ use crate::wire::Card;
 use crate::{Effect, NestId, NestState, View};
 
 impl Nest {
-    /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is
-    /// over. Also takes back the withheld species that have lost their other hosts.
+    /// Takes this nest's share of the birds, if the wait for that is over. Also takes back the
+    /// withheld species that have lost their other hosts.
     pub(crate) fn rebalance_if_due(&mut self) {
-        let taken = self.balance.take_share(&mut self.io, self.birds.registry());
-        if taken.share {
+        let takes_share = self.balance.take_share(&self.io, self.birds.registry());
+        if takes_share {
             self.gossip.write_card(&mut self.io, &self.balance);
         }
-        if withholding::review(&mut self.io) || taken.share || taken.rule {
+        let takes_species = withholding::review(&mut self.io);
+        if takes_species {
+            self.publish_profile();
+        }
+        if takes_share || takes_species {
             self.refresh_view();
         }
     }
@@ -25,6 +29,7 @@ impl Nest {
     pub(crate) fn review_builds(&mut self) -> bool {
         let has_changed = builds::review(&mut self.io, self.birds.take_need_for_separation());
         if has_changed {
+            self.publish_profile();
             self.refresh_view();
         }
         has_changed
@@ -57,9 +62,6 @@ impl Nest {
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
-            if !self.io.peers().is_linked(new.id) {
-                self.io.send_features(new.id);
-            }
             self.send_held(new.id);
             // Take the new member's state from its gossiped metadata (`Card`). The view may still
             // show the member as joining when it is already `Up`.
@@ -77,7 +79,7 @@ impl Nest {
     pub(crate) fn forget_member(&mut self, id: NestId) {
         self.joining.forget_member(id);
         self.io.forget_clock_of(id);
-        self.io.peers_mut().forget_features(id);
+        self.io.peers_mut().forget_admission(id);
         self.birds.forget_member(&mut self.io, id);
     }
 }

@@ -32,12 +32,9 @@ pub(super) struct Digests {
 impl Digests {
     /// Adds an entry to the digests, or removes it from them.
     pub(super) fn toggle(&mut self, id: Id, entry: &ReminderEntry) {
-        let fields = [id.1, entry.set.0, entry.due, entry.birth.origin.0, entry.birth.seq];
-        let mut digest = xxh3_64(fields.map(u64::to_le_bytes).as_flattened());
-        // Without errors, the digest must be the one that version 0.1.1 computes.
-        if entry.errors() > 0 {
-            digest = xxh3_64([digest, entry.errors().into()].map(u64::to_le_bytes).as_flattened());
-        }
+        let (birth, errors) = (entry.birth, entry.errors().into());
+        let fields = [id.1, entry.set.0, entry.due, birth.origin.0, birth.seq, errors];
+        let digest = xxh3_64(fields.map(u64::to_le_bytes).as_flattened());
         self.buckets.resize(BUCKETS.into(), 0);
         self.total ^= digest;
         if let Some(bucket) = self.buckets.get_mut(usize::from(bucket_of(id))) {

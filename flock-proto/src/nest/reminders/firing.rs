@@ -13,11 +13,9 @@ use crate::collections::name_sets::{NameList, NameSet};
 use crate::nest::instances::Instances;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
-use crate::nest::io::peers::Peers;
 use crate::nest::reminders::Reminders;
 use crate::nest::reminders::pages::{PAGE, fitting};
 use crate::nest::replication::Replication;
-use crate::older::Capability;
 use crate::registry::Registry;
 use crate::wire::{Frame, ReminderEntry, ReminderValue};
 use crate::{
@@ -66,7 +64,7 @@ impl Reminders {
     pub(crate) fn times(&self) -> impl Iterator<Item = (&BirdName, Time)> {
         self.map
             .all()
-            .filter(|held| !held.entry.is_mark())
+            .filter(|held| !held.entry.is_mark)
             .map(|held| (&held.entry.bird, held.fire_at))
     }
 
@@ -147,31 +145,33 @@ impl Reminders {
             bird.filter(|bird| !bird.has_ended_for_good && registry.is_alive(&name, bird.birth));
         let (birth, species) =
             bird.map(|bird| (bird.birth, bird.species)).ok_or(Answer::NoSuchBird)?;
-        let has_values = io.view().supports(Capability::ReminderValues);
         let (key, due, every, value) = match action {
             ReminderAction::List => {
-                // A placeholder never fires. If it were listed, its bird wouldn't set it again.
                 let mut all = self.reminders_of(&name);
-                all.retain(|entry| !entry.is_placeholder());
+                all.retain(|entry| !entry.is_mark);
                 return Err(Answer::Reminders(all));
             }
             ReminderAction::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
-            ReminderAction::Set { .. } if !io.view().supports(Capability::Reminders) => {
-                return Err(Answer::OldNests);
-            }
-            ReminderAction::Set { value: Some(_), .. } if !has_values => {
-                return Err(Answer::OldNests);
-            }
             ReminderAction::Set { key, due, every, value } => {
                 let others = self.map.of(&name).filter(|held| held.entry.key != key);
-                if others.filter(|held| !held.entry.is_mark()).count() >= MAX_REMINDERS {
+                if others.filter(|held| !held.entry.is_mark).count() >= MAX_REMINDERS {
                     return Err(Answer::TooManyReminders);
                 }
                 (key, due.min(ReminderEntry::NEVER - 1), every, value.map(Box::new))
             }
         };
         let set = self.next_stamp(io, &name, &key);
-        Ok(ReminderEntry { bird: name, key, birth, species, set, due, every, value })
+        Ok(ReminderEntry {
+            bird: name,
+            key,
+            birth,
+            species,
+            set,
+            due,
+            every,
+            value,
+            is_mark: false,
+        })
     }
 
     /// A timestamp that exceeds the old entry's, even if the old writer's clock was ahead.
@@ -187,17 +187,14 @@ impl Reminders {
             let unsent = &mut self.requests.unsent;
             let count = fitting(unsent.iter().rev().map(|change| &change.entry));
             let changes = unsent.split_off(unsent.len() - count);
-            let holders = Self::reminder_holders(
-                io.peers(),
-                changes.iter().any(|change| change.entry.value.is_some()),
-            );
+            let staying = Self::reminder_peers(io.peers())
+                .filter(|member| member.state != NestState::Leaving);
+            let holders: Vec<NestId> = staying.map(|member| member.id).collect();
             self.requests.frames += 1;
             let number = self.requests.frames;
             let holder = io.rng.pick(&holders);
             if let Some(&to) = holder {
-                let with_values = Self::supports_values(io.peers(), to);
-                let entries =
-                    changes.iter().map(|change| change.entry.for_peer(with_values)).collect();
+                let entries = changes.iter().map(|change| change.entry.clone()).collect();
                 let frame =
                     wire::Reminders { entries, ack: Some(number), ..wire::Reminders::default() };
                 io.send(to, &Frame::Reminders(frame));
@@ -207,18 +204,6 @@ impl Reminders {
                 self.on_stored(io, number);
             }
         }
-    }
-
-    /// The members that may confirm a batch of changes. An old nest may have joined since the
-    /// values were accepted. It can't store them, so it is asked only if there is no other.
-    fn reminder_holders(peers: &Peers, of_values: bool) -> Vec<NestId> {
-        let staying =
-            Self::reminder_peers(peers).filter(|member| member.state != NestState::Leaving);
-        let mut holders: Vec<NestId> = staying.map(|member| member.id).collect();
-        if of_values && holders.iter().any(|&id| Self::supports_values(peers, id)) {
-            holders.retain(|&id| Self::supports_values(peers, id));
-        }
-        holders
     }
 
     pub(crate) fn on_stored(&mut self, io: &mut Io, number: u64) {
@@ -372,7 +357,6 @@ impl Reminders {
         let is_missing = now < self.rejoined_by;
         let kept = if is_missing { io.config.retire_after } else { io.config.aftermath };
         self.map.drop_tombstones(|arrived| arrived + kept <= now);
-        self.report_members_without_values(io);
         if io.state() == NestState::Leaving {
             self.lacking_reminders(io.peers())
                 .into_iter()

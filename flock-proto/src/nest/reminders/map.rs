@@ -23,9 +23,7 @@ pub(super) struct Stored {
 #[derive(Debug, Default)]
 pub(super) struct ReminderMap {
     entries: BTreeMap<Id, Stored>,
-    with_values: Digests,
-    /// The digests as a nest without values has them.
-    with_placeholders: Digests,
+    digests: Digests,
     /// The keys of the entries that aren't tombstones.
     live: BTreeSet<Id>,
     /// How many of these are marks.
@@ -82,9 +80,9 @@ impl ReminderMap {
         let retry_at = entry.value.as_ref().map_or(0, |value| value.retry_at);
         let fire_at = Time::from_micros(entry.due.max(retry_at));
         if entry.is_live() {
-            self.toggle(id, &entry);
+            self.digests.toggle(id, &entry);
             self.live.insert(id);
-            self.marks += usize::from(entry.is_mark());
+            self.marks += usize::from(entry.is_mark);
             self.timers.insert((fire_at, id));
         } else {
             self.tombstones.push_back((now, id, entry.set));
@@ -102,29 +100,14 @@ impl ReminderMap {
         if let Some(old) = self.entries.remove(&id)
             && self.live.remove(&id)
         {
-            self.toggle(id, &old.entry);
-            self.marks -= usize::from(old.entry.is_mark());
+            self.digests.toggle(id, &old.entry);
+            self.marks -= usize::from(old.entry.is_mark);
             self.timers.remove(&(old.fire_at, id));
         }
     }
 
-    /// Adds an entry to the digests, or removes it from them.
-    fn toggle(&mut self, id: Id, entry: &ReminderEntry) {
-        self.with_values.toggle(id, entry);
-        if entry.value.is_some() {
-            self.with_placeholders.toggle(id, &entry.for_peer(false));
-        } else {
-            self.with_placeholders.toggle(id, entry);
-        }
-    }
-
-    /// The digests to compare with those of a peer that does or doesn't support values.
-    pub(super) const fn digests(&self, with_values: bool) -> &Digests {
-        if with_values { &self.with_values } else { &self.with_placeholders }
-    }
-
-    pub(super) const fn has_values(&self) -> bool {
-        self.with_values.total != self.with_placeholders.total
+    pub(super) const fn digests(&self) -> &Digests {
+        &self.digests
     }
 
     /// The reminders and tombstones in a bucket, without those below the id `from`.

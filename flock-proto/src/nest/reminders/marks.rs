@@ -1,7 +1,8 @@
 //! Marks the birds that must hatch again after their nest's death, although their species may sleep.
 //!
-//! A mark is an entry of the map of reminders that is never due. So every release replicates it,
-//! and it ends with its bird. A record has no room for it: see `registry/record.rs`.
+//! A mark is an entry of the replicated map that also holds the reminders, and like these it ends with
+//! its bird. It isn't part of the bird's record, because a rewritten record no longer shows when its
+//! bird was started, which a retried stop needs to know.
 //!
 //! The mark is removed when its bird has been idle. Until then, it may cause a needless hatch.
 
@@ -9,9 +10,11 @@ use crate::BirdName;
 use crate::nest::instances::Instances;
 use crate::nest::io::Io;
 use crate::nest::reminders::Reminders;
-use crate::older::MARK;
 use crate::registry::Registry;
 use crate::wire::ReminderEntry;
+
+/// The key of a bird's mark in the map.
+const KEY: &str = "flock.keep-running";
 
 impl Reminders {
     /// Marks a bird that runs here, if its species may sleep.
@@ -31,7 +34,7 @@ impl Reminders {
         {
             return;
         }
-        let key = BirdName::trusted(MARK);
+        let key = BirdName::trusted(KEY);
         let mark = ReminderEntry {
             set: self.next_stamp(io, &name, &key),
             bird: name,
@@ -39,8 +42,9 @@ impl Reminders {
             birth: bird.birth,
             species: bird.species,
             due: ReminderEntry::NEVER,
-            every: u64::MAX,
+            every: 0,
             value: None,
+            is_mark: true,
         };
         self.write(io.now(), mark);
     }
@@ -60,6 +64,6 @@ impl Reminders {
         if self.map.marks() == 0 {
             return None;
         }
-        self.map.of(name).map(|held| &held.entry).find(|entry| entry.is_mark())
+        self.map.of(name).map(|held| &held.entry).find(|entry| entry.is_mark)
     }
 }

@@ -42,20 +42,18 @@ pub(super) fn fitting<'a>(mut entries: impl Iterator<Item = &'a ReminderEntry>) 
 
 /// Answers a pull with the next entries of the buckets that differ.
 pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> wire::Reminders {
-    let (ours, mut theirs) = (map.digests(wanted.with_values), wanted.digests.iter().peekable());
+    let (ours, mut theirs) = (map.digests(), wanted.digests.iter().peekable());
     let (mut entries, mut load, mut next) = (Vec::new(), Load::default(), wanted.from);
     while next < BUCKETS && !load.is_full() {
         if theirs.next_if(|pair| pair.0 == next).map_or(0, |pair| pair.1) != ours.of(next) {
             for (id, entry) in map.bucket(next, wanted.resume.unwrap_or_default()) {
-                // With values, a single bucket can exceed the size of a frame. A nest without
-                // values can't resume within a bucket, but all the entries that it gets are small.
-                if wanted.with_values && load.is_full() {
+                // With values, a single bucket can exceed the size of a frame.
+                if load.is_full() {
                     let page = Some((wanted.from, next));
                     return wire::Reminders { entries, ack: None, page, resume: Some(id) };
                 }
-                let entry = entry.for_peer(wanted.with_values);
-                load.add(&entry);
-                entries.push(entry);
+                load.add(entry);
+                entries.push(entry.clone());
             }
         }
         next += 1;
@@ -81,6 +79,7 @@ mod tests {
             due: 1,
             every: 0,
             value: Some(Box::new(value.clone())),
+            is_mark: false,
         };
         let (entries, mut map) = ((0..4200).map(entry).collect::<Vec<_>>(), ReminderMap::default());
         entries.iter().for_each(|entry| _ = map.merge(entry.clone(), Time::default()));
@@ -88,15 +87,14 @@ mod tests {
     }
 
     /// Pulls all pages over the wire, and checks their size.
-    fn pull(from: &ReminderMap, with_values: bool) -> ReminderMap {
+    fn pull(from: &ReminderMap) -> ReminderMap {
         let header = Header { hops: 0, stamp: Hlc(1), author: NestId(1), dest: NestId(2) };
-        let mut wanted = RemindersWanted { from: 0, digests: vec![], with_values, resume: None };
+        let mut wanted = RemindersWanted { from: 0, digests: vec![], resume: None };
         let mut pulled = ReminderMap::default();
         while wanted.from < BUCKETS {
             let bytes = Frame::Reminders(page(from, &wanted)).encode(header);
             assert!(bytes.len() < 2 * PAGE_BYTES, "{}", bytes.len());
             let Ok(Frame::Reminders(page)) = Frame::decode(&bytes) else { panic!("no page") };
-            assert!(with_values || page.resume.is_none());
             (wanted.from, wanted.resume) = (page.page.unwrap().1, page.resume);
             for entry in page.entries {
                 assert!(pulled.merge(entry, Time::default()), "an entry came twice");
@@ -109,18 +107,8 @@ mod tests {
     fn large_values_are_pushed_and_pulled_in_small_frames() {
         let (entries, map) = heavy();
         assert_eq!((fitting(entries.iter()), fitting(entries[..1].iter())), (256, 1));
-        let pulled = pull(&map, true);
+        let pulled = pull(&map);
         assert_eq!(pulled.count(), entries.len());
         assert!(entries.iter().all(|entry| pulled.get(&entry.bird, &entry.key) == Some(entry)));
-    }
-
-    #[test]
-    fn placeholders_match_the_digest_for_old_nests_and_never_replace_their_values() {
-        let (entries, mut map) = heavy();
-        let mut old = pull(&map, false);
-        assert!(map.has_values() && !old.has_values());
-        assert_eq!(old.digests(true).total, map.digests(false).total);
-        assert!(!map.merge(entries[0].for_peer(false), Time::default()));
-        assert!(old.merge(entries[0].clone(), Time::default()));
     }
 }

@@ -1,16 +1,6 @@
 //! Replicates reminders. A nest pushes its changes to all members. Anti-entropy repairs lost
 //! pushes: nests compare digests, and pull the buckets that differ. A nest pulls from one peer at a
 //! time.
-//!
-//! A nest of version 0.1.1 would drop a reminder's value, and fire a plain reminder. So it gets a
-//! *placeholder* instead: a plain entry with the same name and timestamp that is never due.
-//!
-//! - The placeholder replaces earlier versions of the reminder, keeps the idle bird in the
-//!   registry, and lets the bird cancel or replace the reminder.
-//! - On newer nests, it loses against the entry that it stands for, and `list` omits it. If the
-//!   value is lost, the placeholder stays until the bird replaces or cancels the reminder, or ends.
-//! - Newer nests keep two sets of digests. They compare the one with placeholders with old nests,
-//!   and the one with values with each other, so both comparisons come to rest.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +13,7 @@ use crate::nest::reminders::pages::{fitting, page};
 use crate::nest::replication::Replication;
 use crate::registry::Registry;
 use crate::wire::{Frame, ReminderEntry, RemindersDigest, RemindersWanted};
-use crate::{BirdName, Config, Event, Features, NestId, NestState, Time, View, wire};
+use crate::{BirdName, Event, NestId, NestState, Time, View, wire};
 
 #[derive(Debug, Default)]
 pub(super) struct ReminderSync {
@@ -37,8 +27,6 @@ pub(super) struct ReminderSync {
     /// The members that have pulled all reminders from this nest. Used only while this nest is
     /// leaving.
     handed_to: BTreeSet<NestId>,
-    /// The members for which [`Event::ReminderValuesUnsupported`] was reported.
-    reported: BTreeSet<NestId>,
 }
 
 #[derive(Debug, Default)]
@@ -47,38 +35,11 @@ struct Pull {
     /// Where to go on within `next_bucket`.
     resume: Option<Id>,
     urgent: bool,
-    /// Whether both nests support values.
-    with_values: bool,
 }
 
 impl Reminders {
     pub(super) fn reminder_peers(peers: &Peers) -> impl Iterator<Item = &crate::Member> {
-        peers
-            .view
-            .members()
-            .iter()
-            .filter(|member| member.id != peers.id && member.profile.is_some())
-    }
-
-    pub(super) fn supports_values(peers: &Peers, peer: NestId) -> bool {
-        peers.features_of(peer).has(Features::REMINDER_VALUES)
-    }
-
-    /// Reports, once for each, the members that hold only placeholders of some reminders.
-    pub(super) fn report_members_without_values(&mut self, io: &mut Io) {
-        self.sync.reported.retain(|id| io.view().member(*id).is_some());
-        if !self.map.has_values() {
-            return;
-        }
-        let peers = Self::reminder_peers(io.peers()).filter(|member| {
-            io.peers().features_of(member.id) != Features::NONE
-                && !Self::supports_values(io.peers(), member.id)
-        });
-        for (id, name) in peers.map(|member| (member.id, member.name.clone())).collect::<Vec<_>>() {
-            if self.sync.reported.insert(id) {
-                io.report(Event::ReminderValuesUnsupported(name));
-            }
-        }
+        peers.view.members().iter().filter(|member| member.id != peers.id)
     }
 
     /// Whether this nest's replica of the reminders is up to date. False while this nest still has
@@ -101,19 +62,14 @@ impl Reminders {
         }
         // Push registry operations first: peers reject a reminder if they lack its bird's record.
         replication.flush(io, registry);
-        let (new, old): (Vec<NestId>, Vec<NestId>) = Self::reminder_peers(io.peers())
-            .map(|member| member.id)
-            .partition(|&id| Self::supports_values(io.peers(), id));
+        let peers: Vec<NestId> = io.view().others().collect();
         let outbox = std::mem::take(&mut self.sync.outbox);
-        for (peers, with_values) in [(new, true), (old, false)] {
-            let mut rest = outbox.as_slice();
-            while !rest.is_empty() && !peers.is_empty() {
-                let batch;
-                (batch, rest) = rest.split_at(fitting(rest.iter()));
-                let entries = batch.iter().map(|entry| entry.for_peer(with_values)).collect();
-                let push = wire::Reminders { entries, ..wire::Reminders::default() };
-                io.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
-            }
+        let mut rest = outbox.as_slice();
+        while !rest.is_empty() && !peers.is_empty() {
+            let batch;
+            (batch, rest) = rest.split_at(fitting(rest.iter()));
+            let push = wire::Reminders { entries: batch.to_vec(), ..wire::Reminders::default() };
+            io.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
         }
     }
 
@@ -133,7 +89,7 @@ impl Reminders {
             let (bird, is_known) = (entry.bird.clone(), registry.covers(entry.birth));
             has_records &= is_known;
 
-            let affects_sleep = !entry.is_live() || entry.is_mark();
+            let affects_sleep = !entry.is_live() || entry.is_mark;
             if self.merge(io.now(), registry, entry) && affects_sleep {
                 changed.push(bird);
             }
@@ -161,12 +117,9 @@ impl Reminders {
     }
 
     pub(crate) fn send_digest(&self, io: &mut Io, to: NestId, urgent: bool) {
-        if !self.map.is_empty() && io.peers().profile_of(to).is_some() {
-            let (map, features) = (&self.map, io.config.features);
-            let digest = map.digests(false).total;
-            let with_values =
-                features.has(Features::REMINDER_VALUES).then_some(map.digests(true).total);
-            io.send(to, &Frame::RemindersDigest(RemindersDigest { digest, with_values, urgent }));
+        if !self.map.is_empty() {
+            let digest = self.map.digests().total;
+            io.send(to, &Frame::RemindersDigest(RemindersDigest { digest, urgent }));
         }
     }
 
@@ -193,39 +146,23 @@ impl Reminders {
             // Reject a reminder if its bird isn't in the registry. The bird's record may just be
             // delayed, but then anti-entropy delivers the reminder again later.
             (false, _) if entry.is_live() => return false,
-            // An old nest has passed the placeholder on to the winner of a name conflict. This nest
-            // will do the same with the reminder itself, once it has learnt of the winner.
-            (true, Some(true))
-                if entry.is_placeholder() && other.is_some_and(|other| other.value.is_some()) =>
-            {
-                return false;
-            }
             (true, Some(false)) => self.map.remove(&entry),
             _ => {}
         }
         self.map.merge(entry, now)
     }
 
-    pub(crate) fn on_digest(
-        &mut self,
-        peers: &Peers,
-        config: &Config,
-        from: NestId,
-        theirs: RemindersDigest,
-    ) {
+    pub(crate) fn on_digest(&mut self, peers: &Peers, from: NestId, theirs: RemindersDigest) {
         let Some(card) = peers.roster.card(from) else { return };
         let pulls = &mut self.sync.pulls;
-        // The frame itself says which digests to compare. The peer's features may not be known yet.
-        let full = theirs.with_values.filter(|_| config.features.has(Features::REMINDER_VALUES));
-        let with_values = full.is_some();
-        let differs = full.unwrap_or(theirs.digest) != self.map.digests(with_values).total;
+        let differs = theirs.digest != self.map.digests().total;
         if differs && theirs.urgent {
             // Restart any pull in progress: it may already be past the bucket that differs.
-            pulls.insert(from, Pull { urgent: true, with_values, ..Pull::default() });
+            pulls.insert(from, Pull { urgent: true, ..Pull::default() });
         } else if differs || card.state == NestState::Leaving {
             // Pull from a leaving nest even if the digests match. The pull tells that nest that its
             // reminders are replicated, and it waits for this before it leaves.
-            pulls.entry(from).or_default().with_values = with_values;
+            pulls.entry(from).or_default();
         } else {
             pulls.remove(&from);
         }
@@ -244,12 +181,12 @@ impl Reminders {
         let Some((&peer, pull)) = sync.pulls.iter().min_by_key(|(id, _)| **id <= last) else {
             return;
         };
-        let &Pull { next_bucket: from, resume, with_values, .. } = pull;
+        let &Pull { next_bucket: from, resume, .. } = pull;
         sync.asked = (peer, io.now() + io.config.retry_every);
-        let ours = self.map.digests(with_values);
+        let ours = self.map.digests();
         let digests = (from..BUCKETS).map(|bucket| (bucket, ours.of(bucket)));
         let digests = digests.filter(|(_, digest)| *digest != 0).collect();
-        let wanted = RemindersWanted { from, digests, with_values, resume };
+        let wanted = RemindersWanted { from, digests, resume };
         io.send(peer, &Frame::RemindersWanted(wanted));
     }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
-use crate::nest::requests::executed::{lists, lists_all};
+use crate::nest::requests::executed::lists_all;
 use crate::nest::requests::owner::{IncomingRequest, Key, Stage};
 use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
@@ -49,7 +49,7 @@ impl Requests {
     pub(super) fn claim(&mut self, cx: &mut Context<'_>, (requester, id): Key) {
         cx.replication.flush_owner_changes(cx.io, cx.registry);
         self.claims_sent += 1;
-        let number = Some(self.claims_sent);
+        let number = self.claims_sent;
         cx.io.send(requester, &Frame::Claims(Claims { ids: vec![id], number }));
     }
 
@@ -97,10 +97,9 @@ impl Requests {
         let outgoing = self.outgoing.get_mut(id).filter(|outgoing| !outgoing.is_held)?;
         outgoing.decider = Some(to);
         outgoing.grants = outgoing.grants.saturating_add(1);
-        outgoing.is_fully_tracked &= lists(io, to);
         Some(Grant {
             made: outgoing.made,
-            is_fully_tracked: outgoing.is_fully_tracked && lists_all(io, io.view()),
+            is_fully_tracked: outgoing.is_fully_tracked && lists_all(io.view()),
         })
     }
 
@@ -138,9 +137,9 @@ impl Requests {
 
     /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the
     /// permission answers the claim `number` of an earlier copy of the request.
-    pub(crate) fn take_claim(&mut self, key: Key, number: Option<u64>) -> Option<BirdName> {
+    pub(crate) fn take_claim(&mut self, key: Key, number: u64) -> Option<BirdName> {
         let incoming = self.claimed.get(&key).and_then(|name| self.incoming(name, key));
-        if incoming.zip(number).is_some_and(|(incoming, number)| number < incoming.first_claim) {
+        if incoming.is_some_and(|incoming| number < incoming.first_claim) {
             return None;
         }
         self.claimed.remove(&key)

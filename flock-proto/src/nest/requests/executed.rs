@@ -7,20 +7,18 @@
 //!
 //! The new owner keeps the list for a minute. A retried stop counts as possibly executed if it is
 //! on the list, or if the lists may be incomplete. They may be incomplete if a nest has died
-//! meanwhile, runs an older version, or differs in species or labels.
+//! meanwhile, or if nests differ in species or labels.
 //!
 //! A stop that was possibly executed differs from others in two ways. It succeeds even if it finds
 //! no bird. And it doesn't stop a bird that was started after the stop was requested.
 
 use crate::collections::name_map::NameMap;
-use crate::nest::io::Io;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{
     IncomingRequest, Key, LATE_FOR, MAX_INCOMING, Stage, StartRole,
 };
-use crate::older::Capability;
 use crate::wire::Executed;
-use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
+use crate::{BirdName, Dot, Time, View};
 
 /// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has
 /// its expiry time.
@@ -121,17 +119,6 @@ impl Requests {
 
 /// Whether each new owner in this view learns which requests were executed. If nests differ in
 /// species or labels, names also change owners without a `Seal` message.
-///
-/// Joining members don't count. They own no names, and may not have announced their features yet.
-pub(crate) fn lists_all(io: &Io, view: &View) -> bool {
-    let mut joined = view.members().iter().filter(|member| member.state != NestState::Joining);
+pub(crate) fn lists_all(view: &View) -> bool {
     view.is_uniform()
-        && (view.supports(Capability::ExecutedRequests)
-            || joined.all(|member| lists(io, member.id)))
-}
-
-/// Whether this nest lists the requests that it has executed.
-pub(super) fn lists(io: &Io, nest: NestId) -> bool {
-    let features = if nest == io.id() { io.config.features } else { io.peers().features_of(nest) };
-    features.has(Features::EXECUTED_REQUESTS)
 }

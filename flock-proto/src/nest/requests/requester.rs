@@ -9,7 +9,6 @@ use crate::nest::owners::{owner_in, owner_of};
 use crate::nest::replication::Replication;
 use crate::nest::requests::owner::RequestSource;
 use crate::nest::requests::{Context, Requests};
-use crate::older::Capability;
 use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
@@ -38,13 +37,6 @@ pub(crate) struct OutgoingRequest {
     again: bool,
     /// Whether the request was sent to more than one nest.
     has_had_other_owner: bool,
-    /// True if a change of the name's owner must not trigger an immediate retry. Set if nests have
-    /// different species or labels.
-    ///
-    /// Until the retry timer fires, an old owner of a version up to 0.1.7 may still execute the
-    /// first attempt without asking for permission. If the new owner got a retry in that time, both
-    /// could execute the request.
-    waits_for_timer: bool,
     /// The only nest that is permitted to execute the request. Other nests may have duplicates, but
     /// their answers are ignored.
     pub(crate) decider: Option<NestId>,
@@ -71,12 +63,6 @@ impl Requests {
         if cx.io.state() == NestState::Leaving {
             return cx.io.answer(req, Answer::Leaving);
         }
-        if let Action::Start { species, args, .. } = &action
-            && !cx.io.view().supports(Capability::Eligibility)
-            && args.needs(*species).has_labels()
-        {
-            return cx.io.answer(req, Answer::OldNests);
-        }
         let now = cx.io.stamp();
         let is_stop = matches!(action, Action::Stop);
         let made = if is_stop { time_of_stop(cx, &name, now, deadline) } else { now };
@@ -90,7 +76,6 @@ impl Requests {
             has_room: false,
             again: false,
             has_had_other_owner: false,
-            waits_for_timer: false,
             decider: None,
             grants: 0,
             is_held: false,
@@ -143,16 +128,6 @@ impl Requests {
         let token = self.token(req);
         let outgoing = self.outgoing.get_mut(req.0)?;
         let again = std::mem::replace(&mut outgoing.again, true);
-        if !again && !io.view().is_uniform() {
-            outgoing.waits_for_timer = true;
-            // Restart the retry timer: the request may have been queued for a while before this
-            // send.
-            let due = outgoing.deadline.min(io.now() + io.config.retry_every);
-            if due > outgoing.due {
-                self.outgoing_deadlines.remove(std::mem::replace(&mut outgoing.due, due));
-                self.outgoing_deadlines.insert(due, req);
-            }
-        }
         let remaining = outgoing.deadline.since(io.now());
         let (name, action) = (outgoing.name.clone(), outgoing.action.clone());
         Some(Request { id: req.0, name, action, token, again, remaining })
@@ -162,13 +137,6 @@ impl Requests {
     /// `linked` has opened, also repeats the requests that were sent to that nest.
     pub(crate) fn resend_outgoing(&mut self, cx: &mut Context<'_>, linked: Option<NestId>) {
         let is_lost = |outgoing: &OutgoingRequest| {
-            if outgoing.waits_for_timer
-                && outgoing
-                    .to
-                    .is_some_and(|to| to != cx.io.id() && cx.io.view().member(to).is_some())
-            {
-                return false;
-            }
             (linked.is_some() && outgoing.to == linked)
                 || owner_of(cx.io.view(), cx.registry, &outgoing.name) != outgoing.to
         };
@@ -204,7 +172,6 @@ impl Requests {
                     continue;
                 };
                 if outgoing.deadline > cx.io.now() {
-                    outgoing.waits_for_timer = false;
                     self.send_until_answered(cx, req);
                     continue;
                 }
@@ -264,7 +231,6 @@ impl Requests {
             Outcome::NotGrounded => Answer::NotGrounded,
             Outcome::NoQuorum => Answer::NoQuorum,
             Outcome::NoEligibleNest => Answer::NoEligibleNest,
-            Outcome::OldNests => Answer::OldNests,
         };
         cx.io.answer(ReqId(id), answer);
         true

@@ -161,7 +161,7 @@ impl Standby {
     }
 
     fn is_in_other_zone(peers: &Peers, me: &Me, nest: NestId) -> bool {
-        let theirs = peers.profile_of(nest).and_then(|profile| profile.zone.as_ref());
+        let theirs = peers.view.member(nest).and_then(|member| member.profile.zone.as_ref());
         theirs.zip(me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
     }
 

@@ -7,7 +7,6 @@
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
-use crate::older::Capability;
 use crate::wire::{Frame, Saved, Snapshot, SnapshotId};
 use crate::{BirdName, NestId, Time};
 
@@ -86,9 +85,7 @@ impl SavedStates {
     }
 
     fn send(&self, io: &mut Io, name: &BirdName, to: impl IntoIterator<Item = NestId>) {
-        if let Some(known) = self.0.get(name).filter(|known| known.has_rival)
-            && io.view().supports(Capability::SavedStates)
-        {
+        if let Some(known) = self.0.get(name).filter(|known| known.has_rival) {
             let remaining = known.until.since(io.now());
             let saved = Saved { name: name.clone(), past: known.past.clone(), remaining };
             io.send_to_all(to, &Frame::Saved(saved));

@@ -106,14 +106,7 @@ impl World {
     /// Checks invariant L2: all registries are equal.
     fn same_registry(&self) -> Check {
         let digests: BTreeSet<_> = self.nests().map(Nest::registry_digest).collect();
-        let with_reminders = self.running().into_iter().filter(|host| !self.build(*host).old);
-        if with_reminders
-            .filter_map(|host| self.nest(host))
-            .map(Nest::reminder_count)
-            .collect::<BTreeSet<_>>()
-            .len()
-            > 1
-        {
+        if self.nests().map(Nest::reminder_count).collect::<BTreeSet<_>>().len() > 1 {
             return Err(("L2", "reminders differ".into()));
         }
         if digests.len() > 1 {

@@ -69,18 +69,17 @@ impl World {
     }
 
     /// A confirmed reminder that hasn't fired. It may wait if its bird can't run, or runs on a nest
-    /// without reminders or with a wrong clock.
+    /// with a wrong clock.
     fn missing_reminder(&self) -> Option<&Set> {
         let fired: BTreeSet<_> = self.reminded.iter().map(|(_, key)| key).collect();
         let nests = || self.hosts.iter().filter_map(|host| host.nest.as_ref());
-        let all_may_wait = self.checks.skewed || nests().any(|nest| !nest.view().has_profiles());
         let is_down = |bird: crate::BirdInfo| bird.grounded.is_some() || bird.unplaced;
         let Expected { open, ended, .. } = &self.checks.reminders;
         open.iter().find(|Set { req, bird, birth, key }| {
             let is_gone = |birth: Dot| !nests().any(|nest| nest.registry().is_alive(bird, birth));
             self.answers.get(req) == Some(&Answer::Stored)
                 && !fired.contains(key)
-                && !all_may_wait
+                && !self.checks.skewed
                 && !birth.is_some_and(|birth| ended.contains(&birth) && is_gone(birth))
                 && !nests().any(|nest| nest.find(bird).is_some_and(is_down))
         })

@@ -40,7 +40,7 @@ impl Checks {
         self.entered.insert(host, (after.fingerprint(), self.now));
         self.view_changes.push((host, self.now));
         self.check_same_owners(after);
-        if let Some(before) = before.filter(|before| before.ring().rule() == after.ring().rule()) {
+        if let Some(before) = before {
             self.check_moves(before, after);
         }
     }

@@ -15,11 +15,10 @@ pub(super) fn draw(story: Story, rng: &mut Rng) -> Script {
     let smooth = match kind {
         Kind::Rough | Kind::Thawing => false,
         Kind::Smooth | Kind::Restless => true,
-        Kind::Demand | Kind::Releases | Kind::Builds => rng.one_in(2),
+        Kind::Demand | Kind::Builds => rng.one_in(2),
         Kind::Small => rng.one_in(4),
     };
-    let demand = matches!(kind, Kind::Demand | Kind::Releases) || (is_small && rng.one_in(4));
-    let releases = kind == Kind::Releases || (is_small && demand && rng.one_in(3));
+    let demand = kind == Kind::Demand || (is_small && rng.one_in(4));
     let policy = match rng.below(10) {
         0..=2 => Policy::Majority,
         3 => Policy::Quorum(1 + rng.below(nests.min(4).into()) as u32),
@@ -43,10 +42,8 @@ pub(super) fn draw(story: Story, rng: &mut Rng) -> Script {
         pace: if may_be_slow { one_in(6, 20) as u32 } else { 0 },
         policy,
         fenced: one_in(5, 1) > 0,
-        // Version 0.1.0 needs every species on every nest, and has no labels.
-        mixed: one_in(3, 1) > 0 && !releases,
+        mixed: one_in(3, 1) > 0,
         demand,
-        releases,
         builds: false,
         names,
         smooth,
