@@ -14,7 +14,6 @@
 //! - `wire`: the format of frames between nests.
 //! - `nest`: the state machine that combines all of these. Its header says where to add what.
 //! - `calls`: calls and casts, which never pass through the state machine.
-//! - `older`: what exists only for nests of older releases.
 //! - `collections`: maps whose order is the same in every run.
 //! - `sim` (feature): a simulator that runs many nests in virtual time, for tests.
 //! - `bugs` (feature `planted-bugs`): deliberately wrong rules that the simulator must detect.
@@ -50,7 +49,6 @@ pub(crate) mod collections;
 pub(crate) mod interface;
 mod membership;
 mod nest;
-mod older;
 pub(crate) mod placement;
 mod registry;
 #[cfg(feature = "sim")]
@@ -87,7 +85,8 @@ pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
     Share, Suspension, WhatIf, WhatIfError,
 };
-pub use crate::placement::profile::{Arguments, Needs, Profile, with_labels};
+pub use crate::placement::arguments::{Arguments, Needs, with_labels};
+pub use crate::placement::profile::Profile;
 pub use crate::placement::ring::{MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Segment};
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{

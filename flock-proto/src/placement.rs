@@ -3,7 +3,8 @@
 //! - `view`: the members.
 //! - `ring`: the consistent hash ring.
 //! - `slots`: the rule that evens out the nests' shares of the ring.
-//! - `profile`: what a nest can run, and what a bird needs.
+//! - `profile`: what a nest can run.
+//! - `arguments`: what a bird needs. `fields` has the encoding.
 //! - `non_durable_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
@@ -26,7 +27,9 @@
 //! version. If nests differ in the birds that they can run, requests, seals and hand-overs work
 //! differently, too: see the callers of `View::is_uniform`.
 
+pub(crate) mod arguments;
 pub(crate) mod eligibility;
+mod fields;
 pub(crate) mod non_durable_hosts;
 pub(crate) mod profile;
 pub(crate) mod ring;

@@ -47,10 +47,11 @@ mod vector;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
+use crate::placement::arguments::ArgumentsRef;
 pub use crate::registry::changes::{Change, Changes};
 use crate::registry::changes::{RecordEvent, Touched};
 pub use crate::registry::codec::DecodeError;
-use crate::registry::codec::{Entry, Op, Removal};
+use crate::registry::codec::{Entry, EntryHalt, Op, Removal};
 pub use crate::registry::comparison::Compared;
 use crate::registry::comparison::Comparison;
 use crate::registry::delta::Logged;
@@ -209,7 +210,7 @@ impl Registry {
 
     /// What a nest needs to run the bird of this name.
     pub(crate) fn needs<'a>(&'a self, hash: u64, name: &'a str) -> Option<Needs<'a>> {
-        self.winning(hash, name).map(|entry| Needs::new(entry.species, entry.args))
+        self.winning(hash, name).map(|entry| entry.needs())
     }
 
     pub(crate) fn is_stopping(&self, hash: u64, name: &BirdName) -> bool {
@@ -261,8 +262,7 @@ impl Registry {
         &self,
         hashes: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (u64, Needs<'_>)> {
-        self.first_records_in(hashes)
-            .map(|record| (record.hash(), Needs::new(record.species, record.args)))
+        self.first_records_in(hashes).map(|record| (record.hash(), record.needs()))
     }
 
     /// Iterates over the birds in this hash range: name, species, and whether the bird is grounded.
@@ -275,7 +275,7 @@ impl Registry {
             (
                 BirdName::trusted(entry.name),
                 entry.species,
-                entry.grounded.is_some() && !entry.is_stopping(),
+                matches!(entry.halt, Some(EntryHalt::Grounded { .. })),
             )
         })
     }
@@ -320,6 +320,7 @@ impl Registry {
         token: u64,
         hlc: Hlc,
     ) -> Change {
+        let args = ArgumentsRef { payload: args, fields: &[] };
         self.start_at(name.hash64(), name, species, args, StartedBy::Request(token), hlc)
     }
 
@@ -329,7 +330,7 @@ impl Registry {
         hash: u64,
         name: &BirdName,
         species: SpeciesId,
-        args: &[u8],
+        args: ArgumentsRef<'_>,
         started_by: StartedBy,
         hlc: Hlc,
     ) -> Change {
@@ -339,8 +340,8 @@ impl Registry {
             birth: dot,
             hlc,
             species,
-            token: started_by.encoded(),
-            grounded: None,
+            started_by,
+            halt: None,
             is_copy: false,
             name: name.as_str(),
             args,
@@ -382,8 +383,7 @@ impl Registry {
     /// The names of the records that have a diversion. This visits all records.
     pub(crate) fn diverted_names(&self) -> Vec<BirdName> {
         let records = self.live.range(0..=u64::MAX);
-        let diverted =
-            records.filter(|entry| Needs::new(entry.species, entry.args).diversion().is_some());
+        let diverted = records.filter(|entry| entry.needs().diversion().is_some());
         diverted.map(|entry| BirdName::trusted(entry.name)).collect()
     }
 
@@ -419,7 +419,12 @@ impl Registry {
 
     /// Removes the records of a stopped bird. Calls made at or before `at` must not restart the
     /// bird on demand.
-    pub(crate) fn stop_at(&mut self, name: &BirdName, birth: Dot, at: Hlc) -> Option<Change> {
+    pub(crate) fn stop_at(
+        &mut self,
+        name: &BirdName,
+        birth: Dot,
+        at: Option<Hlc>,
+    ) -> Option<Change> {
         self.remove_those(name, Removal::stopped(at), |other| other == birth)
     }
 

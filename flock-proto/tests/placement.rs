@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flock_proto::sim::{Build, CallEnd, World};
 use flock_proto::{NestId, NestName, Ring, hash64};
 
-use crate::common::{SECOND, flock_on, frames, names, nests};
+use crate::common::{SECOND, flock_on, frames, names};
 
 fn ring(prefix: &str, nests: impl IntoIterator<Item = u64>) -> Ring {
     let name = |n| (NestId(n), NestName::new(&format!("{prefix}-{n}")).expect("a name"));

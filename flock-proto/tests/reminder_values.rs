@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName};
 
-use crate::common::{SECOND, answer, flock_on, name, names};
+use crate::common::{SECOND, answer, flock_on, name};
 use crate::seeds::seeded;
 
 fn flock(seed: u64, nests: usize) -> World {

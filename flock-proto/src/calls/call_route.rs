@@ -58,7 +58,7 @@ pub struct Callee {
 /// `hop` is the number of times that the call was forwarded; 0 if it was made here.
 #[inline]
 pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
-    let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
+    let owner = view.owner_for(callee.hash, Needs::of(callee.species));
     let dest = match (local, owner) {
         (Local::Here, _) => return Step::Deliver,
         // If nests differ in their species or labels, prefer `to` over `owner`. `owner` is only a

@@ -113,7 +113,7 @@ impl Placement {
         };
         let ring = mixed.by_species.get(&needs.species)?;
         let runner =
-            if needs.has_labels() { ring.first(hash, &is_eligible) } else { ring.owner(hash) };
+            if needs.is_restricted() { ring.first(hash, &is_eligible) } else { ring.owner(hash) };
         runner.or_else(|| mixed.waiting.first(hash, &is_eligible))
     }
 }

@@ -7,8 +7,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
 use crate::placement::eligibility::{Builds, Placement};
-use crate::placement::profile::{Needs, Profile};
-use crate::{BuildId, Fingerprint, NestId, NestName, Ring, SpeciesId};
+use crate::{BuildId, Fingerprint, Needs, NestId, NestName, Profile, Ring, SpeciesId};
 
 /// The state that a nest announces. There is no "dead" state: a death is detected by peers, not
 /// announced.

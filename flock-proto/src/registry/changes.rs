@@ -56,7 +56,7 @@ impl<Name> Change<Name> {
 
     fn set_cause(&mut self, removal: Removal) {
         self.cause = Some(removal.cause());
-        (self.fence, self.stopped_at) = (removal.fence(), removal.stopped_at());
+        (self.fence, self.stopped_at) = (removal.fence, removal.stopped_at);
     }
 }
 

@@ -33,11 +33,11 @@ use std::ops::RangeInclusive;
 pub(super) use crate::registry::codec::read::{Blob, Item, Items, Reader};
 
 use crate::base::ids;
-use crate::older::STOPPING;
+use crate::placement::arguments::ArgumentsRef;
 use crate::registry::digest::Sum;
-use crate::{Cause, Dot, Fence, Hlc, NameError, NestId, SpeciesId, hash64};
+use crate::{Cause, Dot, Fence, Hlc, NameError, Needs, NestId, SpeciesId, StartedBy, hash64};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// Message flag: the message reached its size limit, and the sender has more operations.
 pub(super) const MORE: u8 = 1;
@@ -49,9 +49,8 @@ const VOID: u8 = 0;
 /// An operation that added a record. Contains the IDs of the records that it
 /// replaced, and the new record.
 const ADD: u8 = 1;
-/// An operation that removed records. Contains the hash of the name, the cause, the
-/// fencing token if there is one (8 bytes), and the IDs of the records that it
-/// removed.
+/// An operation that removed records. Contains the hash of the name, the cause, the fencing token
+/// and the time of the stop if it has these (8 bytes each), and the IDs of the records that it removed.
 const REMOVE: u8 = 2;
 /// A record that is sent without the operation that wrote it.
 const RECORD: u8 = 3;
@@ -72,12 +71,19 @@ const HAS_COVERS: u8 = 0b0000_1000;
 pub(super) const HAS_BIRTH: u8 = 0b0001_0000;
 /// Flag of a removal: it contains a fencing token. Same bit as `HAS_BIRTH`, which only records use.
 const HAS_FENCE: u8 = HAS_BIRTH;
-const IS_GROUNDED: u8 = 0b0010_0000;
+/// Flag of a removal: it contains the time of a stop.
+const HAS_STOP_TIME: u8 = 0b0010_0000;
 const FOLLOWS: u8 = 0b0100_0000;
 /// Flag of a hash range: digests of its subranges follow, not records. Same bit as `HAS_COVERS`,
 /// which hash ranges don't use.
 const IN_PARTS: u8 = 0b0000_1000;
 pub(super) const IS_COPY: u8 = 0b1000_0000;
+
+// The flags with which a record's details begin: see `put_details`.
+const BY_REQUEST: u8 = 0b0001;
+const IS_GROUNDED: u8 = 0b0010;
+const IS_STOPPING: u8 = 0b0100;
+const HAS_FIELDS: u8 = 0b1000;
 
 /// The greatest valid sequence number. Low enough that adding to a sequence number can't overflow.
 pub(super) const MAX_SEQ: u64 = 1 << 62;
@@ -116,23 +122,29 @@ pub enum DecodeError {
     Misplaced,
 }
 
-/// A record as it is encoded, with newer fields in the encodings of `older.rs`. It borrows its data
-/// from the registry's memory, a received message, or the caller.
+/// A record that borrows its data from the registry's memory, a received message, or the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
     pub(super) dot: Dot,
     pub(super) birth: Dot,
     pub(super) hlc: Hlc,
     pub(super) species: SpeciesId,
-    pub(super) token: u64,
-    pub(super) grounded: Option<(&'a str, u32)>,
+    pub(super) started_by: StartedBy,
+    pub(super) halt: Option<EntryHalt<'a>>,
     /// Whether this record is a copy of a dead nest's record: see
     /// [`Record::is_copy`](crate::Record::is_copy).
     pub(super) is_copy: bool,
     /// The bird's name. If the record comes from a peer's message, [`Entry::check`] must validate
     /// the name first.
     pub(super) name: &'a str,
-    pub(super) args: &'a [u8],
+    pub(super) args: ArgumentsRef<'a>,
+}
+
+/// A borrowed [`Halt`](crate::Halt).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EntryHalt<'a> {
+    Grounded { reason: &'a str, crashes: u32 },
+    Stopping,
 }
 
 /// Why a record was removed.
@@ -141,9 +153,10 @@ pub(super) struct Removal {
     /// The cause of the removal. A number, so that this nest can pass on causes that only later
     /// versions know.
     cause: u8,
-    /// If the bird ended by itself: its last fencing token. If an on-demand bird was stopped: the
-    /// timestamp of the stop. Otherwise 0.
-    fence: u64,
+    /// The last fencing token of a bird that has ended by itself. Otherwise 0.
+    pub(super) fence: Fence,
+    /// When a bird was stopped that a call could start again.
+    pub(super) stopped_at: Option<Hlc>,
 }
 
 /// What an operation does, apart from replacing or removing earlier records.
@@ -164,24 +177,16 @@ impl Removal {
             Cause::LostConflict => 4,
             Cause::Idle => 5,
         };
-        Self { cause, fence: 0 }
+        Self { cause, fence: Fence(0), stopped_at: None }
     }
 
     pub(super) const fn ended(fence: Fence) -> Self {
-        Self { fence: fence.0, ..Self::new(&Cause::Ended) }
+        Self { fence, ..Self::new(&Cause::Ended) }
     }
 
-    /// The removal of a stopped bird. `at` is 0 unless a call could start the bird again.
-    pub(super) const fn stopped(at: Hlc) -> Self {
-        Self { fence: at.0, ..Self::new(&Cause::Stopped) }
-    }
-
-    pub(super) fn fence(self) -> Fence {
-        if self.cause() == Cause::Stopped { Fence(0) } else { Fence(self.fence) }
-    }
-
-    pub(super) fn stopped_at(self) -> Option<Hlc> {
-        (self.cause() == Cause::Stopped && self.fence > 0).then_some(Hlc(self.fence))
+    /// The removal of a stopped bird. `stopped_at` is `None` unless a call could start the bird again.
+    pub(super) const fn stopped(stopped_at: Option<Hlc>) -> Self {
+        Self { stopped_at, ..Self::new(&Cause::Stopped) }
     }
 
     /// Returns the cause. Causes that only newer versions know count as `Ended`.
@@ -196,9 +201,13 @@ impl Removal {
     }
 }
 
-impl Entry<'_> {
+impl<'a> Entry<'a> {
+    pub(super) const fn needs(&self) -> Needs<'a> {
+        self.args.needs(self.species)
+    }
+
     pub(super) fn is_stopping(&self) -> bool {
-        self.grounded == Some(STOPPING)
+        self.halt == Some(EntryHalt::Stopping)
     }
 
     pub(super) fn hash(&self) -> u64 {
@@ -279,12 +288,14 @@ impl Writer {
                 self.covers(covers);
                 self.entry(entry);
             }
-            &Op::Remove(Removal { cause, fence }) => {
-                self.head(REMOVE | if fence == 0 { 0 } else { HAS_FENCE }, dot, covers);
+            &Op::Remove(Removal { cause, fence, stopped_at }) => {
+                let fence = Some(fence.0).filter(|&fence| fence != 0);
+                let has = fence.map_or(0, |_| HAS_FENCE) | stopped_at.map_or(0, |_| HAS_STOP_TIME);
+                self.head(REMOVE | has, dot, covers);
                 self.body.extend_from_slice(&hash.to_le_bytes());
                 self.body.push(cause);
-                if fence != 0 {
-                    self.body.extend_from_slice(&fence.to_le_bytes());
+                for number in fence.into_iter().chain(stopped_at.map(|at| at.0)) {
+                    self.body.extend_from_slice(&number.to_le_bytes());
                 }
                 self.covers(covers);
             }
@@ -379,7 +390,6 @@ impl Writer {
         put(&mut self.body, ((ahead << 1) ^ (ahead >> 63)) as u64);
         let species = self.species.index(entry.species.0);
         put(&mut self.body, species);
-        self.body.extend_from_slice(&entry.token.to_le_bytes());
         if entry.birth != entry.dot {
             self.dot(entry.birth);
         }
@@ -402,8 +412,7 @@ impl Table {
 
 pub(super) fn flags(entry: &Entry<'_>) -> u8 {
     let birth = if entry.birth == entry.dot { 0 } else { HAS_BIRTH };
-    let grounded = if entry.grounded.is_some() { IS_GROUNDED } else { 0 };
-    birth | grounded | if entry.is_copy { IS_COPY } else { 0 }
+    birth | if entry.is_copy { IS_COPY } else { 0 }
 }
 
 pub(super) fn put(out: &mut Vec<u8>, mut number: u64) {
@@ -414,17 +423,31 @@ pub(super) fn put(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Writes the last fields of a record: crash count and error message if the bird is grounded, then
-/// name and arguments.
+/// Writes the last parts of a record: a byte of flags, the idempotency key if a request has started
+/// the bird, the crash count and the error message if it is grounded, the optional fields if it has
+/// any, its name, and the user's arguments.
 pub(super) fn put_details(out: &mut Vec<u8>, entry: &Entry<'_>) {
     let put_bytes = |out: &mut Vec<u8>, bytes: &[u8]| {
         put(out, bytes.len() as u64);
         out.extend_from_slice(bytes);
     };
-    if let Some((reason, crashes)) = entry.grounded {
+    let ArgumentsRef { payload, fields } = entry.args;
+    let halt = entry.halt.map_or(0, |halt| match halt {
+        EntryHalt::Grounded { .. } => IS_GROUNDED,
+        EntryHalt::Stopping => IS_STOPPING,
+    });
+    let by_request = if entry.started_by == StartedBy::Call { 0 } else { BY_REQUEST };
+    out.push(by_request | halt | if fields.is_empty() { 0 } else { HAS_FIELDS });
+    if let StartedBy::Request(key) = entry.started_by {
+        out.extend_from_slice(&key.to_le_bytes());
+    }
+    if let Some(EntryHalt::Grounded { reason, crashes }) = entry.halt {
         put(out, crashes.into());
         put_bytes(out, reason.as_bytes());
     }
+    if !fields.is_empty() {
+        put_bytes(out, fields);
+    }
     put_bytes(out, entry.name.as_bytes());
-    put_bytes(out, entry.args);
+    put_bytes(out, payload);
 }

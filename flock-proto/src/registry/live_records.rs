@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 use crate::registry::codec::Entry;
 use crate::registry::digest::{Sum, digest};
 use crate::registry::packed::{Packed, Tables};
-use crate::{Dot, Needs, NestId};
+use crate::{Dot, NestId};
 
 /// A list with more records than this is split, unless all its records have the same hash.
 const FULL: usize = 64;
@@ -151,7 +151,7 @@ impl LiveRecords {
     }
 
     pub(super) fn insert(&mut self, hash: u64, entry: &Entry<'_>) {
-        self.has_new_diversion |= Needs::new(entry.species, entry.args).diversion().is_some();
+        self.has_new_diversion |= entry.needs().diversion().is_some();
         let added = Sum { digest: digest(hash, entry.dot), records: 1 };
         let (at, depth) = self.tree.update(hash, |sum| *sum += added);
         let Some(node) = self.tree.nodes.get_mut(at) else { return };
@@ -312,11 +312,11 @@ mod tests {
                 birth: dot(seq),
                 hlc: Hlc(seq),
                 species: SpeciesId(seq % 3),
-                token: 2,
-                grounded: None,
+                started_by: crate::StartedBy::Request(2),
+                halt: None,
                 is_copy: false,
                 name: &format!("bird-{seq}"),
-                args: b"args",
+                args: crate::placement::arguments::ArgumentsRef { payload: b"args", fields: &[] },
             };
             live.insert(hash, &entry);
             assert!(live.group(hash).any(|found| found == entry));

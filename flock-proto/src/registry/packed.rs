@@ -15,7 +15,7 @@ use crate::{Dot, Hlc, NestId, SpeciesId};
 #[derive(Clone, Debug)]
 pub(super) struct Packed {
     pub(super) hash: u64,
-    /// In order: `dot`, flags, `species`, `hlc`, `token`, `birth` (omitted if it equals `dot`), and
+    /// In order: `dot`, flags, `species`, `hlc`, `birth` (omitted if it equals `dot`), and
     /// the output of `put_details`. Nest and species IDs are interned: see [`Tables`].
     record: Box<[u8]>,
 }
@@ -45,7 +45,6 @@ impl Tables {
         record.push(flags(entry));
         put(record, self.species.add(entry.species.0));
         record.extend_from_slice(&entry.hlc.0.to_le_bytes());
-        record.extend_from_slice(&entry.token.to_le_bytes());
         if entry.birth != entry.dot {
             record.extend_from_slice(&entry.birth.origin.0.to_le_bytes());
             put(record, entry.birth.seq);
@@ -70,15 +69,15 @@ impl Tables {
         let mut record = Reader::new(record);
         let (dot, flags) = (self.dot(&mut record)?, record.u8()?);
         let species = SpeciesId(self.species.id(record.varint()?)?);
-        let (hlc, token) = (Hlc(record.u64()?), record.u64()?);
+        let hlc = Hlc(record.u64()?);
         let birth = if flags & HAS_BIRTH == 0 {
             dot
         } else {
             Dot { origin: NestId(record.u64()?), seq: record.varint()? }
         };
-        let (grounded, name, args) = record.details(flags)?;
+        let (started_by, halt, name, args) = record.details()?;
         let is_copy = flags & IS_COPY != 0;
-        Ok(Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args })
+        Ok(Entry { dot, birth, hlc, species, started_by, halt, is_copy, name, args })
     }
 
     fn dot(&self, record: &mut Reader<'_>) -> Result<Dot, DecodeError> {
@@ -134,6 +133,9 @@ impl Numbers {
 
 #[cfg(test)]
 mod tests {
+    use crate::StartedBy;
+    use crate::placement::arguments::ArgumentsRef;
+    use crate::registry::codec::EntryHalt;
     use crate::registry::packed::*;
 
     #[test]
@@ -141,17 +143,25 @@ mod tests {
         let mut tables = Tables::default();
         let dot = Dot { origin: NestId(7), seq: 5 };
         for birth in [dot, Dot { origin: NestId(3), seq: 1 }] {
-            for grounded in [None, Some(("ow", 3))] {
+            for (started_by, halt, fields) in [
+                (StartedBy::Request(u64::MAX), None, &b""[..]),
+                (StartedBy::Call, Some(EntryHalt::Stopping), b"fields"),
+                (
+                    StartedBy::Request(0),
+                    Some(EntryHalt::Grounded { reason: "ow", crashes: 0 }),
+                    b"f",
+                ),
+            ] {
                 let entry = Entry {
                     dot,
                     birth,
                     hlc: Hlc(9),
                     species: SpeciesId(1002),
-                    token: u64::MAX,
-                    grounded,
-                    is_copy: grounded.is_none(),
+                    started_by,
+                    halt,
+                    is_copy: halt.is_none(),
                     name: "robin",
-                    args: b"args",
+                    args: ArgumentsRef { payload: b"args", fields },
                 };
                 let packed = tables.pack(1, &entry);
                 assert_eq!((packed.hash, tables.unpack(&packed)), (1, Some(entry)));

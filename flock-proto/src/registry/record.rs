@@ -1,47 +1,20 @@
 //! A bird's record, and its translation to and from the codec's [`Entry`].
 //!
-//! A new field breaks compatibility with released nests, so it needs a new `WIRE_VERSION`
-//! (`wire/control.rs`). Those nests reject a message with unknown flags, and drop unknown data when
-//! they copy a record. The registry can't omit the field just for them, because it doesn't know to
-//! whom it sends. Encoding the value as a label, as `older.rs` does, would restrict where the bird
-//! may run. If the value is only informational, put it into the bird's own arguments instead.
+//! Add a new fact about a bird as an optional field (`placement/fields.rs`). Nests pass on the fields
+//! that they don't know, so that needs no new wire version. A field reaches every copy of the record,
+//! and an instance restores it with the record. Two things remain to do:
 //!
-//! To add a field:
-//!
-//! 1. Add it to [`Record`]. The compiler then leads to both translations below, and to
-//!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record. Copy
-//!    the field into `Instance` in `nest/birds/lifecycle.rs`, or a restored record loses it.
-//! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and
-//!    `Reader::details` (`codec/read.rs`). Messages and the records in memory (`packed.rs`) share
-//!    those two, and a record's byte of flags is full. So both need a new way to say that the field
-//!    is there; for messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
-//!    `Entry::check` validates what peers send.
-//! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
-//!    call. A value from the user also travels from the `api` of `flock-actix` through
-//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. The bird itself sees the field
-//!    only if `Effect::Hatch` carries it. In `flock-actix`, copy it into `HatchOrder` in
-//!    `control/nest_actor.rs`, which the compiler doesn't flag, and on to `supervision/hatch.rs`.
-//! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
-//!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
-//!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
-//!    `nest/demand/first_call.rs`) and the store's row, in a new format. In `flock-actix`, see
-//!    `durable/format/record.rs`, `durable/life/stored_bird.rs`, `delivery/first_calls.rs` and
-//!    `delivery/stored_names.rs`.
-//! 5. To show the field to users, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In
-//!    `api/info.rs` of `flock-actix`, add it to `Whereabouts`, which describes one bird, and to
-//!    `BirdInfo`, which is used in lists. For the JSON API and its clients, update
-//!    `inspector/birds.rs`, `http/page/birds.js`, `flockctl` and `docs/reference/api.md`.
-//!
-//! The simulator, tests and benches build these values, too. The compiler finds them with
-//! `--workspace --all-targets --all-features`.
+//! - The record of an idle bird that is durable or on demand may be removed, and a `FirstCall` writes
+//!   a new one. For a durable bird, the field survives that only if `Origin` (`interface/demand.rs`)
+//!   and the store's row carry it. In `flock-actix`, see `durable/format/record.rs`,
+//!   `durable/life/stored_bird.rs` and `delivery/stored_names.rs`.
+//! - To show the field to users, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`, and to
+//!   `api/info.rs` and `inspector/birds.rs` of `flock-actix`.
 //!
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.
 
-use bytes::Bytes;
-
-use crate::older::{ON_DEMAND, STOPPING, UNDECODABLE};
-use crate::registry::codec::Entry;
+use crate::registry::codec::{Entry, EntryHalt};
 use crate::{Arguments, BirdName, Dot, Hlc, Needs, SpeciesId};
 
 /// The registry entry of a live bird.
@@ -51,8 +24,7 @@ pub struct Record {
     pub dot: Dot,
     /// The operation that started the bird. Overwriting the record doesn't change this value.
     pub birth: Dot,
-    /// When the bird was started, or last halted, revived or restored. Up to version 0.1.6, a merge
-    /// renews it, too.
+    /// When the bird was started, or last halted, revived or restored.
     ///
     /// If a name has several records after concurrent starts, a lookup returns the one with the
     /// greatest timestamp. A get-or-start request writes a very small timestamp
@@ -62,7 +34,7 @@ pub struct Record {
     pub name: BirdName,
     /// The bird's species.
     pub species: SpeciesId,
-    /// The arguments from which the bird is hatched.
+    /// The arguments from which the bird is hatched, and the record's optional fields.
     pub args: Arguments,
     /// What has started the bird.
     pub started_by: StartedBy,
@@ -85,7 +57,7 @@ pub struct Registration {
 
 impl Entry<'_> {
     pub(super) const fn registration(&self) -> Registration {
-        Registration { birth: self.birth, is_halted: self.grounded.is_some() }
+        Registration { birth: self.birth, is_halted: self.halt.is_some() }
     }
 }
 
@@ -103,8 +75,6 @@ pub enum StartedBy {
 pub enum Halt {
     /// The bird crashed too often.
     Grounded(Grounding),
-    /// A nest of version 0.1.0 couldn't decode the bird's arguments. A newer owner tries again.
-    Undecodable(Grounding),
     /// A stop is in progress. The owning nest removes the record once the bird has ended.
     Stopping,
 }
@@ -142,138 +112,45 @@ impl Record {
     pub(super) fn entry(&self) -> Entry<'_> {
         let Self { dot, birth, hlc, ref name, species, ref args, started_by, ref halt, is_copy } =
             *self;
-        let (token, grounded) = (started_by.encoded(), halt.as_ref().map(Halt::encoded));
-        Entry {
-            dot,
-            birth,
-            hlc,
-            species,
-            token,
-            grounded,
-            is_copy,
-            name: name.as_str(),
-            args: args.encoded(),
-        }
+        let (name, args, halt) =
+            (name.as_str(), args.borrowed(), halt.as_ref().map(Halt::borrowed));
+        Entry { dot, birth, hlc, species, started_by, halt, is_copy, name, args }
     }
 }
 
 impl From<Entry<'_>> for Record {
     fn from(entry: Entry<'_>) -> Self {
-        let Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args } = entry;
-        Self {
-            dot,
-            birth,
-            hlc,
-            name: BirdName::trusted(name),
-            species,
-            args: Arguments::from_encoded(copy_args(args)),
-            started_by: if token == ON_DEMAND {
-                StartedBy::Call
-            } else {
-                StartedBy::Request(token)
-            },
-            halt: grounded.map(Halt::from_encoded),
-            is_copy,
-        }
-    }
-}
-
-impl StartedBy {
-    pub(super) const fn encoded(self) -> u64 {
-        match self {
-            Self::Request(key) => key,
-            Self::Call => ON_DEMAND,
-        }
+        let Entry { dot, birth, hlc, species, started_by, halt, is_copy, name, args } = entry;
+        let (name, args, halt) = (BirdName::trusted(name), args.into(), halt.map(Halt::from));
+        Self { dot, birth, hlc, name, species, args, started_by, halt, is_copy }
     }
 }
 
 impl Halt {
     pub(crate) fn into_grounding(self) -> Option<Grounding> {
         match self {
-            Self::Grounded(grounding) | Self::Undecodable(grounding) => Some(grounding),
+            Self::Grounded(grounding) => Some(grounding),
             Self::Stopping => None,
         }
     }
 
-    pub(crate) fn reason(&self) -> &str {
-        self.encoded().0
-    }
-
-    fn encoded(&self) -> (&str, u32) {
+    fn borrowed(&self) -> EntryHalt<'_> {
         match self {
-            Self::Grounded(grounding) | Self::Undecodable(grounding) => {
-                (&grounding.reason, grounding.crashes)
+            Self::Grounded(Grounding { reason, crashes }) => {
+                EntryHalt::Grounded { reason, crashes: *crashes }
             }
-            Self::Stopping => STOPPING,
-        }
-    }
-
-    fn from_encoded((reason, crashes): (&str, u32)) -> Self {
-        let grounding = || Grounding { reason: reason.into(), crashes };
-        if (reason, crashes) == STOPPING {
-            Self::Stopping
-        } else if reason.starts_with(UNDECODABLE) {
-            Self::Undecodable(grounding())
-        } else {
-            Self::Grounded(grounding())
+            Self::Stopping => EntryHalt::Stopping,
         }
     }
 }
 
-/// Copies a bird's arguments for long-term storage. Arguments of up to 16 bytes share one
-/// allocation with the reference count of `Bytes`, instead of needing a second one.
-fn copy_args(args: &[u8]) -> Bytes {
-    let mut short = [0; 16];
-    let Some(used) = short.get_mut(..args.len()) else { return Bytes::copy_from_slice(args) };
-    used.copy_from_slice(args);
-    let mut bytes = Bytes::from_owner(short);
-    bytes.truncate(args.len());
-    bytes
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::NestId;
-    use crate::registry::record::*;
-
-    #[test]
-    fn facts_are_spelled_as_released_nests_expect_them() {
-        let dot = Dot { origin: NestId(1), seq: 1 };
-        let entry = |token, grounded| Entry {
-            dot,
-            birth: dot,
-            hlc: Hlc(1),
-            species: SpeciesId(1),
-            token,
-            grounded,
-            is_copy: false,
-            name: "robin",
-            args: b"",
-        };
-        let grounding = |reason: &str| Grounding { reason: reason.into(), crashes: 1 };
-        let undecodable = "its arguments are not decodable: 7";
-        for (entry, started_by, halt) in [
-            (entry(7, None), StartedBy::Request(7), None),
-            (entry(u64::from_le_bytes(*b"ondemand"), None), StartedBy::Call, None),
-            (
-                entry(7, Some(("the bird is being stopped", 0))),
-                StartedBy::Request(7),
-                Some(Halt::Stopping),
-            ),
-            (
-                entry(7, Some(("the bird is being stopped", 1))),
-                StartedBy::Request(7),
-                Some(Halt::Grounded(grounding("the bird is being stopped"))),
-            ),
-            (
-                entry(7, Some((undecodable, 1))),
-                StartedBy::Request(7),
-                Some(Halt::Undecodable(grounding(undecodable))),
-            ),
-        ] {
-            let record = Record::from(entry);
-            assert_eq!((record.started_by, &record.halt), (started_by, &halt));
-            assert_eq!(record.entry(), entry);
+impl From<EntryHalt<'_>> for Halt {
+    fn from(halt: EntryHalt<'_>) -> Self {
+        match halt {
+            EntryHalt::Grounded { reason, crashes } => {
+                Self::Grounded(Grounding { reason: reason.into(), crashes })
+            }
+            EntryHalt::Stopping => Self::Stopping,
         }
     }
 }

@@ -26,7 +26,7 @@ impl Birds {
     /// Returns the arguments for the record of a new bird. If the bird will hatch here and is
     /// durable, they already say that it needs a store. That saves a second registry operation.
     pub(super) fn args_for_record(io: &Io, species: SpeciesId, args: Arguments) -> Arguments {
-        if Self::runs_durably(io, args.needs(species)) { args.with_store(species) } else { args }
+        if Self::runs_durably(io, args.needs(species)) { args.with_store() } else { args }
     }
 
     /// Whether the bird must not hatch yet, because a non-durable host could still take it over. If
@@ -36,7 +36,7 @@ impl Birds {
             return false;
         }
         if !record.needs().is_durable() {
-            let args = record.args.with_store(record.species);
+            let args = record.args.with_store();
             // Keep the timestamp, which decides conflicts with other birds of this name.
             let change = self.registry.re_add(&Record { args, ..record.clone() }, record.hlc);
             self.on_own_change(io, [change]);

@@ -53,7 +53,7 @@ impl Birds {
                 hash,
                 name,
                 call.species,
-                args.encoded(),
+                args.borrowed(),
                 StartedBy::Call,
                 stamp,
             );

@@ -6,7 +6,7 @@ use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage, StartRole, hatch_failed};
 use crate::registry::StartedBy;
 use crate::wire::{Action, Outcome};
-use crate::{BirdName, Dot, Needs, NestId};
+use crate::{BirdName, Dot, Halt, Needs, NestId};
 
 impl Birds {
     pub(super) fn decide_start(&mut self, io: &mut Io, name: &BirdName, key: Key) {
@@ -64,7 +64,7 @@ impl Birds {
             name.hash64(),
             name,
             species,
-            args.encoded(),
+            args.borrowed(),
             StartedBy::Request(token),
             stamp,
         );
@@ -145,7 +145,7 @@ impl Birds {
         if Self::can_run(io, needs) {
             return Ok(io.id());
         }
-        let is_unknown = !needs.has_labels() && !io.me.species.contains(&needs.species);
+        let is_unknown = !needs.is_restricted() && !io.me.species.contains(&needs.species);
         let runner = io.view().runner(hash, needs).filter(|&runner| runner != io.id());
         runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
     }
@@ -190,7 +190,8 @@ impl Birds {
         let record = self.registry.winner(name).filter(|record| record.birth == birth);
         let outcome = match record.map(|record| record.halt) {
             None => Outcome::NoSuchBird,
-            Some(Some(halt)) => hatch_failed(halt.reason()),
+            Some(Some(Halt::Grounded(grounding))) => hatch_failed(&grounding.reason),
+            Some(Some(Halt::Stopping)) => hatch_failed("the bird is being stopped"),
             Some(None) if self.unplaced.contains(name) => Outcome::Revived,
             Some(None) => return,
         };

@@ -17,12 +17,12 @@
 //!
 //! Each wait times out after a second, so that a frozen member can't block the stop.
 
+use crate::BirdName;
 use crate::nest::birds::Birds;
 use crate::nest::demand::Demand;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::registry::Record;
-use crate::{BirdName, Hlc};
 
 impl Birds {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
@@ -58,7 +58,7 @@ impl Birds {
         if self.replication.awaits_members(io.peers(), record.dot) {
             return;
         }
-        let at = if Demand::is_on_demand(&io.me, record) { io.stamp() } else { Hlc(0) };
+        let at = Demand::is_on_demand(&io.me, record).then(|| io.stamp());
         let change = self.registry.stop_at(name, birth, at);
         // Advance the clock, so that later local calls get a greater timestamp than the stop.
         // Sending a frame would advance the clock too, but this nest may send none.

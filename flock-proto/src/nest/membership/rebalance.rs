@@ -217,10 +217,10 @@ mod tests {
         balance.begin_to_wait(&io, &registry);
         change_view(&mut balance, &mut io, |io| io.hear(3));
         io.pass(Duration::from_secs(3600));
-        assert!(!balance.take_share(&io, &registry).share);
+        assert!(!balance.take_share(&io, &registry));
         assert_eq!(balance.on_card(), (0, WEIGHT, 0));
         balance.request_rebalance(&io);
-        assert!(balance.take_share(&io, &registry).share);
+        assert!(balance.take_share(&io, &registry));
         assert_eq!(balance.on_card(), (WEIGHT, 0, 1));
     }
 
@@ -228,12 +228,12 @@ mod tests {
     fn a_nest_does_not_wait_if_there_is_no_bird_or_no_other_nest_to_run_it() {
         let (mut io, _, mut balance) = newcomer(passive());
         let empty = io.registry();
-        assert!(balance.take_share(&io, &empty).share);
+        assert!(balance.take_share(&io, &empty));
 
         let (mut io, registry, mut balance) = newcomer(passive());
         for (peer, takes) in [(1, false), (2, true)] {
             io.change_card(peer, |card| card.weight = 0);
-            assert_eq!(balance.take_share(&io, &registry).share, takes, "peer {peer}");
+            assert_eq!(balance.take_share(&io, &registry), takes, "peer {peer}");
         }
     }
 
@@ -248,7 +248,7 @@ mod tests {
         for takes in [false, true] {
             io.pass(cool_down / 2);
             change_view(&mut balance, &mut io, |_| {});
-            assert_eq!(balance.take_share(&io, &registry).share, takes);
+            assert_eq!(balance.take_share(&io, &registry), takes);
         }
         assert_eq!(balance.share_at(io.peers(), &io.config), Time::NEVER);
     }
@@ -259,7 +259,7 @@ mod tests {
             let (mut io, registry, mut balance) = newcomer(passive());
             change_view(&mut balance, &mut io, |io| io.change_card(2, |card| card.weight = weight));
             change_view(&mut balance, &mut io, |io| io.lose(2));
-            assert_eq!(balance.take_share(&io, &registry).share, takes, "weight {weight}");
+            assert_eq!(balance.take_share(&io, &registry), takes, "weight {weight}");
         }
     }
 }

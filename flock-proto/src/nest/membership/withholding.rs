@@ -35,8 +35,8 @@ pub(crate) fn review(io: &mut Io) -> bool {
 }
 
 fn has_other_host(io: &Io, species: SpeciesId) -> bool {
-    let (view, args) = (io.view(), Arguments::default().with_store(species));
+    let (view, args) = (io.view(), Arguments::default().with_store());
     let is_durable = io.me.hosting.rules(species).durable;
-    let needs = if is_durable { args.needs(species) } else { Needs::new(species, &[]) };
+    let needs = if is_durable { args.needs(species) } else { Needs::of(species) };
     view.others().any(|id| view.is_eligible(id, needs))
 }

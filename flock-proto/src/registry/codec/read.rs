@@ -1,13 +1,14 @@
 //! The reader of registry messages. Every length is checked against the remaining bytes. Counts in
 //! a message aren't trusted: memory is reserved only for items that were really read.
 
+use crate::placement::arguments::ArgumentsRef;
 use crate::registry::codec::{
-    ADD, DecodeError, Entry, FOLLOWS, HAS_BIRTH, HAS_COVERS, HAS_FENCE, HAVE, IN_PARTS, IS_COPY,
-    IS_GROUNDED, KIND, MAX_SEQ, MORE, Op, RANGE, RECORD, REMOVE, Removal, SEEN, SUM, Span, VERSION,
-    VOID,
+    ADD, BY_REQUEST, DecodeError, Entry, EntryHalt, FOLLOWS, HAS_BIRTH, HAS_COVERS, HAS_FENCE,
+    HAS_FIELDS, HAS_STOP_TIME, HAVE, IN_PARTS, IS_COPY, IS_GROUNDED, IS_STOPPING, KIND, MAX_SEQ,
+    MORE, Op, RANGE, RECORD, REMOVE, Removal, SEEN, SUM, Span, VERSION, VOID,
 };
 use crate::registry::digest::Sum;
-use crate::{Dot, Hlc, NestId, SpeciesId};
+use crate::{Dot, Fence, Hlc, NestId, SpeciesId, StartedBy};
 
 /// A registry message whose header was read. Its items are decoded while iterating. Callers iterate
 /// twice: first to validate all items, then to apply them. So an invalid message changes nothing.
@@ -96,9 +97,9 @@ impl<'a> Items<'a> {
         let kind = head & KIND;
         let allowed = match kind {
             VOID => FOLLOWS | HAS_COVERS,
-            REMOVE => FOLLOWS | HAS_COVERS | HAS_FENCE,
-            ADD => FOLLOWS | HAS_COVERS | HAS_BIRTH | IS_GROUNDED | IS_COPY,
-            RECORD => FOLLOWS | HAS_BIRTH | IS_GROUNDED | IS_COPY,
+            REMOVE => FOLLOWS | HAS_COVERS | HAS_FENCE | HAS_STOP_TIME,
+            ADD => FOLLOWS | HAS_COVERS | HAS_BIRTH | IS_COPY,
+            RECORD => FOLLOWS | HAS_BIRTH | IS_COPY,
             SEEN | HAVE => FOLLOWS,
             RANGE => IN_PARTS,
             _ => 0,
@@ -138,7 +139,12 @@ impl<'a> Items<'a> {
                 let op = if kind == REMOVE {
                     let cause = self.rest.u8()?;
                     let fence = if head & HAS_FENCE == 0 { 0 } else { self.rest.u64()? };
-                    Op::Remove(Removal { cause, fence })
+                    let stopped_at = if head & HAS_STOP_TIME == 0 {
+                        None
+                    } else {
+                        Some(Hlc(self.rest.u64()?))
+                    };
+                    Op::Remove(Removal { cause, fence: Fence(fence), stopped_at })
                 } else {
                     Op::Void
                 };
@@ -161,12 +167,11 @@ impl<'a> Items<'a> {
         let ahead = (zigzag >> 1) ^ (zigzag & 1).wrapping_neg();
         self.last_hlc = self.last_hlc.wrapping_add(ahead);
         let species = self.rest.id(self.species)?;
-        let token = self.rest.u64()?;
         let birth = if head & HAS_BIRTH == 0 { dot } else { self.rest.dot(self.origins)? };
-        let (grounded, name, args) = self.rest.details(head)?;
+        let (started_by, halt, name, args) = self.rest.details()?;
         let (hlc, species) = (Hlc(self.last_hlc), SpeciesId(species));
         let is_copy = head & IS_COPY != 0;
-        Ok(Entry { dot, birth, hlc, species, token, grounded, is_copy, name, args })
+        Ok(Entry { dot, birth, hlc, species, started_by, halt, is_copy, name, args })
     }
 }
 
@@ -174,9 +179,8 @@ impl<'a> Items<'a> {
 #[derive(Clone, Debug, Default)]
 pub(in crate::registry) struct Reader<'a>(&'a [u8]);
 
-/// The last fields of a record: error message and crash count if the bird is grounded, then name
-/// and arguments.
-type Details<'a> = (Option<(&'a str, u32)>, &'a str, &'a [u8]);
+/// The last parts of a record. The text is the bird's name.
+type Details<'a> = (StartedBy, Option<EntryHalt<'a>>, &'a str, ArgumentsRef<'a>);
 
 impl<'a> Reader<'a> {
     pub(in crate::registry) const fn new(bytes: &'a [u8]) -> Self {
@@ -200,15 +204,23 @@ impl<'a> Reader<'a> {
         std::str::from_utf8(self.bytes()?).map_err(|_| DecodeError::Text)
     }
 
-    /// Reads the last fields of a record, which `put_details` wrote.
+    /// Reads the last parts of a record, which `put_details` wrote.
     #[inline(always)]
-    pub(in crate::registry) fn details(&mut self, flags: u8) -> Result<Details<'a>, DecodeError> {
-        let mut grounded = None;
-        if flags & IS_GROUNDED != 0 {
-            let crashes = self.varint()?.try_into().map_err(|_| DecodeError::Number)?;
-            grounded = Some((self.text()?, crashes));
-        }
-        Ok((grounded, self.text()?, self.bytes()?))
+    pub(in crate::registry) fn details(&mut self) -> Result<Details<'a>, DecodeError> {
+        let flags = self.u8()?;
+        let started_by =
+            if flags & BY_REQUEST == 0 { StartedBy::Call } else { StartedBy::Request(self.u64()?) };
+        let halt = match flags & !(BY_REQUEST | HAS_FIELDS) {
+            0 => None,
+            IS_STOPPING => Some(EntryHalt::Stopping),
+            IS_GROUNDED => {
+                let crashes = self.varint()?.try_into().map_err(|_| DecodeError::Number)?;
+                Some(EntryHalt::Grounded { reason: self.text()?, crashes })
+            }
+            _ => return Err(DecodeError::Kind(flags)),
+        };
+        let fields = if flags & HAS_FIELDS == 0 { &[] } else { self.bytes()? };
+        Ok((started_by, halt, self.text()?, ArgumentsRef { payload: self.bytes()?, fields }))
     }
 
     pub(in crate::registry) fn u64(&mut self) -> Result<u64, DecodeError> {

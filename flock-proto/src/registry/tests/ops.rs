@@ -19,7 +19,7 @@ fn a_started_bird_is_found() {
     let record = nest.winner(&name("robin")).unwrap();
     assert_eq!((record.dot, record.birth, record.hlc), (dot, dot, Hlc(5)));
     assert_eq!(
-        (record.args.encoded(), record.started_by),
+        (record.args.borrowed().payload, record.started_by),
         (&b"args"[..], crate::StartedBy::Request(7))
     );
     assert_eq!((nest.len(), nest.last_dot()), (1, dot));
@@ -56,7 +56,10 @@ fn an_overwrite_keeps_birth_and_arguments_and_grounds() {
     assert_eq!((change.before, change.after), (running(birth), halted(birth)));
     assert_eq!(change.conflict, None);
     let record = nest.winner(&name("robin")).unwrap();
-    assert_eq!((record.birth, record.dot.seq, record.args.encoded()), (birth, 2, &b"args"[..]));
+    assert_eq!(
+        (record.birth, record.dot.seq, record.args.borrowed().payload),
+        (birth, 2, &b"args"[..])
+    );
     assert_eq!(record.halt, Some(grounding));
     let mut peer = registry(2);
     sync(&nest, &mut peer);

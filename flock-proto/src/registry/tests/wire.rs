@@ -88,6 +88,24 @@ fn wanted_of(nest: &Registry) -> RangesWanted {
 }
 
 #[test]
+fn an_unknown_field_survives_each_nest_that_passes_on_or_rewrites_its_record() {
+    let (mut later, mut relay, mut third) = (registry(1), registry(2), registry(3));
+    let robin = name("robin");
+    let args = crate::with_labels("args".into(), &["gpu".into()]).with_field(200, Some(b"news"));
+    later.start_at(robin.hash64(), &robin, SpeciesId(5), args.borrowed(), StartedBy::Call, Hlc(1));
+    sync(&later, &mut relay);
+    relay.overwrite(&robin, Hlc(2), Some(crate::Halt::Stopping));
+    let record = relay.winner(&robin).unwrap();
+    relay.change_needs(record.clone(), record.args.with_store());
+    sync(&relay, &mut third);
+    copy(&third, &mut later);
+    let record = later.winner(&robin).unwrap();
+    assert_eq!((record.dot.origin, &record.args), (NestId(2), &args.with_store()));
+    assert!(record.args.borrowed().fields.windows(4).any(|value| value == b"news"));
+    assert_eq!(record.needs().labels().collect::<Vec<_>>(), ["gpu"]);
+}
+
+#[test]
 fn a_start_in_a_batch_takes_at_most_80_bytes() {
     let delta = batch(1000).delta_since(&Vector::new()).unwrap();
     assert!(!delta.more());

@@ -63,10 +63,9 @@ impl Plot {
             "restless" => Some(Kind::Restless),
             "thawing" => Some(Kind::Thawing),
             "demand" => Some(Kind::Demand),
-            "releases" => Some(Kind::Releases),
             "builds" => Some(Kind::Builds),
             other => {
-                let kinds = "mixed, smooth, rough, restless, thawing, demand, releases or builds";
+                let kinds = "mixed, smooth, rough, restless, thawing, demand or builds";
                 return Err(Misuse(format!("--kind {other}: {kinds}")));
             }
         };
@@ -93,7 +92,7 @@ impl Plot {
         let is_of_demand = ["idled", "reminded"].contains(&action);
         match self.kind {
             kind if action.starts_with("diverted") => kind == Some(Kind::Builds),
-            Some(Kind::Demand | Kind::Releases | Kind::Builds | Kind::Small) => true,
+            Some(Kind::Demand | Kind::Builds | Kind::Small) => true,
             _ if is_of_demand => false,
             None | Some(Kind::Rough) => true,
             Some(Kind::Smooth | Kind::Restless) => {
@@ -206,7 +205,6 @@ const fn name_of(kind: Kind) -> &'static str {
         Kind::Restless => "restless",
         Kind::Thawing => "thawing",
         Kind::Demand => "demand",
-        Kind::Releases => "releases",
         Kind::Builds => "builds",
         Kind::Small => "small",
     }

@@ -22,7 +22,6 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "restless", group: "core", options: &["--core", "restless"] },
     Kind { name: "thawing", group: "core", options: &["--core", "thawing"] },
     Kind { name: "demand", group: "core", options: &["--core", "demand"] },
-    Kind { name: "releases", group: "core", options: &["--core", "releases"] },
     Kind { name: "builds", group: "core", options: &["--core", "builds"] },
     Kind { name: "calls", group: "nests", options: &[] },
     Kind { name: "keyed", group: "nests", options: &["--keyed"] },

@@ -34,7 +34,7 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
   --transactions
              a scenario with transactions across birds
   --json     prints the results and a digest of the trace as one line of JSON
-  --core     a scenario of the core simulator: small, mixed, restless, thawing, demand, releases or builds
+  --core     a scenario of the core simulator: small, mixed, restless, thawing, demand or builds
   --shrink   reduces its script to the lines that the failure needs";
 
 fn main() -> ExitCode {

@@ -14,7 +14,6 @@ pub(crate) fn story(kind: &str, seed: u64) -> Option<Story> {
         "restless" => Kind::Restless,
         "thawing" => Kind::Thawing,
         "demand" => Kind::Demand,
-        "releases" => Kind::Releases,
         "builds" => Kind::Builds,
         _ => return None,
     };
