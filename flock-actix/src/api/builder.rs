@@ -333,8 +333,7 @@ impl Builder {
         let fenced = self.species.iter().filter(|(_, species)| species.fenced);
         let fenced = fenced.map(|(id, _)| *id).collect();
         let builds = self.species.iter().map(|(id, species)| (*id, species.types.build));
-        self.hosting.builds =
-            Some(builds.chain([(identity::PROGRAM, identity::of_program())]).collect());
+        self.hosting.builds = builds.chain([(identity::PROGRAM, identity::of_program())]).collect();
         let me = Me {
             name: name.clone(),
             address: advertised.clone(),

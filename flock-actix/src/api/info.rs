@@ -340,8 +340,8 @@ fn nests(nest: &Nest) -> Vec<NestInfo> {
             birds,
             share: if all == 0 { 0.0 } else { birds as f64 / all as f64 },
             me: member.id == view.me(),
-            labels: member.profile.iter().flat_map(|profile| &profile.labels).cloned().collect(),
-            zone: member.profile.as_ref().and_then(|profile| profile.zone.clone()),
+            labels: member.profile.labels.iter().cloned().collect(),
+            zone: member.profile.zone.clone(),
         }
     };
     let mut nests: Vec<_> = view.members().iter().map(info).collect();

@@ -501,12 +501,6 @@ pub enum CallError {
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs (the log and `Flock::health` name a missing label)"
     )]
     NoEligibleNest,
-    /// The nest that owns the name can't run this species, and no other nest has taken the bird.
-    /// Nothing was handled.
-    #[error(
-        "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
-    )]
-    UnknownSpecies,
     /// The nest that owns the name lacks the quorum required by the flock's
     /// [policy](crate::nests::Policy). Nothing was handled.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
@@ -612,7 +606,6 @@ impl CallError {
             Self::NotDecodable(_) => "not_decodable",
             Self::NotEncodable(_) => "not_encodable",
             Self::Unbound => "unbound",
-            Self::UnknownSpecies => "unknown_species",
             Self::NoQuorum => "no_quorum",
             Self::NoEligibleNest => "no_eligible_nest",
             Self::NotStored { .. } => "not_stored",

@@ -86,8 +86,8 @@ fn other_hosts(view: &View, plane: &DataPlane) -> SortedMap<SpeciesId, Vec<NestI
     let hosts_of = |species| {
         let can_take = |member: &&Member| {
             member.id != view.me()
-                && view.is_eligible(member.id, Needs::new(species, &[]))
-                && member.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
+                && view.is_eligible(member.id, Needs::of(species))
+                && member.profile.is_durable(species)
         };
         (species, view.members().iter().filter(can_take).map(|member| member.id).collect())
     };

@@ -45,7 +45,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{BirdName, Features, Input, Member, NestId, View};
+use flock_proto::{BirdName, Input, Member, NestId, View};
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -249,8 +249,8 @@ impl Inspector {
     }
 
     async fn ask_peer(&self, peer: NestId, query: Query) -> Result<Value, NoAnswer> {
-        let features = self.flock.inspect(move |nest| nest.features_of(peer)).await;
-        if !features.ok_or(NoAnswer::Silent)?.has(Features::QUERIES) {
+        let view = self.flock.plane().view();
+        if !view.member(peer).ok_or(NoAnswer::Silent)?.profile.answers_queries {
             return Err(NoAnswer::Unsupported);
         }
         let (answer, answered) = oneshot::channel();

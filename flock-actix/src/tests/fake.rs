@@ -137,7 +137,7 @@ pub(super) fn view(me: NestId, nests: &[NestId], via: impl Fn(NestId) -> Via) ->
         state: NestState::Up,
         weight: 1,
         due: 0,
-        profile: None,
+        profile: Default::default(),
         via: if id == me { Via::Me } else { via(id) },
     });
     Arc::new(View::new(me, members.collect()))

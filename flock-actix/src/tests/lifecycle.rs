@@ -269,9 +269,6 @@ async fn an_unknown_species_fails_the_hatch() {
     order.species = flock_proto::SpeciesId(7);
     nest.plane.instances().hatch(order);
     nest.hatch_failed("alien").await;
-    nest.answer_wanted(|_| Some(Route::UnknownSpecies(flock_proto::SpeciesId(7))));
-    let alien = nest.bird::<Probe>("alien");
-    assert_eq!(alien.send(Add(1)).await, Err(CallError::UnknownSpecies));
 }
 
 #[actix::test]

@@ -4,7 +4,6 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::Features;
 use serde_json::{Value, json};
 
 use crate::api::builder::Builder;
@@ -63,9 +62,7 @@ impl Builder {
         if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
-        if !self.host.is_in_simulator() {
-            self.config.features = self.config.features.and(Features::QUERIES);
-        }
+        self.hosting.answers_queries = !self.host.is_in_simulator();
         let listener = address
             .map(|address| bind(&address).map_err(|source| StartError::Bind { address, source }))
             .transpose()?;

@@ -152,7 +152,6 @@ impl ForClient for CallError {
             | Self::Grounded { .. }
             | Self::NotHatched { .. }
             | Self::NoEligibleNest
-            | Self::UnknownSpecies
             | Self::NoQuorum
             | Self::NotStored { .. }
             | Self::TryLater { .. } => HttpError::UNAVAILABLE,

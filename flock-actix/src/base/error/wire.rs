@@ -21,7 +21,6 @@ impl CallError {
             // A transaction's refusal is never sent as an error.
             Self::NotEncodable(_) | Self::Transaction(_) => 12,
             Self::Unbound => 13,
-            Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,
             Self::NoEligibleNest => 16,
             Self::NotStored { .. } => 17,
@@ -65,7 +64,6 @@ impl CallError {
             11 => Self::NotDecodable(text.into()),
             12 => Self::NotEncodable(text.into()),
             13 => Self::Unbound,
-            14 => Self::UnknownSpecies,
             15 => Self::NoQuorum,
             16 => Self::NoEligibleNest,
             17 => Self::NotStored { reason: text.into() },

@@ -316,7 +316,7 @@ impl NestActor {
 
     /// Adds the name of the species, which the core doesn't know.
     fn explain(&self, why: Exclusion) -> String {
-        let Exclusion::NonDurableHost(id) = why else { return why.to_string() };
+        let Exclusion(id) = why;
         match self.plane.species(id) {
             // The name is cut, because a refusal must fit into a handshake frame.
             Some(species) => format!("species {:.64}: {why}", species.name),

@@ -39,7 +39,6 @@ impl DataPlane {
                 let phase = BirdPhase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
                 (phase, Some(CallError::Grounded { reason }))
             }
-            Route::UnknownSpecies(_) => (BirdPhase::Gone, Some(CallError::UnknownSpecies)),
             Route::NoEligibleNest => (BirdPhase::Gone, Some(CallError::NoEligibleNest)),
             Route::NoQuorum => (BirdPhase::Gone, Some(CallError::NoQuorum)),
             _ => (BirdPhase::Gone, Some(CallError::NoSuchBird)),
@@ -68,12 +67,8 @@ impl DataPlane {
                 .members()
                 .iter()
                 .filter(|member| member.state == NestState::Up && member.weight > 0);
-            self.memory.share_names_among(
-                hosts
-                    .flat_map(|host| &host.profile)
-                    .filter(|profile| !profile.durable.is_empty())
-                    .count(),
-            );
+            self.memory
+                .share_names_among(hosts.filter(|host| !host.profile.durable.is_empty()).count());
         }
         if before.fingerprint() == view.fingerprint() {
             return;

@@ -92,7 +92,7 @@ impl DataPlane {
         }
         let hosts = view.members().iter().filter(|member| member.state == NestState::Up);
         let hosts = hosts.filter(|host| host.weight > 0 || host.due > 0);
-        let hosts = hosts.filter_map(|host| Some((host.id, host.profile.as_deref()?)));
+        let hosts = hosts.map(|host| (host.id, &*host.profile));
         // A profile lists a species only if the nest has its labels. So another nest may have added
         // a species although its profile lacks it.
         let is_mine = self.species(need.species).is_some();
@@ -129,7 +129,7 @@ impl UnmetNeeds {
 /// A member with a label that may be a misspelling of `wanted`, and that label.
 fn near_miss(view: &View, wanted: &str) -> Option<(NestName, String)> {
     view.members().iter().find_map(|member| {
-        let mut labels = member.profile.as_ref()?.labels.iter();
+        let mut labels = member.profile.labels.iter();
         Some((member.name.clone(), labels.find(|label| is_near_miss(label, wanted))?.clone()))
     })
 }

@@ -55,7 +55,7 @@ impl Shedder {
         if CallOrigin::current() == CallOrigin::Internal {
             return Ok(None);
         }
-        let nest = view.owner_for(bird, Needs::new(species, &[])).unwrap_or(view.me());
+        let nest = view.owner_for(bird, Needs::of(species)).unwrap_or(view.me());
         let mut state = lock(&self.state);
         if let Err(bottleneck) = state.windows.entry(nest).or_default().enter(bird) {
             state.refusal = Some((bottleneck, now));

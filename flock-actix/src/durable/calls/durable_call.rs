@@ -301,8 +301,7 @@ impl Call {
                 | CallError::WrongSpecies { .. }
                 | CallError::Grounded { .. }
                 | CallError::NotHatched { .. }
-                | CallError::NotHeard
-                | CallError::UnknownSpecies => {
+                | CallError::NotHeard => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
                     let message =
                         || KeyedMessage::new(&self.wrapped(CallMode::Fresh), self.handlers);

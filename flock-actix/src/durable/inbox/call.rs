@@ -77,7 +77,7 @@ fn durable_species(
     is_wanted: impl Fn(SpeciesId) -> bool,
 ) -> SortedSet<SpeciesId> {
     let view = plane.view();
-    let profiles = view.members().iter().flat_map(|member| &member.profile);
+    let profiles = view.members().iter().map(|member| &member.profile);
     let durable = profiles.flat_map(|profile| &profile.durable).copied();
     durable.filter(|species| is_wanted(*species)).collect()
 }

@@ -497,7 +497,7 @@ impl StoredBird {
 
     fn has_lost_store(&self) -> bool {
         let view = self.entry.home.view();
-        let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
+        let profile = view.member(view.me()).map(|me| &me.profile);
         let offers = |species: &Species| {
             profile.is_none_or(|own| own.is_durable(SpeciesId::of(species.name)))
         };

@@ -23,10 +23,10 @@ pub(super) fn shards_unless_drained(view: &View, species: SpeciesId) -> Range<u1
 }
 
 fn hosts(view: &View, species: SpeciesId) -> Vec<NestId> {
-    let hosts = view.members().iter().filter(|member| {
-        member.state == NestState::Up
-            && member.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
-    });
+    let hosts = view
+        .members()
+        .iter()
+        .filter(|member| member.state == NestState::Up && member.profile.is_durable(species));
     hosts.map(|member| member.id).collect()
 }
 

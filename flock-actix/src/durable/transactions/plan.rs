@@ -143,7 +143,7 @@ impl Plan {
     pub(super) fn lacks_nest(&self, found: &[BirdTarget]) -> bool {
         let view = self.plane.view();
         let mut birds = self.birds.iter().chain(found);
-        birds.any(|bird| view.runner(bird.hash(), Needs::new(bird.species, &[])).is_none())
+        birds.any(|bird| view.runner(bird.hash(), Needs::of(bird.species)).is_none())
     }
 
     /// The key, if this bird keeps it.

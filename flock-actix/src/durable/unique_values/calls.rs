@@ -243,7 +243,7 @@ fn bird_of(
 
 // With no host at all, the transaction waits for one as usual.
 fn has_only_hosts_without_claims(view: &View) -> bool {
-    let mut profiles = view.members().iter().flat_map(|member| &member.profile);
+    let mut profiles = view.members().iter().map(|member| &member.profile);
     !view.is_durable(SpeciesId::of(ClaimBird::SPECIES))
         && profiles.any(|profile| !profile.durable.is_empty())
 }

@@ -91,7 +91,7 @@ impl Callee {
 /// This runs on the caller's nest, because the nest that replied may not know the species.
 pub(super) fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
-    match view.runner(hash, Needs::new(species, &[])) {
+    match view.runner(hash, Needs::of(species)) {
         None => CallError::NoEligibleNest,
         Some(_) => CallError::NoSuchBird,
     }

@@ -157,11 +157,7 @@ impl Restarter {
             && self.entry().may_sleep()
             && !instance.shared.has_work()
             && !engine.awaits_slot()
-            && !view
-                .members()
-                .iter()
-                .filter_map(|member| member.profile.as_deref())
-                .any(lacks_store)
+            && !view.members().iter().map(|member| &*member.profile).any(lacks_store)
     }
 
     fn skips_move(&self) -> bool {

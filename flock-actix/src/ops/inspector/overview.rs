@@ -183,7 +183,7 @@ impl Inspector {
         let (unknown, birds) = (KnownNest::default(), reports.birds().max(1));
         let nests = status.states.iter().map(|(name, (state, since))| {
             let member = view.members().iter().find(|member| member.name == *name);
-            let profile = member.and_then(|member| member.profile.as_ref());
+            let profile = member.map(|member| &member.profile);
             let lost = status.lost.iter().find(|lost| lost.name == *name);
             let known = reports.nests.get(name).unwrap_or(&unknown);
             let address = member.map(|member| &*member.address).or(lost.map(|lost| &*lost.address));

@@ -40,7 +40,7 @@ impl Inspector {
     pub(super) fn durable_host(&self, species: Option<SpeciesId>) -> Option<NestId> {
         let view = self.flock.plane().view();
         let hosts = view.members().iter().filter(|member| {
-            let mut durable = member.profile.iter().flat_map(|profile| &profile.durable);
+            let mut durable = member.profile.durable.iter();
             durable.any(|&its| species.is_none_or(|species| its == species))
         });
         hosts.map(|member| member.id).min_by_key(|&id| id != view.me())

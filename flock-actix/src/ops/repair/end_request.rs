@@ -141,6 +141,6 @@ impl EndRequest {
 /// Whether the species is known not to be durable. False if no nest has it, because only the store can tell then.
 pub(crate) fn runs_without_store(flock: &Flock, species: SpeciesId) -> bool {
     let view = flock.plane().view();
-    let mut profiles = view.members().iter().flat_map(|member| &member.profile);
+    let mut profiles = view.members().iter().map(|member| &member.profile);
     !view.is_durable(species) && profiles.any(|profile| profile.species.contains(&species))
 }

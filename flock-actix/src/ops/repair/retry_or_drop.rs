@@ -230,7 +230,6 @@ impl RetryOrDrop {
                 error @ (CallError::NotHatched { .. }
                 | CallError::Grounded { .. }
                 | CallError::NoEligibleNest
-                | CallError::UnknownSpecies
                 | CallError::NoSuchBird),
             ) => Some(failed(error.to_string())),
             _ => None,

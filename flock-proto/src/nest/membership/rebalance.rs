@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_nest_does_not_wait_if_there_is_no_bird_or_no_other_nest_to_run_it() {
-        let (mut io, _, mut balance) = newcomer(passive());
+        let (io, _, mut balance) = newcomer(passive());
         let empty = io.registry();
         assert!(balance.take_share(&io, &empty));
 

@@ -60,8 +60,8 @@ fn check<T: Serialize + DeserializeOwned>(bytes: &[u8], beyond: usize) {
     // Compare sizes instead of values: NaN isn't equal to itself, and the order of map entries may
     // change.
     assert_eq!(encoded(&again).map(|bytes| bytes.len()), Some(written.len()));
-    // The format of version 0.1.0 must decode, too. Don't compare the values: that format doesn't
+    // The plain format must decode, too. Don't compare the values: that format doesn't
     // always preserve nested `Option`s.
-    let plain = encoded_plainly(&value).expect("a decoded value can be encoded in the old format");
+    let plain = encoded_plainly(&value).expect("a decoded value can be encoded in the plain format");
     assert!(payload::<T>(&plain).is_some());
 }

@@ -10,15 +10,14 @@ use flock_proto::wire::{
     Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart,
     Ended, Forget, Frame, Heartbeat, InstanceId, InstanceKey, JoinAck, KeptOut, Listed, Ops,
     OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
-    Roster, Seal, SealPart, Snapshot, SnapshotId, SupportedFeatures, Suspected, Swim, SystemClock,
+    Roster, Seal, SealPart, Snapshot, SnapshotId, Suspected, Swim, SystemClock,
 };
 use flock_proto::wire::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
 };
 use flock_proto::{
-    BirdName, CallHead, CallId, CallKind, Cause, Compared, Dot, Features, Fence, Fingerprint, Hlc,
-    MessageId, NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status,
-    Vector,
+    BirdName, CallHead, CallId, CallKind, Cause, Compared, Dot, Fence, Fingerprint, Hlc, MessageId,
+    NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status, Vector,
 };
 
 /// The id of the species [`CounterBird`](crate::counter_bird::CounterBird).
@@ -122,6 +121,17 @@ pub fn control_frames() -> Vec<Frame> {
         renewed: true,
         due: 3,
         rebalances: 1,
+        profile: flock_proto::Profile {
+            species: [TALLY].into(),
+            durable: [].into(),
+            labels: ["gpu".into()].into(),
+            zone: Some("a".into()),
+            builds: [(TALLY, flock_proto::BuildId(2))].into(),
+            answers_queries: true,
+            separates_builds: true,
+            version: 1,
+        }
+        .into(),
         version: 3,
     };
     let name = NestName::new("sample").expect("the name is valid");
@@ -141,7 +151,6 @@ pub fn control_frames() -> Vec<Frame> {
             waits: vec![(lost.clone(), Duration::from_secs(3))],
         }),
         Frame::Suspected(Suspected { incarnation: 300 }),
-        Frame::SupportedFeatures(SupportedFeatures { features: Features::PAYLOADS_2 }),
         Frame::KeptOut(KeptOut { up: 1, missing: vec![lost] }),
         Frame::Status(status(None)),
         Frame::Status(status(Some(vector.clone()))),
@@ -161,8 +170,7 @@ pub fn control_frames() -> Vec<Frame> {
             ..SealPart::default()
         }),
         Frame::Seal(Seal {
-            rule: 0,
-            received: None,
+            received: 4,
             view: Fingerprint(7),
             seq: 5,
             known: 6,
@@ -203,14 +211,14 @@ pub fn control_frames() -> Vec<Frame> {
             responses: outcomes.map(response).into(),
             delta: Some(delta),
         }),
-        Frame::Claims(Claims { ids: vec![8, 70_000], number: Some(3) }),
+        Frame::Claims(Claims { ids: vec![8, 70_000], number: 3 }),
         Frame::Claimed(Claimed {
             granted: vec![8],
             closed: vec![9],
             made: vec![Hlc(7)],
             fully_tracked: vec![8],
             regranted: vec![8],
-            number: Some(3),
+            number: 3,
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
         Frame::Post(Bytes::from_static(b"{}")),
@@ -230,6 +238,7 @@ pub fn control_frames() -> Vec<Frame> {
                 due: 8,
                 every: 9,
                 value: Some(Box::new(ReminderValue::new("due", Bytes::from_static(b"\x07")))),
+                is_mark: false,
             }],
             ack: Some(1),
             page: Some((0, 7)),
@@ -241,22 +250,11 @@ pub fn control_frames() -> Vec<Frame> {
             past: vec![snapshot().id()],
             remaining: Duration::from_secs(9),
         }),
-        Frame::RemindersDigest(RemindersDigest { digest: 7, with_values: Some(8), urgent: true }),
+        Frame::RemindersDigest(RemindersDigest { digest: 7, urgent: true }),
         Frame::RemindersWanted(RemindersWanted {
             from: 1,
             digests: vec![(2, 7)],
-            with_values: true,
             resume: Some((7, 8)),
-        }),
-        Frame::Profile(flock_proto::Profile {
-            species: [TALLY].into(),
-            durable: [].into(),
-            labels: ["gpu".into()].into(),
-            zone: Some("a".into()),
-            keeps_plain_ring: true,
-            builds: Some([(TALLY, flock_proto::BuildId(2))].into()),
-            separates_builds: true,
-            version: 1,
         }),
         Frame::Delegated(flock_proto::wire::Delegated {
             origin: SENDER,

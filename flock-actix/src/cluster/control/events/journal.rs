@@ -151,7 +151,6 @@ impl JournalEntry {
             | Event::Ended(bird, _)
             | Event::Revived(bird)
             | Event::Merged(bird)
-            | Event::UnknownSpecies(bird)
             | Event::NotSaved { bird, .. }
             | Event::EndedUnsaved { bird, .. }
             | Event::MoveWaits { bird, .. }

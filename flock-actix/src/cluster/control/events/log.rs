@@ -132,7 +132,6 @@ const fn level_and_rate(event: &Event) -> (Level, Rate) {
         | Event::Grounded { .. }
         | Event::Conflict { .. }
         | Event::StateLost { .. }
-        | Event::UnknownSpecies(_)
         | Event::NotSaved { .. }
         | Event::EndedUnsaved { .. }
         | Event::CallsInterrupted { .. }
@@ -147,8 +146,6 @@ const fn level_and_rate(event: &Event) -> (Level, Rate) {
         | Event::NoEligibleNest(_)
         | Event::MissingLabel { .. }
         | Event::NotHatched { .. }
-        | Event::OldNest(_)
-        | Event::ReminderValuesUnsupported(_)
         | Event::NameTaken(_)
         | Event::Refused { .. }
         | Event::ClockSkew { .. }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{BuildId, Member, NestName, NestState, SpeciesId, Time, View};
+use flock_proto::{BuildId, Member, NestName, SpeciesId, Time, View};
 
 use crate::base::collections::{SortedMap, SortedSet};
 
@@ -34,7 +34,7 @@ impl Census {
         if self.other_nests.len() > MAX_OTHER_NESTS {
             self.other_nests = SortedSet::new();
         }
-        for member in known_members(view) {
+        for member in view.members().iter() {
             if differ(me, member) {
                 self.other_nests.insert(member.name.clone());
             } else {
@@ -73,15 +73,8 @@ impl Census {
 /// Whether the members run more than one executable, or more than one build of a species.
 pub(super) fn are_mixed(view: &View) -> bool {
     let mut first = SortedMap::new();
-    let mut all = known_members(view).flat_map(builds);
+    let mut all = view.members().iter().flat_map(builds);
     all.any(|(species, build)| first.entry(*species).or_insert(*build) != build)
-}
-
-/// All members, except those that have only begun to join.
-fn known_members(view: &View) -> impl Iterator<Item = &Member> {
-    view.members()
-        .iter()
-        .filter(|member| member.profile.is_some() || member.state != NestState::Joining)
 }
 
 fn differ(me: &Member, other: &Member) -> bool {
@@ -89,9 +82,9 @@ fn differ(me: &Member, other: &Member) -> bool {
 }
 
 fn builds(member: &Member) -> impl Iterator<Item = (&SpeciesId, &BuildId)> {
-    member.profile.iter().flat_map(|profile| profile.builds.iter().flatten())
+    member.profile.builds.iter()
 }
 
 fn build(member: &Member, species: SpeciesId) -> Option<BuildId> {
-    member.profile.as_ref()?.builds.as_ref()?.get(&species).copied()
+    member.profile.builds.get(&species).copied()
 }

@@ -64,7 +64,7 @@ async fn deliver(
     plane: &Arc<DataPlane>,
     entry: &ReminderEntry,
 ) -> Result<Result<(), Retry>, CallError> {
-    let species = plane.species(entry.species).ok_or(CallError::UnknownSpecies)?;
+    let species = plane.species(entry.species).ok_or(CallError::NotHeard)?;
     let bird = entry.bird.as_str();
     let info = |message| CallInfo::new(plane.me(), entry.species, message);
     let reminder = Reminder::of(entry);

@@ -179,7 +179,7 @@ impl TestNest {
             state: NestState::Up,
             weight: 1,
             due: 0,
-            profile: None,
+            profile: Default::default(),
             via: Via::Link,
         };
         let view = View::new(self.id, others.iter().map(member).collect());

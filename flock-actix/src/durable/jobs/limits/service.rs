@@ -30,9 +30,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// The nests that can run jobs.
 pub(super) fn hosts(view: &View) -> impl Iterator<Item = &Member> {
-    view.members()
-        .iter()
-        .filter(|member| member.profile.as_ref().is_some_and(|profile| !profile.durable.is_empty()))
+    view.members().iter().filter(|member| !member.profile.durable.is_empty())
 }
 
 pub(super) fn members(view: &View) -> Members {
