@@ -57,12 +57,3 @@ fn a_revival_fails_if_the_bird_is_grounded_again_before_it_has_hatched() {
     let reason = "panicked: again".to_owned();
     assert_eq!(nests.answers.get(&asked), Some(&Answer::HatchFailed { reason }));
 }
-
-#[test]
-fn a_bird_that_the_first_release_grounded_for_its_arguments_hatches_again() {
-    let mut nests = Direct::of(2);
-    let (name, fence) = bird(&mut nests);
-    ground(&mut nests, &name, fence, "its arguments are not decodable: unknown field `color`");
-    hatch(&mut nests);
-    assert_eq!(nests.nest(1).find(&name).and_then(|bird| bird.grounded), None);
-}

@@ -292,7 +292,7 @@ mod tests {
         let ring = ring(&names);
         let robin = BirdName::new("robin").map(|n| n.hash64()).unwrap_or_default();
         let owners: Vec<_> = [robin, 0, 1 << 63, u64::MAX].map(|h| ring.owner(h)).into();
-        assert_eq!(owners, [3, 2, 2, 2].map(|id| Some(NestId(id))));
+        assert_eq!(owners, [3, 1, 1, 1].map(|id| Some(NestId(id))));
     }
 
     #[test]

@@ -93,7 +93,7 @@ mod tests {
     fn a_route_that_was_wanted_during_a_hatch_is_forgotten_afterwards() {
         let species = SpeciesId(1);
         let mut io = Io::with_peers(0, Config::default());
-        io.me.species.insert(species);
+        io.add_species(species);
         let mut birds = Birds::new(io.registry(), Requests::new(1));
         let name = bird("a");
         birds.registry.start(&name, species, b"", 1, Hlc(1));

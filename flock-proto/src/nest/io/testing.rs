@@ -7,11 +7,12 @@ use std::time::Duration;
 use crate::membership::Swim;
 use crate::nest::io::Io;
 use crate::nest::io::links::Link;
+use crate::nest::io::peers::own_profile;
 use crate::registry::Registry;
 use crate::wire::{Card, Frame};
 use crate::{
-    BirdName, Config, Effect, Event, Hosting, Me, Member, NestId, NestName, NestState, Peer, Time,
-    Via, View,
+    BirdName, Config, Effect, Event, Hosting, Me, Member, NestId, NestName, NestState, Peer,
+    SpeciesId, Time, Via, View,
 };
 
 pub(crate) fn bird(name: &str) -> BirdName {
@@ -75,6 +76,15 @@ impl Io {
             via: Via::Link,
         });
         self.peers.view = Arc::new(View::new(self.id(), members.collect()));
+    }
+
+    /// Lets this nest run a species, and enters a view that shows it.
+    pub(crate) fn add_species(&mut self, species: SpeciesId) {
+        self.me.species.insert(species);
+        let profile = Arc::new(own_profile(&self.me));
+        self.peers.profile = profile.clone();
+        self.change_card(self.id().0, |card| card.profile = profile);
+        self.see(self.peers.links.len() as u64);
     }
 
     /// Makes the failure detector count these peers as alive, and enters a view of all live nests.

@@ -243,12 +243,12 @@ fn broken(rng: &mut Rng, blob: &[u8]) -> bytes::Bytes {
 fn huge_lengths_and_counts_are_rejected_before_memory_is_reserved() {
     let huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
     // A version, flags, and then a table of nests that claims to have a huge number of entries.
-    let mut tables = vec![1, 0];
+    let mut tables = vec![2, 0];
     tables.extend(huge);
     // `head` is a valid start of a message: one nest, no species, and a timestamp. `covers`
     // continues with an item that claims to replace a huge number of records. `spans` continues
     // with a huge span count.
-    let head = [&[1, 0, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0][..], &[0; 8]].concat();
+    let head = [&[2, 0, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0][..], &[0; 8]].concat();
     let mut covers = head.clone();
     covers.extend([1, 0, 0, 1, 0b100_1001]);
     covers.extend(huge);
