@@ -33,5 +33,6 @@ mod stories;
 mod streaming;
 mod successors;
 mod suspensions;
+mod take_overs;
 mod thaws;
 mod withholding;

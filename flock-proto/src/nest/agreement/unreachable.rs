@@ -15,6 +15,10 @@
 //! that time if any bird might run on the missing nest. It must assume so just after it joins or
 //! regains its quorum, and if the missing nest hadn't finished handing birds over.
 //!
+//! Only a name's owner learns that the missing nest hadn't handed the bird over. If that owner then
+//! leaves, the next one can't tell. So the names that a nest gains during the wait must wait, too,
+//! unless a member reports their birds.
+//!
 //! A new nest needn't start the wait from the beginning. Each member with a quorum says in its
 //! `JoinAck` message how much longer it waits. If all have said so, the new nest waits only for the
 //! longest of these times.
@@ -188,7 +192,21 @@ impl Missing {
         name: &BirdName,
         species: SpeciesId,
     ) -> bool {
-        me.fenced.contains(&species) && self.is_owned_by_missing_nest(registry, name, true)
+        me.fenced.contains(&species)
+            && (self.is_owned_by_missing_nest(registry, name, true)
+                || self.is_gained(registry, name, true))
+    }
+
+    /// Whether a missing nest may have had this bird to hand over to the name's former owner.
+    pub(crate) fn may_be_owed_to_former_owner(&self, registry: &Registry, name: &BirdName) -> bool {
+        self.is_gained(registry, name, false)
+    }
+
+    /// Whether this nest has gained the name since a missing nest disappeared.
+    fn is_gained(&self, registry: &Registry, name: &BirdName, only_fenced: bool) -> bool {
+        let waits = self.0.iter().filter(|missing| missing.only_fenced == only_fenced);
+        let mut views = waits.flat_map(|missing| &missing.view);
+        views.any(|view| owner_in(view, registry, name, name.hash64()) != Some(view.me()))
     }
 
     fn is_owned_by_missing_nest(

@@ -29,7 +29,16 @@ impl Birds {
     pub(super) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.covers(&self.registry, name, hash)
             && !self.missing.may_run_on_missing_nest(&self.registry, name)
+            && (!self.missing.may_be_owed_to_former_owner(&self.registry, name)
+                || self.is_accounted_for(name))
             && self.lacking_seal(name, hash).is_none()
+    }
+
+    /// Whether this nest has the bird, or a member has listed or offered it.
+    fn is_accounted_for(&self, name: &BirdName) -> bool {
+        self.instances.is_here(name)
+            || self.instances.offers.contains_key(name)
+            || self.elsewhere.listed(name).next().is_some()
     }
 
     /// The seal without which this nest can't know whether the bird still runs on its former nest.

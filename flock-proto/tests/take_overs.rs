@@ -1,0 +1,28 @@
+//! The wait before a majority takes over the birds of a nest that is cut off.
+
+use flock_proto::sim::World;
+use flock_proto::{Config, Policy};
+
+use crate::common::{SECOND, flock_on, names, none_runs_twice};
+use crate::seeds::seeded;
+
+seeded!(
+    /// Only the newcomer knows that the cut-off nest still has birds for it.
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn birds_that_a_cut_off_nest_owes_to_a_newcomer_do_not_run_twice_when_that_leaves(seed: u64) {
+        let config =
+            Config { policy: Policy::Majority, moves_per_second: Some(1), ..Config::default() };
+        let mut world = flock_on(World::with(seed, config), 4, &names(200));
+        let newcomer = world.add_host();
+        world.run(SECOND);
+        world.cut(&[3], &[0, 1, 2, newcomer]);
+        let is_gone = |world: &World| world.nest(0).unwrap().view().members().len() == 4;
+        assert!(world.run_until(20 * SECOND, is_gone));
+        world.leave(newcomer);
+        assert!(!world.run_until(20 * SECOND, |world| !none_runs_twice(world)), "seed {seed}");
+        world.heal();
+        world.run_until_converged(SECOND);
+        assert_eq!(world.broken(), None);
+    }
+);
