@@ -14,7 +14,6 @@ pub const fn is_refusal(error: &CallError) -> bool {
             | CallError::NotHeard
             | CallError::Unbound
             | CallError::NoEligibleNest
-            | CallError::UnknownSpecies
             | CallError::NoQuorum
     )
 }
