@@ -12,7 +12,7 @@ use flock_actix::nests::StartError;
 use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
 use flock_actix::watching::Event;
-use flock_actix::{Bird, BirdRef, Flock, Hatching, bird};
+use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// Checks that a nest still starts, calls and stops birds.
@@ -249,16 +249,7 @@ impl Bird for Picky {
     }
 }
 
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Peck;
-
-bird!(Picky as "picky" { Peck });
-
-impl Handler<Peck> for Picky {
-    type Result = ();
-    fn handle(&mut self, _: Peck, _: &mut Context<Self>) {}
-}
+bird!(Picky as "picky" {});
 
 /// The same species as [`Picky`], as another build defines it.
 struct OtherPicky;

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use flock_actix::Flock;
 use flock_actix::calls::CallError;
 use flock_actix::nests::StartError;
 use flock_actix::watching::Event;
 
-use crate::common::{Add, PATIENCE, Retire, counter, lone, seed, until};
+use crate::common::{Add, PATIENCE, Retire, counter, lone, until};
 use crate::room::{NEVER, Room, SOON, Work, room, rooms};
 
 #[simulated::test]
