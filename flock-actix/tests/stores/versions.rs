@@ -1,7 +1,7 @@
 //! The SQL stores refuse a starting nest of version 0.1.8 while a later version runs. That version makes no such check
 //! itself, and a local nest dials nobody.
 
-use flock_actix::store::{NestRow, Store};
+use flock_actix::store::{NestRow, Store, StoreErrorKind};
 use harness::TempDir;
 
 use crate::helpers::{FLOCK, open, postgres};
@@ -19,7 +19,8 @@ async fn check(store: &dyn Store, age_rows: impl FnOnce()) {
     announce(FLOCK, NEWER | 1).await.unwrap();
     let error = announce(FLOCK, OLDER | 2).await.unwrap_err();
     assert!(error.to_string().contains("stop all its nests"), "{error}");
-    assert!(error.is_transient(), "a starting nest waits for a dead nest's row to grow stale");
+    // A starting nest tries again, and so waits for a dead nest's row to grow stale.
+    assert_eq!(error.kind(), StoreErrorKind::Unavailable);
 
     announce(FLOCK, OLDER | 1).await.expect("a running nest renews its row");
     announce("other", OLDER | 2).await.expect("other flocks have their own versions");
