@@ -13,7 +13,6 @@ use flock_actix::requests::RequestError;
 use flock_actix::testing::TestFlock;
 use flock_actix::watching::Event;
 use flock_actix::{Bird, Flock, Hatching, bird};
-use serde::{Deserialize, Serialize};
 
 /// Checks that a nest still starts, calls and stops birds.
 async fn is_well(nest: &Flock) {

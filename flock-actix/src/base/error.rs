@@ -272,14 +272,6 @@ pub enum RequestError {
     /// A label isn't a valid name. Nothing was sent.
     #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
     BadLabel(String),
-    /// Labels, reminders or the values of reminders are unavailable, because a member runs an older
-    /// Flock version. Nothing changed.
-    ///
-    #[doc = include_str!("error/old_nests.md")]
-    #[error(
-        "labels, reminders or their values are unavailable while a nest runs an older version of Flock; upgrade all nests"
-    )]
-    OldNests,
     /// The bird already has 64 reminders. Nothing changed.
     #[error("a bird can have at most {max} reminders; cancel some, or keep the deadlines in its state and set one reminder for the earliest", max = flock_proto::MAX_REMINDERS)]
     TooManyReminders,

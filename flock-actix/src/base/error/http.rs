@@ -196,7 +196,6 @@ impl ForClient for RequestError {
             Self::AlreadyExists { .. } => HttpError::fixed(409, "it exists already"),
             Self::HatchFailed(_)
             | Self::NoEligibleNest
-            | Self::OldNests
             | Self::UnknownSpecies { .. }
             | Self::RolledBack
             | Self::Withdrawn
