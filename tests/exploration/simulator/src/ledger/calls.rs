@@ -188,7 +188,6 @@ const fn was_not_handled(error: &CallError) -> bool {
         error,
         CallError::NoSuchBird
             | CallError::WrongSpecies { .. }
-            | CallError::UnknownSpecies
             | CallError::NotHeard
             | CallError::Grounded { .. }
             | CallError::Unbound
