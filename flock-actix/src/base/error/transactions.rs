@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionRefusal {
-    /// Only version 0.1.5 refuses a call to a bird that wasn't named.
-    #[error("the bird {} isn't part of the transaction; name it with `.with(&bird)` before `run`", Shown(.0))]
-    NotNamed(Box<str>),
     /// The transaction has called this durable bird, or cast to it, without `tx.call`.
     #[error("a plain call to {} can't be part of the transaction; write `tx.call(bird.method(…))`, or make the call before `run`", Shown(.0))]
     PlainCall(Box<str>),
