@@ -39,7 +39,7 @@
 //! # New columns
 //!
 //! A table's new optional column, and that of a view with `extends`, is in SQL once the first new nest has
-//! started. It comes last, and stays after a rollback. Only in SQLite does a nest of 0.1.5 remove it again.
+//! started. It comes last, and stays after a rollback.
 //!
 //! A table's column is filled about 10 s after the last nest with other columns has gone. A removed optional
 //! column then becomes `NULL`. Raise `version` to drop it, or to change its type other than by widening.

@@ -1,4 +1,4 @@
-//! Reminders with a value, on real nests. Nests of version 0.1.1 are tested in the simulator.
+//! Reminders with a value, on real nests.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

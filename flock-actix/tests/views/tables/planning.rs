@@ -230,7 +230,7 @@ async fn a_user_who_may_run_no_ddl_gets_warnings_and_stays_healthy(site: &Site) 
     let log = &*WARNINGS;
     let program = || site.builder().species::<locked::Counter>();
     let script = program().pending_ddl().await.unwrap();
-    // What version 0.1.6 has printed.
+    // The administrator leaves out the statistics and the index.
     let is_new = |step: &&str| step.starts_with("the statistics") || step.starts_with("the index");
     let (new, old): (Vec<_>, Vec<_>) = script.split("\n-- Pending: ").partition(is_new);
     assert_eq!(new.len(), 1 + usize::from(has_statistics(site)));

@@ -197,7 +197,7 @@ RETURNS void LANGUAGE plpgsql AS $$ BEGIN
         WHERE id = in_view AND (filler = nest OR abs(extract(epoch FROM now() - declared_at)) > lease);
 END $$;
 
--- Only version 0.1.3 calls this; later ones run `views/show.sql`.
+-- Nests run `views/show.sql` instead of this. It stays because a released migration never changes.
 --
 -- Creates or replaces a database view, unless another object has its name. `mark` is the comment that tells it from those.
 CREATE FUNCTION flock_view_show(view_name text, mark text, query text) RETURNS void LANGUAGE plpgsql AS $$
