@@ -118,12 +118,10 @@ impl Builder {
     ///
     /// | what is missing | a nest that may not create it |
     /// |---|---|
-    /// | `01-birds` or `02-maps` | doesn't start |
-    /// | `03-named-maps`, `08-logs`, `06-views`, `10-inbox` or the flock's inbox | doesn't start if it has a named map, a log, a view or an inbox method that needs it |
-    /// | any other migration, a database view or an index of one | starts, and does without |
-    ///
-    /// Until `11-taken-rows` is applied, a row that a nest has already read can take effect although
-    /// you delete it.
+    /// | a migration for views | doesn't start if it has a view, or if only the triggers are missing |
+    /// | a migration for the inbox, or the flock's inbox | doesn't start if it has an inbox method |
+    /// | any other migration | doesn't start |
+    /// | a database view, or an index of one | starts, and does without |
     ///
     /// # Errors
     /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.

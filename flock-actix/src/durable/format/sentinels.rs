@@ -1,4 +1,4 @@
-//! The states that have no stored field of their own, and are stored as sentinel values. Released builds recognise
+//! The states that have no stored field of their own, and are stored as sentinel values. Stored records have
 //! these values, so they must not change. They are translated when a record is read or written.
 //!
 //! | state | sentinel |

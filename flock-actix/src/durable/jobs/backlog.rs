@@ -16,7 +16,6 @@ pub(crate) type Backlogs = SortedMap<String, Pending>;
 
 /// The jobs of one type whose next attempt hasn't begun.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Pending {
     /// Those that wait for a slot.
     pub(crate) waiting: Backlog,
@@ -27,7 +26,6 @@ pub(crate) struct Pending {
 
 /// Some jobs of one type: those that wait, or those that run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Backlog {
     pub(crate) jobs: usize,
     /// Since when the oldest waits or runs, in microseconds since 1970, and its bird.

@@ -31,7 +31,6 @@ use crate::store::{Row, Status, StoreError};
 pub(crate) type Types = SortedMap<String, Figures>;
 
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Figures {
     pub(crate) running: Backlog,
     #[serde(flatten)]

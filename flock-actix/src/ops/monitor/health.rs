@@ -281,8 +281,8 @@ pub enum Problem {
     /// example, another transaction has locked their rows. The nest keeps trying.
     ///
     /// Such a bird keeps its changes, and the calls in that commit wait. Further calls fail with
-    /// `NotStored`. A locked row holds up the other birds for 0.1 s, or for 3 s without the migration
-    /// `04-batches`. A locked table stops all commits, and so does any transaction in SQLite: that is
+    /// `NotStored`. A locked row holds up the other birds for 0.1 s.
+    /// A locked table stops all commits, and so does any transaction in SQLite: that is
     /// [`StoreFails`](Self::StoreFails).
     #[non_exhaustive]
     CommitsHeldUp {

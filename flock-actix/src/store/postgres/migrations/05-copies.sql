@@ -30,6 +30,6 @@ DO $$ BEGIN
     LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
 END $$;
 
--- A trigger, because older nests delete birds, too. Last, because commits wait from here on.
+-- A trigger, so that no deletion leaves copies. Last, because commits wait from here on.
 CREATE TRIGGER flock_remove_copies AFTER UPDATE ON flock_birds FOR EACH ROW
     WHEN (NEW.status = 'deleted') EXECUTE FUNCTION flock_remove_copies();
