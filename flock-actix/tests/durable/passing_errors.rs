@@ -8,6 +8,7 @@ use flock_actix::jobs::{Ask, Done};
 use flock_actix::prelude::*;
 use flock_actix::reminders::{Reminder, Schedule};
 use flock_actix::state::Undelivered;
+use flock_actix::store::Store as _;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
 use flock_actix::web::HttpError;

@@ -195,7 +195,7 @@ async fn a_user_without_create_runs_on_a_database_of_format_2_once_its_owner_has
     server.query(grants).unwrap();
     let url = server.url().replace("postgres@", "ada@");
     let refused = Flock::builder(FLOCK).store(&url).species::<Guest>().local().await;
-    let error = refused.unwrap_err().to_string();
+    let error = format!("{:#}", anyhow::Error::from(refused.unwrap_err()));
     assert!(error.contains("03-named-maps") && error.contains("CREATE on the schema"), "{error}");
 
     open(&server.url()).await;

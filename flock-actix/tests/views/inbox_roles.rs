@@ -4,6 +4,7 @@ use flock_actix::Flock;
 
 use crate::inbox::{INSERT, until_booked};
 use crate::inbox_orms::{INSERT_CALL, booking, create_inbox};
+use crate::migrations::refusal;
 use crate::postgres::{hold, url};
 use crate::site::{Site, until_reported};
 use crate::waiting::wait_until;
@@ -141,7 +142,7 @@ on!(postgres: a_start_names_the_open_transaction_that_holds_up_the_upgrade);
 async fn a_start_names_the_open_transaction_that_holds_up_the_upgrade(site: &Site) {
     site.sql(RELEASED).unwrap();
     let report = hold(site, "LOCK flock_inbox_shop IN ACCESS SHARE MODE").await;
-    let error = with_view(site.builder()).local().await.unwrap_err().to_string();
+    let error = refusal(with_view(site.builder())).await;
     assert!(error.contains("lacks the guards of flock_inbox_shop"), "{error}");
     assert!(error.contains("the session"), "{error}");
     report.batch_execute("COMMIT").await.unwrap();
@@ -157,7 +158,7 @@ async fn a_nest_that_may_not_upgrade_the_inbox_says_so_and_does_not_start(site: 
     owner().local().await.unwrap().leave().await.unwrap();
     site.sql("CREATE ROLE clerk LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO clerk").unwrap();
     let clerk = site.builder().store(url(site).replace("//postgres@", "//clerk@"));
-    let error = wallets(clerk).local().await.unwrap_err().to_string();
+    let error = refusal(wallets(clerk)).await;
     for words in ["lacks the view flock_calls_shop", "may not create", "`Builder::pending_ddl`"] {
         assert!(error.contains(words), "{error}");
     }

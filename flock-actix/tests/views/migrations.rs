@@ -132,7 +132,7 @@ fn run(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-async fn refusal(nest: Builder) -> String {
+pub(crate) async fn refusal(nest: Builder) -> String {
     format!("{:#}", anyhow::Error::from(nest.local().await.unwrap_err()))
 }
 

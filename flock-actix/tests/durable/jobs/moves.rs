@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job};
-use flock_actix::store::Store;
 use flock_actix::{Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 

@@ -1,12 +1,9 @@
 //! Claims that birds own.
 
-use std::time::Duration;
-
 use flock_actix::prelude::*;
 use flock_actix::store::Store as _;
-use flock_actix::transactions::{ClaimOwner, Taken, Transact as _, TransactionRefusal};
+use flock_actix::transactions::{ClaimOwner, Taken, Transact as _};
 use futures_util::future::join_all;
-use tokio::time::sleep;
 
 use crate::bench::*;
 use crate::log::Log;
