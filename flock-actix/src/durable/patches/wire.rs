@@ -31,7 +31,9 @@ pub(crate) struct Patch {
     pub(crate) reason: String,
     /// The digest of an earlier report, which the differences must still have.
     pub(crate) expect: Option<String>,
-    /// Another patch, which must change nothing.
+    /// Another patch, which must change nothing. It is left out unless it is set, because stored keys have the
+    /// fingerprint of that encoding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) expect_values: Option<String>,
 }
 
