@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{EndWhy, Event, Fence, Input, Route, Why};
+use flock_proto::{EndWhy, Event, Fence, Input, Why};
 
 use crate::base::error::CallError;
 use crate::tests::birds::*;
