@@ -49,7 +49,7 @@ pub(crate) fn encode_undone(why: &str) -> Result<Bytes, CallError> {
 pub(crate) fn read_answer(answer: &[u8]) -> Result<bool, Refusal> {
     match IS_HANDLED.iter().position(|encoded| *encoded == answer) {
         Some(at) => Ok(at == 1),
-        None => Err(Refusal::Undone(codec::decode(answer).map_err(CallError::from)?)),
+        None => Err(Refusal::Undone(codec::decode(answer)?)),
     }
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn tell_others(
 
 /// Answers another nest.
 pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8], reply: ReplyTo) {
-    let request = codec::decode(body).map_err(CallError::from);
+    let request = codec::decode(body);
     let answer = request.map(|request| answer(plane, storage, request));
     reply.send(
         answer.and_then(|answer| codec::encode_args("", &answer).map_err(CallError::NotEncodable)),
