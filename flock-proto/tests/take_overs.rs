@@ -7,13 +7,14 @@ use crate::common::{SECOND, flock_on, names, none_runs_twice};
 use crate::seeds::seeded;
 
 seeded!(
-    /// Only the newcomer knows that the cut-off nest still has birds for it.
+    /// Only the newcomer knows that the cut-off nest still has birds for it. There are so many that
+    /// some still run when the newcomer leaves.
     #[test]
-    #[seeds(1..=20, few = 2)]
+    #[seeds(1..=10, few = 1)]
     fn birds_that_a_cut_off_nest_owes_to_a_newcomer_do_not_run_twice_when_that_leaves(seed: u64) {
         let config =
             Config { policy: Policy::Majority, moves_per_second: Some(1), ..Config::default() };
-        let mut world = flock_on(World::with(seed, config), 4, &names(200));
+        let mut world = flock_on(World::with(seed, config), 4, &names(600));
         let newcomer = world.add_host();
         world.run(SECOND);
         world.cut(&[3], &[0, 1, 2, newcomer]);
