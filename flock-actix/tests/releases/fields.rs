@@ -238,6 +238,7 @@ macro_rules! clerk {
             use std::time::Duration;
 
             use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+            use flock_actix::reminders::{Due, Schedule};
             use flock_actix::*;
 
             #[derive(Default, serde::Serialize, serde::Deserialize)]

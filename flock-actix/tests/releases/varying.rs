@@ -46,10 +46,11 @@ fn all_bytes() -> HashSet<u8> {
 
 /// A build of the species `note`, whose state, entries and items are a `Note`.
 macro_rules! build {
-    ($build:ident, $(#[$table:meta])? { $($fields:tt)* } $($upgrade:item)?) => {
+    ($build:ident, $(#[$table:meta])? { $($fields:tt)* } $($upgrade:item)*) => {
         #[allow(dead_code, reason = "each test uses its own part of a build")]
         mod $build {
             use flock_actix::logs::StoredLog;
+            use flock_actix::state::StoredMap;
             use flock_actix::*;
 
             use super::*;
@@ -59,7 +60,7 @@ macro_rules! build {
             $(#[$table])?
             pub(super) struct Note { words: u32, $($fields)* }
 
-            $($upgrade)?
+            $($upgrade)*
 
             #[derive(Hatch)]
             pub(super) struct Notes {
@@ -113,6 +114,8 @@ build!(keyed_lines, { lines: Vec<Line> });
 macro_rules! upgraded {
     ($build:ident, $(#[$of_key:meta])?) => {
         build!($build, { $(#[$of_key])? key: u64 }
+            use flock_actix::state::{OldState, Versioned, versioned};
+
             #[versioned]
             impl Versioned for Note {
                 const VERSION: u32 = 2;

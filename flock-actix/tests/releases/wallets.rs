@@ -9,6 +9,8 @@ macro_rules! build {
 
             use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
             use flock_actix::views::{ViewRow, view};
+            use flock_actix::reminders::{Due, Schedule};
+            use flock_actix::state::StoredMap;
             use flock_actix::*;
             use serde::{Deserialize, Serialize};
 
