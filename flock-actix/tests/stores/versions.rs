@@ -51,3 +51,16 @@ async fn postgres_refuses_a_starting_nest_of_0_1_8_beside_a_later_version() {
     };
     check(&*open(&server.url()).await, age_rows).await;
 }
+
+/// Replacing a function clears its settings, among them the limit on waiting for a lock.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_check_of_versions_keeps_the_settings_of_the_function_that_it_replaces() {
+    let Some(server) = postgres("") else { return };
+    open(&server.url()).await;
+    let settings = |name: &str| {
+        server.query(&format!("SELECT proconfig FROM pg_proc WHERE proname = '{name}'")).unwrap()
+    };
+    assert!(settings("flock_announce").contains("lock_timeout=3000"));
+    assert_eq!(settings("flock_announce"), settings("flock_withdraw"));
+}

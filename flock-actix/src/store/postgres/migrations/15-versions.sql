@@ -3,7 +3,10 @@
 --
 -- A nest that already has a row may always renew it. A starting nest tries again for 10 s, which outlasts a dead nest's row.
 CREATE OR REPLACE FUNCTION flock_announce(in_flock text, in_id bigint, in_name text, in_address text)
-RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+RETURNS void LANGUAGE plpgsql
+SET lock_timeout = 3000 SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off
+AS $$ BEGIN
     IF (in_id >> 36) & 268435455 NOT BETWEEN 252757178 AND 252757183 THEN
         IF NOT EXISTS (SELECT FROM flock_nests WHERE flock = in_flock AND id = in_id) AND EXISTS (
             SELECT FROM flock_nests WHERE flock = in_flock AND (id >> 36) & 268435455 BETWEEN 252757178 AND 252757183
