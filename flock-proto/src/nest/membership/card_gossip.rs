@@ -24,6 +24,9 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// together needn't wait.
 const BURST: Duration = Duration::from_millis(100);
 
+/// In that rate limit, a card counts once more for each so many species, which take about 1 kB.
+const SPECIES_PER_UNIT: usize = 32;
+
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     card_version: u64,
@@ -89,7 +92,8 @@ impl Gossip {
         link.cards_at = Some(now);
         let cards: Vec<Card> = io.peers().roster.cards().cloned().collect();
         let each = Duration::from_secs(1) / io.config.cards_per_second.max(1);
-        self.cards_free_at = free_at.max(now) + each * cards.len() as u32;
+        let units = |card: &Card| 1 + (card.profile.species.len() / SPECIES_PER_UNIT) as u32;
+        self.cards_free_at = free_at.max(now) + each * cards.iter().map(units).sum::<u32>();
         io.send(from, &Frame::Roster(Roster { cards }));
         let beat = io.heartbeat_frame();
         io.send(from, &beat);

@@ -62,6 +62,9 @@ impl Nest {
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
+            if !self.io.peers().is_linked(new.id) {
+                self.admit_relayed(new.id);
+            }
             self.send_held(new.id);
             // Take the new member's state from its gossiped metadata (`Card`). The view may still
             // show the member as joining when it is already `Up`.
