@@ -34,11 +34,14 @@ impl Birds {
             && self.lacking_seal(name, hash).is_none()
     }
 
-    /// Whether this nest has the bird, or a member has listed or offered it.
+    /// Whether this nest has the bird, or a member has listed or offered it. A checkpoint doesn't
+    /// count, because its bird may still run on the missing nest.
     fn is_accounted_for(&self, name: &BirdName) -> bool {
-        self.instances.is_here(name)
-            || self.instances.offers.contains_key(name)
-            || self.elsewhere.listed(name).next().is_some()
+        let offers = self.instances.offers.get(name).into_iter().flatten().map(|(_, offer)| offer);
+        let mut handovers = offers.chain(self.instances.suspended.get(name));
+        self.instances.birds.contains_key(name)
+            || handovers.any(|handover| !handover.carried.copy)
+            || self.runs_on(name).is_some()
     }
 
     /// The seal without which this nest can't know whether the bird still runs on its former nest.
