@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flock_actix::testing::decoders::{encoded, encoded_plainly, payload};
 use flock_actix::birds::BirdName;
 use flock_actix::requests::Hlc;
+use flock_actix::testing::decoders::{encoded, encoded_plainly, payload};
 use flock_fuzz::{Feed, within};
 use libfuzzer_sys::fuzz_target;
 use serde::de::DeserializeOwned;
@@ -62,6 +62,7 @@ fn check<T: Serialize + DeserializeOwned>(bytes: &[u8], beyond: usize) {
     assert_eq!(encoded(&again).map(|bytes| bytes.len()), Some(written.len()));
     // The plain format must decode, too. Don't compare the values: that format doesn't
     // always preserve nested `Option`s.
-    let plain = encoded_plainly(&value).expect("a decoded value can be encoded in the plain format");
+    let plain =
+        encoded_plainly(&value).expect("a decoded value can be encoded in the plain format");
     assert!(payload::<T>(&plain).is_some());
 }
