@@ -4,7 +4,7 @@
 //! Two nests have one control link, which either of them may dial. Each nest also dials data links
 //! for its own calls.
 //!
-//! - `links`: all links of this nest. `connection`: a single link, control or data. `link_choice`:
+//! - `links`: all links of this nest. `link`: a single link, control or data. `link_choice`:
 //!   which link a call uses. `link_table`: the data links that this nest has dialled.
 //! - `dial`, `accept`: outgoing and incoming connections. `dial_failure`: why a dial failed.
 //!   `half_open`: limits for connections that haven't completed the handshake.
@@ -20,7 +20,6 @@
 mod accept;
 mod admission;
 mod config;
-mod connection;
 mod dial;
 mod dial_failure;
 pub(crate) mod frame;
@@ -29,6 +28,7 @@ mod handshake;
 pub(crate) mod hello;
 pub(crate) mod interface;
 mod keep_alive;
+mod link;
 mod link_choice;
 mod link_table;
 mod links;

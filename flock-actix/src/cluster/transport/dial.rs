@@ -15,10 +15,10 @@ use crate::base::runtime::sockets::{self, Stream};
 use crate::base::runtime::threads::{Lane, WorkerIndex};
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::transport::admission::ClockOffsets;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::dial_failure::DialFailed;
 use crate::cluster::transport::handshake::NewConnection;
 use crate::cluster::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
+use crate::cluster::transport::link::Link;
 use crate::cluster::transport::link_table::LinkEnds;
 use crate::cluster::transport::links::Links;
 
@@ -143,12 +143,7 @@ impl Links {
     ///
     /// The handshake waits for one of the `dial_permits`, which limit the concurrent dials to the peer. It runs on
     /// the data thread, so that a caller whose thread is blocked can't keep a permit.
-    pub(super) fn dial_data(
-        &self,
-        link: Arc<Connection>,
-        ends: LinkEnds,
-        dial_permits: Arc<Semaphore>,
-    ) {
+    pub(super) fn dial_data(&self, link: Arc<Link>, ends: LinkEnds, dial_permits: Arc<Semaphore>) {
         let Some(links) = self.this.upgrade() else { return };
         let dialled = link.clone();
         let task = self.executors.at(None).spawn(async move {

@@ -14,10 +14,10 @@
 use std::time::Duration;
 
 use crate::base::runtime::lock;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::frame::KEEP_ALIVE;
 use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::DataLink;
+use crate::cluster::transport::link::Link;
 use crate::cluster::transport::links::Links;
 
 /// Interval between checks. Each check covers only some of the links, so that thousands of frames
@@ -52,7 +52,7 @@ impl Links {
     }
 }
 
-fn probe(link: &Connection) {
+fn probe(link: &Link) {
     // Errors can be ignored: a full link already has data to send, and a closed link is about to be
     // removed.
     let _ = link.append_with_hint(1, KEEP_ALIVE, &[]);

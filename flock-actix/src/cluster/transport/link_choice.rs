@@ -20,9 +20,9 @@ use flock_proto::{NestId, Peer};
 
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::Lane;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::{self, DataLink};
+use crate::cluster::transport::link::Link;
 use crate::cluster::transport::link_table::{LinkEnds, LinkTable};
 use crate::cluster::transport::links::Links;
 
@@ -96,7 +96,7 @@ impl Links {
 
     /// Chooses the link for calls that have none yet, and dials it if it is new.
     #[cold]
-    fn choose(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<Arc<Connection>> {
+    fn choose(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<Arc<Link>> {
         let (mut open, now) = (lock(&self.open), self.now());
         // Loaded under the lock, so that the view is consistent with `open.departed`.
         let view = self.view.load();
@@ -155,8 +155,7 @@ mod tests {
             let name = NestName::new("robin").expect("a valid name");
             let peer = Peer { id: to, name, address: "127.0.0.1:1".into() };
             let (buffer, kind) = (SendBuffer::new(100, Arc::default()), (LinkKind::Data, WORKERS));
-            let link =
-                Connection::new(LinkId(0), peer, kind, true, buffer, Arc::default(), Clock::new());
+            let link = Link::new(LinkId(0), peer, kind, true, buffer, Arc::default(), Clock::new());
             table.add(ends, &link);
         }
         let link = table.get(to, ends).cloned().expect("the link is in the table");

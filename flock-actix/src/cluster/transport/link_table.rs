@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 
 use crate::base::collections::SortedMap;
 use crate::base::runtime::threads::{Lane, WorkerIndex};
-use crate::cluster::transport::connection::Connection;
+use crate::cluster::transport::link::Link;
 
 /// How many data links to one peer may be in their handshakes. The peer closes connections if more
 /// than 8 from one address are, and a control link may be among them.
@@ -42,17 +42,17 @@ pub(super) struct LinkTable(SortedMap<NestId, Arc<PeerLinks>>);
 #[derive(Clone, Debug)]
 struct PeerLinks {
     /// Each link once, the oldest first.
-    links: Vec<Arc<Connection>>,
+    links: Vec<Arc<Link>>,
     rows: Vec<(Lane, Arc<Row>)>,
     dials: Arc<Semaphore>,
 }
 
 /// The links of one lane, by [`LinkEnds::column`]. A link may be in several places.
-type Row = Vec<Option<Arc<Connection>>>;
+type Row = Vec<Option<Arc<Link>>>;
 
 impl PeerLinks {
     #[inline]
-    fn get(&self, ends: LinkEnds) -> Option<&Arc<Connection>> {
+    fn get(&self, ends: LinkEnds) -> Option<&Arc<Link>> {
         let (_, row) = self.rows.iter().find(|(lane, _)| *lane == ends.here)?;
         row.get(ends.column())?.as_ref()
     }
@@ -61,33 +61,28 @@ impl PeerLinks {
 impl LinkTable {
     /// Finds the link for a call. See [`LinkEnds::of_call`].
     #[inline]
-    pub(super) fn pick(
-        &self,
-        to: NestId,
-        here: Lane,
-        bird: Option<u64>,
-    ) -> Option<&Arc<Connection>> {
+    pub(super) fn pick(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<&Arc<Link>> {
         let peer = self.0.get(&to)?;
         // Take the peer's worker count from the newest link, because older links may lack it. A
         // link has `workers == 0` if it was dialled before the control link opened.
         peer.get(LinkEnds::of_call(peer.links.last()?.workers, here, bird))
     }
 
-    pub(super) fn get(&self, to: NestId, ends: LinkEnds) -> Option<&Arc<Connection>> {
+    pub(super) fn get(&self, to: NestId, ends: LinkEnds) -> Option<&Arc<Link>> {
         self.0.get(&to)?.get(ends)
     }
 
     /// The links to this peer, the oldest first.
-    pub(super) fn to(&self, peer: NestId) -> &[Arc<Connection>] {
+    pub(super) fn to(&self, peer: NestId) -> &[Arc<Link>] {
         self.0.get(&peer).map_or(&[], |peer| &peer.links)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Connection>> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Link>> {
         self.0.values().flat_map(|peer| &peer.links)
     }
 
     /// Adds a new link. Returns the semaphore that limits the dials to its peer.
-    pub(super) fn add(&mut self, ends: LinkEnds, link: &Arc<Connection>) -> Arc<Semaphore> {
+    pub(super) fn add(&mut self, ends: LinkEnds, link: &Arc<Link>) -> Arc<Semaphore> {
         let dials = || Arc::new(Semaphore::new(DIALS_AT_ONCE));
         let new = || Arc::new(PeerLinks { links: Vec::new(), rows: Vec::new(), dials: dials() });
         let peer = Arc::make_mut(self.0.entry(link.peer.id).or_insert_with(new));
@@ -101,7 +96,7 @@ impl LinkTable {
     }
 
     /// Lets the calls between `ends` take a link that is in the table.
-    pub(super) fn share(&mut self, ends: LinkEnds, link: &Arc<Connection>) {
+    pub(super) fn share(&mut self, ends: LinkEnds, link: &Arc<Link>) {
         let Some(peer) = self.0.get_mut(&link.peer.id) else { return };
         let rows = &mut Arc::make_mut(peer).rows;
         let at = rows.iter().position(|(lane, _)| *lane == ends.here).unwrap_or_else(|| {
@@ -113,10 +108,7 @@ impl LinkTable {
         row[ends.column()] = Some(link.clone());
     }
 
-    pub(super) fn remove(
-        &mut self,
-        which: impl Fn(&Arc<Connection>) -> bool,
-    ) -> Vec<Arc<Connection>> {
+    pub(super) fn remove(&mut self, which: impl Fn(&Arc<Link>) -> bool) -> Vec<Arc<Link>> {
         let mut removed = Vec::new();
         for peer in self.0.values_mut().filter(|peer| peer.links.iter().any(&which)) {
             let peer = Arc::make_mut(peer);

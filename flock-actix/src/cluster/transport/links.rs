@@ -15,10 +15,10 @@ use crate::base::runtime::threads::Executors;
 use crate::cluster::transport::LinkCounts;
 use crate::cluster::transport::admission::ClockOffsets;
 use crate::cluster::transport::config::LinkConfig;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::handshake::NewConnection;
 use crate::cluster::transport::hello::{Hello, Identity, LinkKind};
 use crate::cluster::transport::interface::{ControlSink, DataLink, DataSink, LinkError, LinkId};
+use crate::cluster::transport::link::Link;
 use crate::cluster::transport::link_table::LinkTable;
 use crate::cluster::transport::log_limiter::LogLimiter;
 use crate::cluster::transport::partition::Partition;
@@ -59,9 +59,9 @@ pub(crate) struct Links {
 
 #[derive(Default)]
 pub(super) struct OpenLinks {
-    pub(super) control: SortedMap<NestId, Arc<Connection>>,
+    pub(super) control: SortedMap<NestId, Arc<Link>>,
     /// Incoming data links, and links that are flushing their last frames before closing.
-    pub(super) others: Vec<Arc<Connection>>,
+    pub(super) others: Vec<Arc<Link>>,
     pub(super) dialling: BTreeSet<String>,
     pub(super) failed: SortedMap<NestId, Time>,
     /// Peers that have left but are still in the published view. These peers must not be dialled. A
@@ -85,7 +85,7 @@ impl OpenLinks {
     }
 
     /// The data links that this peer dialled for its calls, the oldest first.
-    pub(super) fn dialled_by(&self, peer: NestId) -> impl Iterator<Item = &Arc<Connection>> {
+    pub(super) fn dialled_by(&self, peer: NestId) -> impl Iterator<Item = &Arc<Link>> {
         self.others.iter().filter(move |link| link.serves_calls() && link.peer.id == peer)
     }
 }
@@ -261,8 +261,8 @@ impl Links {
         handle
     }
 
-    /// Builds the `Connection` value for a peer whose handshake is complete.
-    pub(super) fn connection(&self, hello: &Hello, dialled: bool) -> Arc<Connection> {
+    /// Builds the `Link` value for a peer whose handshake is complete.
+    pub(super) fn connection(&self, hello: &Hello, dialled: bool) -> Arc<Link> {
         let peer = Peer { id: hello.id, name: hello.nest.clone(), address: hello.address.clone() };
         self.connection_to(peer, hello.link, dialled, hello.workers)
     }
@@ -273,14 +273,14 @@ impl Links {
         kind: LinkKind,
         dialled: bool,
         workers: u8,
-    ) -> Arc<Connection> {
+    ) -> Arc<Link> {
         let buffer = match kind {
             LinkKind::Control => SendBuffer::new(self.config.control_limit, Arc::default()),
             LinkKind::Data => SendBuffer::new(self.config.data_limit, self.written.clone()),
         };
         let (id, partition) = (LinkId(self.fresh_number()), self.partition.clone());
         let kind = (kind, workers);
-        Connection::new(id, peer, kind, dialled, buffer, partition, self.config.clock)
+        Link::new(id, peer, kind, dialled, buffer, partition, self.config.clock)
     }
 
     /// Returns a number that this nest hasn't used before, for link ids and nonces.
@@ -299,7 +299,7 @@ impl Links {
     /// case the new connection is dropped.
     pub(super) fn open_control(
         self: &Arc<Self>,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         dialled: Option<String>,
         connection: NewConnection,
     ) {
@@ -338,11 +338,7 @@ impl Links {
 
     /// Opens a data link that a peer dialled, on the runtime of the calling thread. If the peer has
     /// too many data links, its oldest one is closed.
-    pub(super) fn open_incoming(
-        self: Arc<Self>,
-        link: &Arc<Connection>,
-        connection: NewConnection,
-    ) {
+    pub(super) fn open_incoming(self: Arc<Self>, link: &Arc<Link>, connection: NewConnection) {
         let mut open = lock(&self.open);
         if open.closed {
             return;
@@ -359,7 +355,7 @@ impl Links {
 
     /// Removes a link that failed or must be closed, and reports its end to the protocol core and
     /// the data plane.
-    pub(super) fn on_end(&self, link: &Arc<Connection>) {
+    pub(super) fn on_end(&self, link: &Arc<Link>) {
         if link.kind == LinkKind::Data && link.dialled {
             self.data.while_closing(Some(link.peer.id), &mut || self.end_link(link));
         } else {
@@ -367,7 +363,7 @@ impl Links {
         }
     }
 
-    fn end_link(&self, link: &Arc<Connection>) {
+    fn end_link(&self, link: &Arc<Link>) {
         let (mut open, peer) = (lock(&self.open), link.peer.id);
         let is_control = open.control.get(&peer).is_some_and(|open| Arc::ptr_eq(open, link));
         self.remove(&mut open, |other| Arc::ptr_eq(other, link));
@@ -380,7 +376,7 @@ impl Links {
 
     /// Closes a link that has already been removed from the tables. The data plane receives the
     /// unsent frames of a data link.
-    fn close_link(&self, link: &Arc<Connection>) {
+    fn close_link(&self, link: &Arc<Link>) {
         let Some(unwritten) = link.end() else { return };
         if link.kind == LinkKind::Data {
             self.data.on_closed(&(link.clone() as Arc<dyn DataLink>), &unwritten);
@@ -398,11 +394,7 @@ impl Links {
         removed.iter().for_each(|link| self.close_link(link));
     }
 
-    fn remove(
-        &self,
-        open: &mut OpenLinks,
-        which: impl Fn(&Arc<Connection>) -> bool,
-    ) -> Vec<Arc<Connection>> {
+    fn remove(&self, open: &mut OpenLinks, which: impl Fn(&Arc<Link>) -> bool) -> Vec<Arc<Link>> {
         let control = open.control.remove_if(|_, link| which(link));
         let mut removed: Vec<_> = control.map(|(_, link)| link).collect();
         removed.extend(open.others.extract_if(.., |link| which(link)));
@@ -412,7 +404,7 @@ impl Links {
 
     /// Removes and returns data links that this nest dialled. The caller must hold the lock of
     /// `open`, so that only one thread replaces the table.
-    fn remove_outgoing(&self, which: impl Fn(&Arc<Connection>) -> bool) -> Vec<Arc<Connection>> {
+    fn remove_outgoing(&self, which: impl Fn(&Arc<Link>) -> bool) -> Vec<Arc<Link>> {
         let outgoing = self.outgoing.load();
         if !outgoing.all().any(&which) {
             return Vec::new();
@@ -425,7 +417,7 @@ impl Links {
 
     /// Closes a link gracefully: its buffered frames are still sent, and incoming frames are still
     /// read for a grace period. The grace period is as long as the handshake timeout.
-    fn drain(&self, link: Arc<Connection>) {
+    fn drain(&self, link: Arc<Link>) {
         link.buffer.finish();
         let Some(links) = self.this.upgrade() else { return };
         self.spawn(async move {

@@ -12,12 +12,12 @@ use flock_proto::{Event, Input};
 use crate::base::runtime::io_delegation;
 use crate::base::runtime::threads::{Lane, TaskQueue};
 use crate::cluster::security::secure_stream::Incoming;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::count;
 use crate::cluster::transport::frame::{FrameDecoder, KEEP_ALIVE, MAX_FRAME};
 use crate::cluster::transport::handshake::NewConnection;
 use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::{DataLink, DataSink};
+use crate::cluster::transport::link::Link;
 use crate::cluster::transport::links::Links;
 
 /// After this many reads without waiting, the reader yields to the other tasks of its thread.
@@ -28,7 +28,7 @@ const LAST_REPLIES: Duration = Duration::from_millis(500);
 
 impl Links {
     /// Starts the reader and the writer of an open link on the calling thread.
-    pub(super) fn run(self: Arc<Self>, link: &Arc<Connection>, connection: NewConnection) {
+    pub(super) fn run(self: Arc<Self>, link: &Arc<Link>, connection: NewConnection) {
         let link = link.clone();
         TaskQueue::begin(move |queue| {
             let (writer, reader) = self.writer_and_reader(&link, connection, queue);
@@ -42,7 +42,7 @@ impl Links {
     pub(super) fn run_for(
         self: Arc<Self>,
         lane: Lane,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         connection: NewConnection,
     ) {
         let Some(socket) = connection.incoming.socket().cloned() else {
@@ -57,7 +57,7 @@ impl Links {
     /// For a data link that this nest has dialled, the two futures use no timer.
     fn writer_and_reader(
         self: Arc<Self>,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         NewConnection { incoming, outgoing, frames }: NewConnection,
         queue: TaskQueue,
     ) -> (impl Future<Output = ()> + use<>, impl Future<Output = ()> + use<>) {
@@ -99,7 +99,7 @@ impl Links {
     /// peer violated the protocol.
     async fn read(
         &self,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         mut incoming: Incoming,
         mut decoder: FrameDecoder,
     ) -> Result<(), String> {
@@ -145,7 +145,7 @@ impl Links {
     /// next frame, so `context` stores it until that frame arrives.
     fn dispatch(
         &self,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         frames: &mut FrameDecoder,
         context: &mut Option<TraceContext>,
     ) -> Result<usize, String> {
@@ -165,7 +165,7 @@ impl Links {
     fn dispatch_to(
         &self,
         data: &dyn DataSink,
-        link: &Arc<Connection>,
+        link: &Arc<Link>,
         frames: &mut FrameDecoder,
         context: &mut Option<TraceContext>,
     ) -> Result<usize, String> {

@@ -25,9 +25,9 @@ use tokio::sync::Notify;
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::TaskQueue;
 use crate::cluster::security::secure_stream::Outgoing;
-use crate::cluster::transport::connection::Connection;
 use crate::cluster::transport::frame::{MAX_FRAME, PREFIX, boundary};
 use crate::cluster::transport::interface::{DataLink, LinkError, LinkId};
+use crate::cluster::transport::link::Link;
 
 /// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
 const MAX_BATCH: usize = 12 * 1024;
@@ -36,7 +36,7 @@ const MAX_BATCH: usize = 12 * 1024;
 /// batches don't pay off, because a socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
 
-impl DataLink for Connection {
+impl DataLink for Link {
     fn id(&self) -> LinkId {
         self.id
     }

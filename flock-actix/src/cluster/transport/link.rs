@@ -24,7 +24,7 @@ const MAX_FRAMES_PER_READ: usize = 256;
 
 /// One connection to a peer. Frames can be appended before the connection is open, but not after it
 /// is closed.
-pub(crate) struct Connection {
+pub(crate) struct Link {
     pub(super) id: LinkId,
     pub(crate) peer: Peer,
     pub(crate) kind: LinkKind,
@@ -46,7 +46,7 @@ pub(crate) struct Connection {
     tasks: Mutex<Option<Vec<AbortHandle>>>,
 }
 
-impl Connection {
+impl Link {
     pub(crate) fn new(
         id: LinkId,
         peer: Peer,
@@ -128,7 +128,7 @@ impl Connection {
     }
 }
 
-impl fmt::Debug for Connection {
+impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} link {} to {}", self.kind, self.id.0, self.peer.name)
     }
@@ -138,7 +138,7 @@ impl fmt::Debug for Connection {
 mod tests {
     use flock_proto::{NestId, NestName};
 
-    use crate::cluster::transport::connection::*;
+    use crate::cluster::transport::link::*;
 
     #[tokio::test]
     async fn tasks_are_aborted_when_their_connection_ends_or_has_ended() {
@@ -148,8 +148,7 @@ mod tests {
             address: "127.0.0.1:1".into(),
         };
         let (out, wall) = (SendBuffer::new(100, Arc::default()), Clock::new());
-        let link =
-            Connection::new(LinkId(1), peer, (LinkKind::Data, 0), true, out, Arc::default(), wall);
+        let link = Link::new(LinkId(1), peer, (LinkKind::Data, 0), true, out, Arc::default(), wall);
         let before = tokio::spawn(std::future::pending::<()>());
         link.own(before.abort_handle());
         assert!(link.end().is_some());
