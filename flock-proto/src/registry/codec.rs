@@ -35,7 +35,7 @@ pub(super) use crate::registry::codec::read::{Blob, Item, Items, Reader};
 use crate::base::ids;
 use crate::placement::arguments::ArgumentsRef;
 use crate::registry::digest::Sum;
-use crate::{Cause, Dot, Fence, Hlc, NameError, Needs, NestId, SpeciesId, StartedBy, hash64};
+use crate::{Cause, Dot, Fence, Hlc, NameError, Needs, NestId, SpeciesId, hash64};
 
 const VERSION: u8 = 2;
 
@@ -138,6 +138,15 @@ pub(super) struct Entry<'a> {
     /// the name first.
     pub(super) name: &'a str,
     pub(super) args: ArgumentsRef<'a>,
+}
+
+/// What has started a bird.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartedBy {
+    /// A start request with this idempotency key: a repeated request isn't executed twice.
+    Request(u64),
+    /// A call. If calls on two nests start the same name, that is one start and no conflict.
+    Call,
 }
 
 /// A borrowed [`Halt`](crate::Halt).

@@ -14,7 +14,7 @@
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.
 
-use crate::registry::codec::{Entry, EntryHalt};
+use crate::registry::codec::{Entry, EntryHalt, StartedBy};
 use crate::{Arguments, BirdName, Dot, Hlc, Needs, SpeciesId};
 
 /// The registry entry of a live bird.
@@ -59,15 +59,6 @@ impl Entry<'_> {
     pub(super) const fn registration(&self) -> Registration {
         Registration { birth: self.birth, is_halted: self.halt.is_some() }
     }
-}
-
-/// What has started a bird.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StartedBy {
-    /// A start request with this idempotency key: a repeated request isn't executed twice.
-    Request(u64),
-    /// A call. If calls on two nests start the same name, that is one start and no conflict.
-    Call,
 }
 
 /// Why a bird must not hatch.

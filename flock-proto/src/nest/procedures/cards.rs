@@ -1,18 +1,17 @@
 //! Handles what peers say about themselves, and users' requests that change this nest's card.
 
 use crate::nest::Nest;
-use crate::nest::membership::admission::judge;
-use crate::nest::membership::card_gossip::Gossip;
+
 use crate::nest::membership::names::Names;
 use crate::nest::membership::withholding;
-use crate::wire::{Card, Roster};
-use crate::{Answer, Effect, Member, NestId, NestState, ReqId, SpeciesId};
+use crate::wire::Roster;
+use crate::{Answer, Member, NestId, NestState, ReqId, SpeciesId};
 
 impl Nest {
     pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
         let own = roster.cards.iter().find(|card| card.id == from);
         if own.is_some_and(|card| self.io.peers().is_linked(from) && !self.admit(card)) {
-            return;
+            return self.on_link_closed(from);
         }
         if let Some(card) = own {
             Names::on_own_card(&mut self.io, card);
@@ -86,38 +85,6 @@ impl Nest {
     pub(crate) fn on_withhold(&mut self, species: Vec<SpeciesId>) {
         if withholding::withhold(&mut self.io, species.into_iter().collect()) {
             self.publish_profile();
-        }
-    }
-
-    /// Sends this nest's changed profile at once, ahead of the seals for the view that it causes.
-    pub(super) fn publish_profile(&mut self) {
-        self.gossip.write_card(&mut self.io, &self.balance);
-        Gossip::send_news(&mut self.io);
-    }
-
-    /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the
-    /// nest is admitted.
-    pub(crate) fn admit(&mut self, card: &Card) -> bool {
-        let peer = card.id;
-        if self.io.peers().admitted.contains(&peer) {
-            return true;
-        }
-        if let Some(why) = judge(&self.io, self.birds.registry(), card) {
-            self.io.emit(Effect::Exclude { peer, why });
-            self.on_link_closed(peer);
-            return false;
-        }
-        self.io.peers_mut().admitted.insert(peer);
-        if self.io.peers().has_durable_species() {
-            self.send_held(peer);
-        }
-        true
-    }
-
-    /// Judges a member that has no link to this nest, and so sends no greeting.
-    pub(super) fn admit_relayed(&mut self, member: NestId) {
-        if let Some(card) = self.io.peers().roster.card(member).cloned() {
-            self.admit(&card);
         }
     }
 }

@@ -1,9 +1,10 @@
-//! Confirms the joins of other nests, with the `JoinAck` message.
+//! Admits other nests, and confirms their joins with the `JoinAck` message.
 
 use crate::nest::Nest;
+use crate::nest::membership::admission::judge;
 use crate::nest::membership::join::Joining;
-use crate::wire::{Frame, JoinAck};
-use crate::{NestId, NestState};
+use crate::wire::{Card, Frame, JoinAck};
+use crate::{Effect, NestId, NestState};
 
 impl Nest {
     pub(crate) fn send_held_to_joiners(&mut self) {
@@ -40,6 +41,31 @@ impl Nest {
         let up = others.chain(me).collect();
         let waits = self.birds.remaining_waits(&self.io);
         self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits }));
+    }
+
+    /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the
+    /// nest is admitted.
+    pub(crate) fn admit(&mut self, card: &Card) -> bool {
+        let peer = card.id;
+        if self.io.peers().admitted.contains(&peer) {
+            return true;
+        }
+        if let Some(why) = judge(&self.io, self.birds.registry(), card) {
+            self.io.emit(Effect::Exclude { peer, why });
+            return false;
+        }
+        self.io.peers_mut().admitted.insert(peer);
+        if self.io.peers().has_durable_species() {
+            self.send_held(peer);
+        }
+        true
+    }
+
+    /// Judges a member that has no link to this nest, and so sends no greeting.
+    pub(super) fn admit_relayed(&mut self, member: NestId) {
+        if let Some(card) = self.io.peers().roster.card(member).cloned() {
+            self.admit(&card);
+        }
     }
 
     /// Whether this joining nest must wait for `JoinAck` until it has been admitted.

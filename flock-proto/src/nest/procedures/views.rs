@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::nest::Nest;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::{builds, withholding};
 use crate::wire::Card;
 use crate::{Effect, NestId, NestState, View};
@@ -76,6 +77,12 @@ impl Nest {
         if new_ring {
             self.birds.enter_ring(&mut self.io, &before);
         }
+    }
+
+    /// Sends this nest's changed profile at once, ahead of the seals for the view that it causes.
+    pub(super) fn publish_profile(&mut self) {
+        self.gossip.write_card(&mut self.io, &self.balance);
+        Gossip::send_news(&mut self.io);
     }
 
     /// Drops what a former member has sent. Birds that it has handed over to this nest stay.
