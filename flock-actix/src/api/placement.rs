@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
+use crate::api::request::{Start, StartOrGet};
+use crate::base::error::RequestError;
 use crate::cluster::delivery::missing_labels::Need;
-use crate::requests::{RequestError, Start, StartOrGet};
 use crate::{Bird, Flock};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.

@@ -29,7 +29,9 @@ fn no_import_runs_upwards() {
         // A macro that is exported stands at the root, and its expansion names public paths.
         let is_module = |path: &Module| path.len() > 1 && files.modules.contains_key(&path[..1]);
         for path in files.paths_in(module).into_iter().filter(is_module) {
-            let is_exception = module == DURABILITY && is_within(&path, DURABLE);
+            let is_expansion = layer_of(&path) == LAYERS.len()
+                && files.modules[module].contains(&format!("$crate::{}", path.join("::")));
+            let is_exception = is_expansion || (module == DURABILITY && is_within(&path, DURABLE));
             if layer_of(&path) > layer_of(module) && !is_exception {
                 upwards.insert(format!("{}: {}", module.join("/"), path.join("::")));
             }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use flock_proto::{NestName, Rebalancing, SpeciesId};
 
+use crate::base::error::StartError;
 use crate::cluster::delivery::species::{Sleep, Species};
 use crate::cluster::memory::{self, DURABLE_IDLE_TIME};
 use crate::durable::reminders::declared;
 use crate::durable::unique_values::bird::{self as claim, ClaimBird};
 use crate::engine::supervision::bird_supervisor::species;
-use crate::nests::StartError;
 use crate::{Bird, Builder};
 
 /// # Idle birds

@@ -7,6 +7,7 @@ use std::time::Duration;
 use flock_proto::NestName;
 
 use crate::Builder;
+use crate::base::error::StartError;
 use crate::base::runtime::threads::Executors;
 use crate::cluster::delivery::species::Species;
 use crate::cluster::directory::other_versions::VersionCheck;
@@ -15,7 +16,6 @@ use crate::durable::jobs::pauses;
 use crate::durable::storage::work_pause::WorkPause;
 use crate::durable::unique_values::bird::ClaimBird;
 use crate::durable::views::widening;
-use crate::nests::StartError;
 use crate::ops::check::Check;
 use crate::ops::check::reader::{Build, Reader};
 use crate::ops::monitor::health::Problem;

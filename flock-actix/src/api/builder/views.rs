@@ -6,12 +6,12 @@ use flock_proto::NestName;
 
 use crate::Builder;
 use crate::api::builder::store::with_retries;
+use crate::base::error::StartError;
 use crate::base::runtime::threads::Executors;
 use crate::durable::views::continuation::{Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::{OwnView, View, ViewLocation};
 use crate::durable::views::maintenance::OwnViews;
 use crate::durable::views::widening;
-use crate::nests::StartError;
 use crate::store::Store;
 
 const MAX_VIEWS_OF_SPECIES: usize = 32;

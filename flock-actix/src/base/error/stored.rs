@@ -1,7 +1,7 @@
 //! The form of a [`CallError`] in a receipt. It has the code and the text of the wire, except for three errors. Each of
 //! those is stored with the code of another error, and is told from it by its text.
 
-use crate::calls::CallError;
+use crate::base::error::CallError;
 
 const TIMED_OUT: u8 = 7;
 const NOT_STORED: u8 = 17;
@@ -40,7 +40,7 @@ impl CallError {
 
 #[cfg(test)]
 mod tests {
-    use crate::calls::CallError;
+    use crate::base::error::CallError;
 
     #[test]
     fn errors_that_share_a_stored_code_keep_their_bytes() {

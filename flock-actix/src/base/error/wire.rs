@@ -1,6 +1,6 @@
 //! The codes of [`CallError`] on the wire. Receipts store them too, through `stored`, so a code never changes.
 
-use crate::calls::CallError;
+use crate::base::error::CallError;
 
 impl CallError {
     /// The error's code on the wire. 0 means that there is no error.

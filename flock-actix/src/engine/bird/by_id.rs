@@ -7,7 +7,7 @@ use std::str::FromStr;
 use flock_proto::NameError;
 
 use crate::Bird;
-use crate::birds::OnDemand;
+use crate::engine::bird::OnDemand;
 
 /// Gives a species one bird for each id. The first call starts the bird, as with [`OnDemand`].
 ///

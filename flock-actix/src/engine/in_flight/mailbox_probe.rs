@@ -8,40 +8,40 @@ use std::cell::RefCell;
 use std::pin::{Pin, pin};
 use std::task::{Context as TaskContext, Waker};
 
-use actix::dev::{AsyncContextParts, RecipientRequest};
-use actix::{AsyncContext, Context};
+use actix::MailboxError;
 use tokio::task::unconstrained;
 
-use crate::engine::bird::{Bird, Chirp};
+/// Sends one chirp if the mailbox holds at least this many messages, and otherwise two.
+pub(crate) type SendChirps<'a> = &'a mut dyn FnMut(usize) -> Option<Chirps>;
 
 #[derive(Default)]
 pub(crate) struct MailboxProbe(RefCell<Option<Chirps>>);
 
 /// The chirps of one measurement.
-struct Chirps {
-    first: Pin<Box<RecipientRequest<Chirp>>>,
-    count: usize,
+pub(crate) struct Chirps {
+    pub(crate) first: Pin<Box<dyn Future<Output = Result<(), MailboxError>>>>,
+    pub(crate) count: usize,
 }
 
 impl MailboxProbe {
     /// Whether the actor has handled all messages to its `Addr`.
     ///
     /// This wakes the actor's task, so a caller that goes on waiting after `true` must not ask in each poll.
-    pub(crate) fn is_empty<B: Bird>(&self, ctx: &mut Context<B>) -> bool {
+    pub(crate) fn is_empty(&self, send_chirps: SendChirps<'_>) -> bool {
         if self.unhandled_chirps() > 0 {
             return false;
         }
-        let chirps = send_chirps(ctx, 1);
+        let chirps = send_chirps(1);
         let is_empty = chirps.as_ref().is_none_or(|chirps| chirps.count == 2);
         self.0.replace(chirps);
         is_empty
     }
 
     /// Counts the messages. Nothing keeps track of the chirps that this adds, so the actor must be about to stop.
-    pub(crate) fn count<B: Bird>(&self, ctx: &mut Context<B>) -> usize {
+    pub(crate) fn count(&self, send_chirps: SendChirps<'_>) -> usize {
         let mut chirps = self.unhandled_chirps();
         let mut holds = |count: usize| {
-            let taken = send_chirps(ctx, count + chirps).map_or(0, |sent| sent.count);
+            let taken = send_chirps(count + chirps).map_or(0, |sent| sent.count);
             chirps += taken;
             taken == 1
         };
@@ -64,15 +64,4 @@ impl MailboxProbe {
         });
         chirps.as_ref().map_or(0, |chirps| chirps.count)
     }
-}
-
-/// Sends one chirp if the mailbox holds at least `messages`, and otherwise two.
-fn send_chirps<B: Bird>(ctx: &mut Context<B>, messages: usize) -> Option<Chirps> {
-    let recipient = B::CHIRP_RECIPIENT?(ctx.address());
-    let capacity = ctx.parts().capacity();
-    ctx.set_mailbox_capacity(messages + 1);
-    let first = Box::pin(recipient.send(Chirp));
-    let count = 1 + usize::from(recipient.try_send(Chirp).is_ok());
-    ctx.set_mailbox_capacity(capacity);
-    Some(Chirps { first, count })
 }

@@ -26,7 +26,7 @@ use crate::engine::bird::any_actor::{AnyActor, Fired, Measured, Merged, Script};
 use crate::engine::bird::shared::Shared;
 use crate::engine::bird::{Bird, message_handler};
 use crate::engine::in_flight::mailbox_probe::MailboxProbe;
-use crate::engine::supervision::own_messages::{self, Progress};
+use crate::engine::supervision::own_messages::{self, Progress, send_chirps};
 use crate::engine::supervision::own_work::futures::FirstFuture;
 use crate::engine::supervision::pump::Pump;
 use crate::engine::supervision::supervised::Supervised;
@@ -103,11 +103,11 @@ impl<B: Bird> ActorContext for Typed<B> {
     }
 
     fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool {
-        !probe.is_empty(self.0.ctx())
+        !probe.is_empty(&mut |messages| send_chirps(self.0.ctx(), messages))
     }
 
     fn count_own_messages(&mut self, probe: &MailboxProbe) -> usize {
-        probe.count(self.0.ctx())
+        probe.count(&mut |messages| send_chirps(self.0.ctx(), messages))
     }
 
     fn ask_for_first_future(&mut self, first: FirstFuture) {
@@ -204,7 +204,8 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
     }
 
     fn has_own_messages(&mut self) -> bool {
-        !self.shared.in_flight().mailbox_probe.is_empty(self.ctx)
+        let probe = &self.shared.in_flight().mailbox_probe;
+        !probe.is_empty(&mut |messages| send_chirps(self.ctx, messages))
     }
 
     fn handle(&mut self, envelope: Envelope) {

@@ -7,11 +7,13 @@
 use std::pin::Pin;
 use std::task::{Context as TaskContext, Poll, ready};
 
+use actix::dev::AsyncContextParts;
 use actix::{ActorFuture, AsyncContext, Context, SpawnHandle};
 use flock_proto::Event;
 
 use crate::cluster::delivery::bird_entry::BirdEntry;
-use crate::engine::bird::Bird;
+use crate::engine::bird::{Bird, Chirp};
+use crate::engine::in_flight::mailbox_probe::Chirps;
 use crate::engine::supervision::instance::{Ended, Instance};
 
 /// Where the last poll has left an actor that was told of its end.
@@ -54,6 +56,17 @@ pub(super) fn progress<B: Bird>(ctx: &mut Context<B>) -> Progress {
     } else {
         Progress::Busy
     }
+}
+
+/// Sends one chirp if the mailbox holds at least `messages`, and otherwise two.
+pub(super) fn send_chirps<B: Bird>(ctx: &mut Context<B>, messages: usize) -> Option<Chirps> {
+    let recipient = B::CHIRP_RECIPIENT?(ctx.address());
+    let capacity = ctx.parts().capacity();
+    ctx.set_mailbox_capacity(messages + 1);
+    let first = Box::pin(recipient.send(Chirp));
+    let count = 1 + usize::from(recipient.try_send(Chirp).is_ok());
+    ctx.set_mailbox_capacity(capacity);
+    Some(Chirps { first, count })
 }
 
 /// Runs the instance until it has no message of its own left. The error says how it has ended meanwhile.

@@ -3,7 +3,7 @@
 
 use flock_proto::Shown;
 
-use crate::watching::Problem;
+use crate::ops::monitor::health::Problem;
 
 /// One line, with its line break.
 pub(super) fn without_names(problem: &Problem) -> String {
