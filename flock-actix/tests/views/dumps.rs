@@ -73,7 +73,8 @@ async fn a_store_of_the_released_version_is_guarded_from_the_first_start_that_ca
     site.sql(include_str!("fixtures/format-1-postgres.sql")).unwrap();
     site.sql("ALTER VIEW flock_view_missing SET (security_barrier = true)").unwrap();
     let report = hold(site, "SELECT * FROM shop_orders").await;
-    site.nest(all_views).await.leave().await.unwrap();
+    let refusal = all_views(site.builder()).local().await.unwrap_err();
+    assert!(format!("{:#}", anyhow::Error::from(refusal)).contains("lacks the migration"));
     report.batch_execute("COMMIT").await.unwrap();
     site.nest(all_views).await.leave().await.unwrap();
     let options = site.sql("SELECT reloptions FROM pg_class WHERE relname = 'flock_view_missing'");

@@ -97,7 +97,7 @@ macro_rules! rewritten {
 }
 
 rewritten!(converted, u64);
-rewritten!(continued, u64, continues = "b515aad9d1d8c41a-4d518cd9-88cd9cba-widened");
+rewritten!(continued, u64, continues = "6ef0f2f74ab995f1-4d518cd9-6f1468eb-widened");
 
 type Host = fn(Builder) -> Builder;
 

@@ -81,7 +81,7 @@ fn every_position_of_the_fixtures_is_read() {
 
 #[test]
 fn what_an_old_nest_has_left_in_the_write_ahead_log_is_read() {
-    let (_temp, file) = file_with("killed.db", SQLITE);
+    let (_temp, file) = file_with("logged.db", SQLITE);
     // While this connection is open, its change is only in the write-ahead log.
     let old_nest = Connection::open(&file).unwrap();
     old_nest.execute("UPDATE tickers SET position = 50", []).unwrap();

@@ -96,7 +96,8 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
     let life = [&b"\x93\xa1a"[..], &dot, b"\x01"].concat();
     let snapshot =
         b"\x85\xa7species\x01\xa4life\x92\x01\x01\xa6number\xc0\xa4past\x90\xa5state\xc4\x00";
-    let card = b"\x9b\x01\xa1a\xa1b\xa2Up\x01\x90\xc2\xc2\x00\x00\x01";
+    let card =
+        b"\x9c\x01\xa1a\xa1b\xa2Up\x01\x90\xc2\xc2\x00\x00\x98\x90\x90\x90\xc0\x80\xc2\xc2\x01\x01";
     let one_life = [b"\xa4life", &life[..]].concat();
     // Each entry is (frame kind, bytes that precede the list, one encoded list element).
     let lists: &[(u8, Vec<u8>, &[u8])] = &[

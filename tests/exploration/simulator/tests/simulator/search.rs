@@ -60,7 +60,7 @@ fn a_search_goes_on_after_a_violation_and_a_crash() {
 fn a_scenario_that_hangs_has_failed() {
     let (status, text) = search(&format!("{FAILING} core --first 4 --seeds 1 --patience 50ms"));
     assert_eq!(status, Some(1), "{text}");
-    assert_eq!(text.matches("didn't end within 50ms").count(), 7, "{text}");
+    assert_eq!(text.matches("didn't end within 50ms").count(), 6, "{text}");
 }
 
 #[test]
