@@ -95,15 +95,15 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
     let dot = [&b"\x92"[..], id, b"\x01"].concat();
     let life = [&b"\x93\xa1a"[..], &dot, b"\x01"].concat();
     let snapshot =
-        b"\x85\xa7species\x01\xa4life\x92\x01\x01\xa6number\xc0\xa4past\x90\xa5state\xc4\x00";
+        b"\x85\xa7species\x01\xa8instance\x92\x01\x01\xa6number\xc0\xa4past\x90\xa5state\xc4\x00";
     let card =
         b"\x9c\x01\xa1a\xa1b\xa2Up\x01\x90\xc2\xc2\x00\x00\x98\x90\x90\x90\xc0\x80\xc2\xc2\x01\x01";
-    let one_life = [b"\xa4life", &life[..]].concat();
+    let one_life = [b"\xa8instance", &life[..]].concat();
     // Each entry is (frame kind, bytes that precede the list, one encoded list element).
     let lists: &[(u8, Vec<u8>, &[u8])] = &[
         (12, b"\x81\xa5cards".to_vec(), card),
-        (16, b"\x82\xa6vector\x81\xa4seqs\x80\xa2up".to_vec(), id),
-        (16, b"\x82\xa6vector\x81\xa4seqs\x80\xa2up".to_vec(), b"\x07"),
+        (16, b"\x82\xa6vector\x82\xa9watermark\x00\xa4seqs\x80\xa2up".to_vec(), id),
+        (16, b"\x82\xa6vector\x82\xa9watermark\x00\xa4seqs\x80\xa2up".to_vec(), b"\x07"),
         (29, b"\x83\xa4seal\x01\xa4part\x01\xa7listing".to_vec(), &life),
         (32, [b"\x82", &one_life[..], b"\xa7crashes"].concat(), b"\x92\x01\x01"),
         (
@@ -116,7 +116,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
             [
                 b"\x83",
                 &one_life[..],
-                b"\xa6number\x01\xa8snapshot\x84\xa7species\x01\xa4life\x92\x01\x01",
+                b"\xa6number\x01\xa8snapshot\x84\xa7species\x01\xa8instance\x92\x01\x01",
                 b"\xa5state\xc4\x00\xa4past",
             ]
             .concat(),
@@ -128,8 +128,8 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
             b"\x96\x01\xa1a\xa4Stop\x01\xc2\x92\x01\x01",
         ),
         (43, b"\x82\xa5delta\xc0\xa9responses".to_vec(), b"\x93\x01\xa7Stopped\xc0"),
-        (44, b"\x81\xa3ids".to_vec(), b"\x07"),
-        (44, b"\x81\xa3ids".to_vec(), id),
+        (44, b"\x82\xa6number\x01\xa3ids".to_vec(), b"\x07"),
+        (44, b"\x82\xa6number\x01\xa3ids".to_vec(), id),
     ];
     for count in [1_u32, 100, 400, 2000, 10_000, 200_000] {
         for (kind, before, element) in lists {
@@ -152,7 +152,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
             });
             let map = [&[0xdf][..], &count.to_be_bytes(), &pairs.collect::<Vec<_>>()].concat();
             check(&with_body(25, &[b"\x81\xa5after", &map[..]].concat()), decode_control, "a map");
-            let vector = [b"\x81\xa6vector\x81\xa4seqs", &map[..]].concat();
+            let vector = [b"\x81\xa6vector\x82\xa9watermark\x00\xa4seqs", &map[..]].concat();
             let frame = with_body(16, &vector);
             check(&frame, decode_control, "a vector");
             assert!(count > 1 || Frame::decode(&frame).is_ok());
