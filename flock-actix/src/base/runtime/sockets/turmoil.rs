@@ -198,11 +198,13 @@ impl Host {
     /// when it crashes the host. So a crashed host can't even tell its peers that its connections
     /// are closed.
     async fn send_segments(self, socket: Arc<UdpSocket>) {
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
         loop {
+            // The timer comes first, or steady traffic would keep a dead connection alive.
             tokio::select! {
                 biased;
+                _ = checks.tick() => self.change(State::on_time),
                 () = self.0.wake.notified() => {}
-                () = tokio::time::sleep(CHECK_INTERVAL) => self.change(State::on_time),
             }
             let outbox = std::mem::take(&mut lock(&self.0.state).outbox);
             for (to, segment) in outbox {
