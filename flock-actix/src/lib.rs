@@ -87,7 +87,8 @@
 //! # What to rely on
 //!
 //! - A call ends once: with the answer, or with a [`CallError`](calls::CallError) that says whether the bird may have
-//!   handled it. A cast is handled at most once, and may be lost.
+//!   handled it.
+//! - While no nest dies, each cast is handled once, and in its sender's order.
 //! - A bird hatches again after a panic or the death of its nest. By default, it loses its state then.
 //! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`](nests::Policy) forbids it.
 //!

@@ -27,10 +27,10 @@
 //! # Delivery
 //!
 //! The messages of one sender arrive in order, and at most once. While the actor's nest is frozen or cut off, they wait
-//! on the sender's nest. A bird that moves first waits up to 1 s for its messages to arrive.
+//! on the sender's nest. A bird that moves first waits up to 5 s for its messages to arrive.
 //!
-//! Up to 64 MiB may wait for one nest, and 16 MiB in the mailbox of one actor. Each message counts with its encoded
-//! size plus 128 bytes. Further casts are dropped, logged and [counted](crate::watching::Counters::lost_casts), so
+//! Up to 512 MiB may wait for one nest, and half of [`inbox_bytes`](crate::Builder::inbox_bytes) in the mailbox of one
+//! actor. A small process has lower limits. Each message counts with its encoded size plus 128 bytes. Further casts are dropped, logged and [counted](crate::watching::Counters::lost_casts), so
 //! `try_send` never reports a full mailbox. On the actor's own nest it does, as in actix, unless the recipient is from
 //! [`register`].
 //!

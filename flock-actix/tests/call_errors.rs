@@ -148,7 +148,7 @@ async fn the_outcome_of_a_call_is_unknown_when_its_link_breaks() {
 
 #[simulated::test]
 async fn a_full_inbox_rejects_calls_unless_the_caller_waits() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Gated>().inbox_bytes(50_000)).await;
     let (name, here) = start_on::<Gated>(&flock, 0, || ()).await;
     let there: BirdRef<Gated> = flock.nest(1).bird(&name).expect("a name");
     let shut = here.send(Atomic("full".into())).deadline(PATIENCE).at_once();
@@ -172,7 +172,7 @@ async fn a_full_inbox_rejects_calls_unless_the_caller_waits() {
             Err(error) => assert_eq!(error, CallError::Overloaded),
         }
     }
-    assert_eq!(handled, 1024, "an inbox has room for this many calls");
+    assert!((100..1100).contains(&handled), "{handled} calls have fitted into 50 kB");
 }
 
 #[simulated::test]

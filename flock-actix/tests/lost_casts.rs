@@ -16,7 +16,7 @@ async fn until_lost(flock: &TestFlock, casts: u64) {
 }
 
 #[simulated::test]
-async fn casts_that_wait_for_a_bird_that_is_stopped_are_counted() {
+async fn casts_that_a_stopped_bird_cannot_handle_in_time_are_counted() {
     let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
     let (name, bird) = start_on::<Gated>(&flock, 0, || ()).await;
     bird.do_send(Atomic("lost casts".into()));
@@ -46,18 +46,19 @@ async fn casts_for_another_species_or_for_no_bird_are_counted_but_calls_and_chir
 #[simulated::test(virtual_only)]
 async fn a_full_mailbox_leaves_warnings_for_the_casts_of_other_birds() {
     let log = Warnings::install();
-    let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Gated>().inbox_bytes(50_000)).await;
     let (name, bird) = start_on::<Gated>(&flock, 0, || ()).await;
     bird.do_send(Atomic("flood".into()));
     reached("flood").await;
-    (0..1100).for_each(|_| bird.do_send(Now));
-    counter(flock.nest(1), &name).do_send(Add(1));
+    while bird.try_send(Now).is_ok() {}
+    (0..77).for_each(|_| bird.do_send(Now));
     until_lost(&flock, 77).await;
     open("flood");
     bird.send(Now).wait_when_full().await.unwrap();
     counter(flock.nest(1), &name).do_send(Add(1));
     until_lost(&flock, 78).await;
-    let causes = ["its mailbox or a buffer on the way is full", "the bird is of another species"];
+    let causes =
+        ["the waiting messages have used up their memory", "the bird is of another species"];
     let lines = log.lines_of_this_thread();
     let warnings =
         |why| lines.iter().filter(|line| line.contains(&format!("to {name}: {why}"))).count();

@@ -6,6 +6,7 @@
 mod actix_internals;
 #[path = "common/authority.rs"]
 mod authority;
+mod backlogs;
 mod bad_input;
 mod becoming_durable;
 mod by_id;
@@ -50,7 +51,7 @@ mod partition;
 mod payloads;
 mod placement;
 mod quorum;
-mod raised_mailbox;
+
 mod rebalancing;
 mod recipients;
 mod refilling;

@@ -93,4 +93,6 @@ pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Halt, Joined, Opening, Ranges,
     RangesWanted, Record, Registration, Registry, StartedBy, Status, SyncState, Vector,
 };
-pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};
+pub use crate::wire::{
+    CallHead, CallId, CallKind, Course, DataFrame, FirstCall, HeadError, ReplyHead,
+};

@@ -26,7 +26,7 @@ pub use crate::wire::control::{
     Header, Heartbeat, InstanceKey, JoinAck, KeptOut, Listed, MAX_HOPS, Ops, OpsWanted, Probe,
     Probed, Ready, Refused, Roster, Seal, SealPart, Suspected, Swim, SystemClock, WIRE_VERSION,
 };
-pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
+pub use crate::wire::data::{CallHead, CallId, CallKind, Course, DataFrame, HeadError, ReplyHead};
 pub use crate::wire::reminders::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
 };

@@ -378,6 +378,7 @@ impl Builder {
             Identity { flock, nest: name, id, address: advertised, workers: executors.workers() };
         let max_skew = self.config.max_clock_skew;
         let config = LinkConfig {
+            messages: plane.settings.messages.clone(),
             #[cfg(feature = "noise")]
             keys: self.chosen.key.and_then(Keyring::new),
             #[cfg(feature = "tls")]

@@ -297,6 +297,8 @@ impl Flock {
         let NameList { names, requests } =
             NameList::new(names.into_iter().map(|name| (name.into(), Ok(()))));
         Request::new(|within| async move {
+            let birds: Vec<_> = requests.iter().map(|(name, ())| name.clone()).collect();
+            let within = flock.await_casts(&birds, within).await;
             let stop = |req, deadline, (name, ())| Input::Stop { req, name, deadline };
             let completions = match flock.stop_with_store(&requests, within).await {
                 Some(outcomes) => outcomes.into_iter().map(Completion::of).collect(),

@@ -130,7 +130,8 @@ impl Flock {
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
     ///
-    /// Calls in the bird's mailbox fail with [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird).
+    /// The bird first handles the casts in its mailbox, including those that this nest has sent before, for up to 5 s. Calls
+    /// behind the last cast fail with [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird).
     /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
     /// [`CallError::Interrupted`](crate::calls::CallError::Interrupted).
     ///
@@ -146,6 +147,7 @@ impl Flock {
         let (flock, name) = (self.clone(), BirdName::new(name));
         Request::new(move |within| async move {
             let name = name?;
+            let within = flock.await_casts(std::slice::from_ref(&name), within).await;
             match flock
                 .stop_with_store(&[(name.clone(), ())], within)
                 .await

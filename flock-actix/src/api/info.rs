@@ -92,14 +92,12 @@ pub struct Counters {
     pub refused: u64,
     /// Incoming connections that were closed because too many other handshakes were in progress.
     pub crowded: u64,
-    /// Casts (messages that need no answer) that this nest has dropped without handling them. For example,
-    /// a queue was full, their bird was stopped or didn't exist, they had waited past the deadline for calls, or
-    /// they couldn't be encoded or decoded. Casts that are lost with a link or a process can't be counted.
+    /// Casts (messages that need no answer) that this nest has dropped: their bird didn't exist or had ended, they couldn't
+    /// be encoded or decoded, or a limit of memory or time was exceeded. Also the casts that this nest has sent to a nest
+    /// that has died, unless that had reported them as handled.
     pub lost_casts: u64,
-    /// Answers that couldn't be sent to other nests, because a buffer was full or no link was open.
-    /// The callers get [`CallError::Overloaded`](crate::calls::CallError::Overloaded) or
-    /// [`CallError::OutcomeUnknown`](crate::calls::CallError::OutcomeUnknown) instead. Answers to nests that
-    /// are no longer members don't count.
+    /// Answers that couldn't be sent to other nests, because the waiting messages had used up their memory. Their calls
+    /// time out. Answers to nests that are no longer members don't count.
     pub lost_answers: u64,
     /// Calls made on this nest that are still waiting for an answer. While this nest
     /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.

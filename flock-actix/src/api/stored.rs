@@ -285,6 +285,18 @@ impl Flock {
         outcomes
     }
 
+    /// A stop takes another way than casts, and must not overtake them. Returns how much of `within` is left.
+    pub(super) async fn await_casts(&self, birds: &[BirdName], within: Duration) -> Duration {
+        let plane = self.plane();
+        if !plane.casts.has_anyone_sent() {
+            return within;
+        }
+        let began = plane.now();
+        self.parts().flush_router(within / 4).await;
+        plane.await_casts(birds, within / 4).await;
+        within.saturating_sub(plane.now().since(began))
+    }
+
     pub(crate) async fn stop_registered(
         &self,
         name: BirdName,

@@ -442,18 +442,15 @@ pub enum CallError {
         /// Why the last hatch failed.
         reason: String,
     },
-    /// The link that carried the call broke before the answer arrived. The bird may have handled
-    /// the call. A relayed call may end as [`TimedOut`](Self::TimedOut) instead, if the broken link
-    /// is the one between the relaying nest and the bird's nest.
+    /// The link that carried the call has ended before the answer arrived, because the bird's nest has died or was out of
+    /// reach for a minute. The bird may have handled the call.
     ///
     /// For a [durable](crate::Stored) bird, the link may also be the one to its store: the bird has
     /// ended without learning whether the call's change was committed.
     #[error("the link broke before the answer came; the bird may have handled the call")]
     OutcomeUnknown,
-    /// The bird's mailbox or a buffer on the way to it was full, so the bird hasn't handled the call.
-    ///
-    /// If the bird runs on another nest, there is a second possible cause: the bird has handled the
-    /// call, but its answer was dropped because a buffer on the way back was full.
+    /// The messages that wait for the bird, or for the link to its nest, have used up
+    /// [their memory](crate::Builder::inbox_bytes). The bird hasn't handled the call.
     #[error(
         "the bird's inbox or a buffer on the way is full; send fewer calls at a time, or use `wait_when_full`"
     )]

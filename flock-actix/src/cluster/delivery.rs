@@ -12,8 +12,7 @@
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
-//! - `cast_wait`: how long a cast may wait.
-//! - `capacity`: enlarges a mailbox. `backlogs`: forwards the messages of an enlarged mailbox when its bird moves.
+//! - `congestion`: tells senders on other nests that a mailbox is nearly full.
 //! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
 //! - `decode`: binds the references in messages and answers to this nest.
 //! - `payloads`: decodes what another build may have written, by the rule for its kind.
@@ -28,11 +27,9 @@
 //! When something goes wrong:
 //!
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
-//! - `order`: keeps casts in order when a connection breaks.
+//! - `order`: keeps messages in order when their path changes.
 //! - `inactive_entries`: the entries without an instance, which `deadlines` checks.
-//! - `relay`: carries calls between two nests that have no link to each other.
-//! - `forwarded`: tracks the calls of other nests that `relay` or `send` has passed on.
-//! - `unproven`: sends back the calls of members that haven't yet proved that they share this nest's store.
+//! - `forwarded`: tracks the calls of other nests that this one has passed on.
 //!
 //! Birds:
 //!
@@ -44,6 +41,7 @@
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
+//! - `last_words`: the messages that wait when a bird ends for good.
 //! - `epoch`: identifies the period since a bird last lost its state.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
@@ -63,16 +61,15 @@
 //! - `dropped_fields`: the stored fields that this build drops.
 //! - `missing_labels`: finds the labels that birds need and no nest has.
 
-mod backlogs;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod boxed_call;
 pub(crate) mod builds;
 pub(crate) mod call_info;
-mod capacity;
-mod cast_wait;
+
 pub(crate) mod checkpoint_requests;
 pub(crate) mod commands;
+mod congestion;
 mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod dropped_fields;
@@ -94,6 +91,7 @@ mod inactive_entries;
 pub(crate) mod inbox;
 pub(crate) mod instances;
 pub(crate) mod large_snapshots;
+mod last_words;
 pub(crate) mod load_reports;
 pub(crate) mod losses;
 pub(crate) mod members;
@@ -104,7 +102,7 @@ pub(crate) mod payloads;
 pub(crate) mod pending_calls;
 pub(crate) mod receive;
 pub(crate) mod recipients;
-mod relay;
+
 pub(crate) mod reminders;
 pub(crate) mod reply;
 pub(crate) mod save_limit;
@@ -117,28 +115,32 @@ pub(crate) mod species;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
 pub(crate) mod timestamps;
-mod unproven;
 
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
-use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
+use flock_proto::{BirdName, Hlc, NestId, NestName, SpeciesId, Time, View};
 
 use crate::base::runtime::clock::Clock;
 use crate::base::runtime::threads::Lane;
-use crate::cluster::delivery::backlogs::Backlogs;
+use crate::cluster::delivery::congestion::Congestion;
+use crate::cluster::delivery::order::flush::Flushes;
+use crate::cluster::delivery::order::misrouted::Agreements;
+use crate::cluster::delivery::order::moving_sender::Casts;
+use crate::cluster::delivery::order::queues::RouteQueues;
+use crate::cluster::delivery::order::switch::Routes;
+
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::bird_table::BirdTable;
-use crate::cluster::delivery::envelope::WaitingBytes;
+
 use crate::cluster::delivery::forwarded::Forwarded;
 use crate::cluster::delivery::freeze_detector::FreezeDetector;
 use crate::cluster::delivery::inactive_entries::InactiveEntries;
 use crate::cluster::delivery::instances::{Instances, StartInstances};
 use crate::cluster::delivery::losses::Losses;
 use crate::cluster::delivery::members::Members;
-use crate::cluster::delivery::order::paths::{ReceivedPaths, SentPaths};
-use crate::cluster::delivery::order::retries::Retries;
+
 use crate::cluster::delivery::pending_calls::PendingCalls;
 use crate::cluster::delivery::service::Service;
 use crate::cluster::delivery::settings::Settings;
@@ -147,7 +149,7 @@ use crate::cluster::delivery::side_thread::SideThread;
 use crate::cluster::delivery::species::{Species, SpeciesTable};
 use crate::cluster::delivery::stored_names::BirdStore;
 use crate::cluster::delivery::timestamps::Timestamps;
-use crate::cluster::delivery::unproven::UnprovenMembers;
+
 use crate::cluster::memory::Budget;
 use crate::cluster::overload::shedder::Shedder;
 use crate::cluster::transport::interface::{DataLink, Links, NestHandle};
@@ -183,24 +185,21 @@ pub(crate) struct DataPlane {
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
     pending: PendingCalls,
-    retries: Retries,
-    sent_paths: SentPaths,
-    received_paths: ReceivedPaths,
-    pub(crate) backlogs: Backlogs,
-    /// The total size of queued messages from other nests. Only large messages are counted.
-    waiting_bytes: WaitingBytes,
+    routes: Routes,
+    queues: Arc<RouteQueues>,
+    flushes: Flushes,
+    agreements: Agreements,
+
+    congestion: Congestion,
+    pub(crate) casts: Casts,
     inactive_entries: InactiveEntries,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
-    pub(crate) unproven: UnprovenMembers,
     pub(crate) stats: stats::Stats,
     pub(crate) builds: builds::Builds,
     pub(crate) dropped_fields: dropped_fields::DroppedFields,
     failed_hatches: failed_hatches::FailedHatches,
     unmet_needs: missing_labels::UnmetNeeds,
-    /// Error replies that couldn't be sent yet, each with the time at which retrying stops. Each
-    /// reply tells a remote caller that the answer to its call was lost.
-    lost_replies: Mutex<Vec<(Time, ReplyHead)>>,
 }
 
 impl DataPlane {
@@ -221,6 +220,8 @@ impl DataPlane {
             memory: Budget::new(settings.memory_bytes),
             shedder: settings.shed_after.map(Shedder::new),
             gauges: Default::default(),
+            queues: Arc::new(RouteQueues::new(&settings.messages)),
+            routes: Routes::new(view.clone()),
             settings,
             nest,
             wall,
@@ -239,20 +240,18 @@ impl DataPlane {
             store: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
-            retries: Retries::default(),
-            sent_paths: SentPaths::default(),
-            received_paths: ReceivedPaths::default(),
-            backlogs: Backlogs::default(),
-            waiting_bytes: WaitingBytes::default(),
+            flushes: Flushes::default(),
+            agreements: Agreements::default(),
+            congestion: Congestion::default(),
+            casts: Casts::default(),
             inactive_entries: InactiveEntries::new(),
             waiting: AtomicUsize::new(0),
-            unproven: UnprovenMembers::default(),
+
             stats: stats::Stats::default(),
             builds: Default::default(),
             dropped_fields: Default::default(),
             failed_hatches: Default::default(),
             unmet_needs: Default::default(),
-            lost_replies: Mutex::default(),
         })
     }
 
@@ -317,17 +316,13 @@ impl DataPlane {
     /// Whether any call or cast is still queued on this nest, either in a mailbox or awaiting a
     /// route.
     pub(crate) fn has_waiting_messages(&self) -> bool {
-        let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());
-        self.side.is_busy()
-            || self.retries.is_active()
-            || !self.backlogs.is_empty()
-            || self.table.entries().iter().any(waits)
+        self.table.any(|state| !state.inbox.is_empty()) || !self.queues.is_empty()
     }
 
     /// How many messages wait to be routed again.
     #[cfg(any(feature = "metrics", feature = "testing"))]
     pub(crate) fn delayed_messages(&self) -> usize {
-        self.retries.len()
+        self.queues.len()
     }
 
     pub(crate) fn local_birds(&self) -> Vec<BirdName> {
@@ -335,13 +330,15 @@ impl DataPlane {
         self.table.entries().into_iter().filter(running).map(|entry| entry.name.clone()).collect()
     }
 
-    /// Returns the link to use for the peer `to`.
-    ///
-    /// If the peer is the call's destination, pass the hash of the bird's name as `bird`. The hash
-    /// selects the peer's worker thread. Otherwise pass `None`, for example if the peer only relays
-    /// the frame.
+    /// Returns the link to use for the peer `to`. `bird` is the hash of the called bird's name, which selects the peer's
+    /// worker thread, or `None` for a frame to the nest itself.
     fn link(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
         self.links.get()?.data(to, bird)
+    }
+
+    /// The links that this nest has dialled to a peer: all, or those that messages to one bird take.
+    fn links_to(&self, peer: NestId, bird: Option<u64>) -> Vec<Arc<dyn DataLink>> {
+        self.links.get().map(|links| links.dialled_to(peer, bird)).unwrap_or_default()
     }
 
     /// The lane of the current task or thread.

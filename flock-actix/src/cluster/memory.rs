@@ -9,12 +9,14 @@
 //! - `idle_ends`: lets a leaving nest wait for the birds that are going to sleep.
 //! - `awake_limit`: further limits for birds that stay awake.
 //! - `machine`: how much memory the process may use.
+//! - `messages`: a separate budget for the messages that wait.
 
 mod awake_limit;
 mod correction;
 mod idle_birds;
 mod idle_ends;
 mod machine;
+pub(crate) mod messages;
 mod use_history;
 
 use std::sync::atomic::Ordering::Relaxed;

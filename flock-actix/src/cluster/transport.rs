@@ -1,8 +1,9 @@
 //! Links: the connections between nests, and the frames that are sent over them. Uses `runtime`,
 //! `security` and `directory`, and calls the layers above through the traits in `interface`.
 //!
-//! Two nests have one control link, which either of them may dial. Each nest also dials data links
-//! for its own calls.
+//! Two nests have one control link, which either of them may dial. It ends with its connection. Each nest also dials
+//! data links for its own calls. A data link outlasts its connections, and so loses no frame while both nests are
+//! members.
 //!
 //! - `links`: all links of this nest. `link`: a single link, control or data. `link_choice`:
 //!   which link a call uses. `link_table`: the data links that this nest has dialled.
@@ -13,11 +14,13 @@
 //!   the same store. `name_check`: whether it may have its name. `version_check`: refuses other wire versions.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
 //!   received frames. `frame`: splits a byte stream into frames.
-//! - `keep_alive`: notices dead connections.
+//! - `resume`: gives a data link a new connection when one breaks. `acks`: tells the peer what has arrived.
+//!   `tunnel`: a connection through a third nest. `keep_alive`: notices dead connections.
 //! - `config`: the settings. `log_limiter`: a rate limit for log messages and events. `partition`:
 //!   network partitions for tests.
 
 mod accept;
+mod acks;
 mod admission;
 mod config;
 mod dial;
@@ -36,10 +39,12 @@ mod log_limiter;
 mod name_check;
 mod partition;
 mod reader;
+mod resume;
 mod send_buffer;
 mod store_check;
 #[cfg(test)]
 mod tests;
+mod tunnel;
 mod version_check;
 
 use std::sync::Mutex;

@@ -121,9 +121,6 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 /// the bird. Messages sent to `ctx.address()` wait in actix's own mailbox, which is lost with the
 /// instance. Messages keep their order within each of the two queues, but not across them.
 ///
-/// `ctx.set_mailbox_capacity` raises the bird's mailbox too, and never lowers it. Call it in `started`, so that
-/// a full mailbox also fits on the bird's next nest.
-///
 /// Before a move, a leave or a stop, the bird has [`drain_timeout`](crate::Builder::drain_timeout) for the
 /// messages to its `Addr` and those of `ctx.notify`. The nest reports the rest as
 /// [`Event::CallsInterrupted`](crate::watching::Event::CallsInterrupted). Flock waits for their `AtomicResponse`s. It waits

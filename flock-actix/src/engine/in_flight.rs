@@ -79,6 +79,8 @@ pub(crate) enum Admits {
     Reminders,
     /// All but the messages of which a call is still open from an earlier round of `supervision::drain`.
     QuickMessages,
+    /// This many further messages.
+    Next(u32),
     Everything,
 }
 
@@ -128,6 +130,10 @@ impl InFlight {
     pub(crate) fn pick(&self, info: &CallInfo, is_firing: bool) -> Pick {
         match self.admits.get() {
             Admits::Nothing => Pick::Stop,
+            Admits::Next(count) => {
+                self.admits.set(if count > 1 { Admits::Next(count - 1) } else { Admits::Nothing });
+                Pick::Take
+            }
             _ if is_firing => Pick::Take,
             Admits::Reminders => Pick::Skip,
             // Casts must keep their order, and their sender can't wait for one before it sends the next. So nothing

@@ -28,6 +28,7 @@
 //! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.
 
+mod backlog;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod blueprint;

@@ -32,7 +32,7 @@ use crate::recipient::mailbox_key::mailbox_key;
 /// | event | the bird's broadcasts |
 /// |---|---|
 /// | a crash | They wait in its mailbox. |
-/// | a move | It gets each once, and in its sender's order. Up to 16 MiB wait until the new instance has started, so a later call may overtake them. |
+/// | a move | It gets each once, and in its sender's order. They wait until the new instance has started, so a later call may overtake them. |
 /// | the death of its nest | It misses them until it has hatched on another nest, which needs no call. |
 /// | a partition | Each instance gets those of its side. A move during a heal or another fault may lose or repeat some. |
 ///

@@ -9,6 +9,7 @@ use actix::Recipient;
 use actix::dev::OneshotSender;
 
 use crate::base::runtime::panics::caught;
+use crate::base::runtime::threads;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients::bird_proxies::BirdProxy;
 use crate::cluster::delivery::recipients::registry::AnyRecipient;
@@ -84,7 +85,9 @@ impl<M: Wire> Forward<M> for BirdRecipient<M> {
             None => self.do_send(message),
         };
         // A panic would leave the proxy without a thread that serves it.
-        let sent = caught(|| sender.resume(send).map_err(|refusal| refusal.to_string()));
+        // It may be another thread than the sender's, so all take one lane.
+        let send = || caught(|| sender.resume(send).map_err(|refusal| refusal.to_string()));
+        let sent = threads::in_router_lane(send);
         if let Err(why) = sent.flatten() {
             plane.losses.lose_cast(self.name().as_str(), &why);
         }

@@ -20,10 +20,6 @@ use crate::cluster::delivery::recipients::endpoints::{Destination, PendingAnswer
 use crate::cluster::delivery::recipients::wire::OVERHEAD;
 use crate::engine::bird::Wire;
 
-/// A mailbox with this many bytes takes no further message. Each message counts with its encoded size plus
-/// `OVERHEAD`.
-const MAX_BACKLOG: usize = 16 << 20;
-
 /// After this many bytes of casts, one is sent as a call.
 const CONFIRM_EVERY: usize = 64 << 10;
 
@@ -53,7 +49,8 @@ impl<M: Wire> LocalActor<M> {
         message: &[u8],
         is_offer: bool,
     ) -> Result<M, CallError> {
-        if self.backlog.load(Relaxed) >= MAX_BACKLOG {
+        // Each message counts with its encoded size plus `OVERHEAD`, which is about half of what it takes in actix.
+        if self.backlog.load(Relaxed) >= plane.settings.messages.mailbox / 2 {
             return Err(CallError::Overloaded);
         }
         if is_offer {

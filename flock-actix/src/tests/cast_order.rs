@@ -1,14 +1,10 @@
-//! One sender's casts keep their order when links break.
+//! One sender's casts keep their order when links end.
 
-use std::sync::Arc;
-
-use flock_proto::{NestId, Via, Why};
+use flock_proto::Why;
 
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
-
-const NESTS: [NestId; 3] = [NestId(1), NestId(2), NestId(3)];
 
 /// A bird on nest 3, as nest 1 sees it.
 async fn far_bird(stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
@@ -17,10 +13,6 @@ async fn far_bird(stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
     nests[2].start::<Probe>(name.as_str(), Plan::default()).await;
     let bird = nests[0].bird(name.as_str());
     (nests, bird)
-}
-
-fn reach_third(first: &Plane, via: Via) {
-    first.plane.publish(view(NESTS[0], &NESTS, |to| if to == NESTS[2] { via } else { Via::Link }));
 }
 
 async fn notes(bird: &BirdRef<Probe>) -> Vec<u64> {
@@ -64,7 +56,7 @@ async fn a_link_that_closes_holds_up_no_cast_to_another_nest() {
 async fn a_cast_to_a_bird_that_has_come_here_waits_behind_those_without_a_route() {
     let nests = planes(3, settings());
     let name = name_of(&nests[0], 3, "order-here");
-    reach_third(&nests[0], Via::Nothing);
+    nests[0].links.to(3).set(Mode::Closed);
     let bird = nests[0].bird::<Probe>(name.as_str());
     bird.do_send(Note(0));
     // This doesn't wait for the hatch, because a sweep would route the first cast meanwhile.
@@ -72,52 +64,4 @@ async fn a_cast_to_a_bird_that_has_come_here_waits_behind_those_without_a_route(
     bird.do_send(Note(1));
     nests[0].bird::<Probe>(name.as_str()).do_send(Note(2));
     assert_eq!(notes(&bird).await, [0, 1, 2]);
-}
-
-#[actix::test]
-async fn a_cast_that_arrives_late_over_a_broken_link_or_a_relay_is_dropped() {
-    let (nests, far) = far_bird("order-late").await;
-    let relay = Via::Relay(NESTS[1]);
-    let steps: [(Arc<MemLink>, Via); 2] =
-        [(nests[0].links.to(3), relay), (nests[1].links.to(3), Via::Link)];
-    for (n, (slow, next)) in (0..).zip(steps) {
-        slow.set(Mode::Held);
-        far.do_send(Note(2 * n));
-        until("the cast is on its way", || slow.held() == 1).await;
-        reach_third(&nests[0], next);
-        far.do_send(Note(2 * n + 1));
-        notes(&far).await;
-        slow.set(Mode::Open);
-        until("it is dropped", || nests[2].plane.losses.lost_casts() == n + 1).await;
-    }
-    assert_eq!(notes(&far).await, [1, 3]);
-}
-
-#[actix::test]
-async fn a_relay_drops_the_unsent_casts_of_its_broken_link() {
-    let (nests, far) = far_bird("order-relay").await;
-    reach_third(&nests[0], Via::Relay(NESTS[1]));
-    let onward = nests[1].links.to(3);
-    onward.set(Mode::Held);
-    far.do_send(Note(0));
-    until("the relay has it", || onward.held() == 1).await;
-    nests[1].links.cut(&nests[1], 3);
-    far.do_send(Note(1));
-    assert_eq!((notes(&far).await, nests[1].plane.losses.lost_casts()), (vec![1], 1));
-}
-
-#[actix::test]
-async fn the_first_direct_link_to_a_nest_costs_no_cast() {
-    let (nests, far) = far_bird("order-first").await;
-    nests[0].plane.publish(view(NESTS[0], &NESTS[..2], |_| Via::Link));
-    reach_third(&nests[0], Via::Relay(NESTS[1]));
-    let onward = nests[1].links.to(3);
-    onward.set(Mode::Held);
-    far.do_send(Note(0));
-    until("the relay has it", || onward.held() == 1).await;
-    reach_third(&nests[0], Via::Link);
-    far.do_send(Note(1));
-    notes(&far).await;
-    onward.set(Mode::Open);
-    until("both have arrived", || history(far.name().as_str()).contains(&"0".into())).await;
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::pin::Pin;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use flock_proto::{
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::base::codec;
+use crate::base::error::CallError;
 use crate::base::runtime::clock::Clock;
 use crate::base::runtime::host::Host;
 use crate::base::runtime::lock;
@@ -23,12 +24,13 @@ use crate::base::runtime::threads::Threads;
 use crate::cluster::control::core_handle::Core;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::commands::Command;
-use crate::cluster::delivery::inbox::InboxLimits;
+use crate::cluster::memory::messages::MessageBudget;
+
 use crate::cluster::delivery::orders::HatchOrder;
 use crate::cluster::delivery::settings::Settings;
 use crate::cluster::delivery::species::Species;
 use crate::cluster::transport::interface::{
-    DataLink, DataSink, LinkError, LinkId, Links, NestHandle,
+    DataLink, DataSink, LinkError, LinkId, Links, NestHandle, Undelivered,
 };
 use crate::engine::bird::Bird;
 use crate::engine::calls::bird_ref::BirdRef;
@@ -90,9 +92,9 @@ pub(crate) struct Plane {
     flock: Flock,
 }
 
-/// Limits a mailbox to this many messages, whatever their size. A running bird's holds at least actix's 16.
-pub(super) const fn mailbox_limit(messages: usize) -> InboxLimits {
-    InboxLimits { messages, bytes: usize::MAX }
+/// The settings of a nest whose mailboxes take this many bytes.
+pub(super) fn with_mailboxes_of(bytes: usize) -> Settings {
+    Settings { messages: MessageBudget::new(bytes), ..settings() }
 }
 
 pub(super) fn settings() -> Settings {
@@ -404,30 +406,35 @@ impl MemLinks {
             .clone()
     }
 
-    /// Breaks the link to a nest. A new link opens when the next message is sent there.
+    /// Ends the link to a nest. A new link opens when the next message is sent there.
     pub(super) fn cut(&self, plane: &Plane, to: u64) {
         self.cut_while(plane, to, || {});
     }
 
-    /// Runs `meanwhile` when the link is gone, but hasn't returned its unsent frames.
+    /// Runs `meanwhile` when the link is closed, but hasn't returned its unsent frames.
     pub(super) fn cut_while(&self, plane: &Plane, to: u64, meanwhile: impl Fn()) {
-        plane.plane.while_closing(Some(NestId(to)), &mut || {
-            let Some(link) = lock(&self.links).remove(&NestId(to)) else { return };
-            let held = link.close();
-            meanwhile();
-            let unwritten: Vec<u8> = held
-                .iter()
-                .flat_map(|frame| [&(frame.len() as u32).to_le_bytes()[..], frame].concat())
-                .collect();
-            let link: Arc<dyn DataLink> = link;
-            plane.plane.on_closed(&link, &unwritten);
-        });
+        let link = self.to(to);
+        let held = link.close();
+        meanwhile();
+        let framed = |frame: &Vec<u8>| [&(frame.len() as u32).to_le_bytes()[..], frame].concat();
+        let unsent = held.iter().flat_map(framed).collect();
+        let link: Arc<dyn DataLink> = link;
+        plane.plane.on_closed(&link, &Undelivered { unsent, ..Undelivered::default() });
+        lock(&self.links).remove(&NestId(to));
     }
 }
 
 impl Links for MemLinks {
     fn data(&self, to: NestId, _bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
         Some(self.to(to.0))
+    }
+
+    fn dialled_to(&self, to: NestId, _bird: Option<u64>) -> Vec<Arc<dyn DataLink>> {
+        lock(&self.links)
+            .get(&to)
+            .map(|link| link.clone() as Arc<dyn DataLink>)
+            .into_iter()
+            .collect()
     }
 }
 
@@ -528,12 +535,18 @@ impl DataLink for MemLink {
     fn is_over_high_water(&self) -> bool {
         lock(&self.state).0 == Mode::Full
     }
+}
 
-    fn drained(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(async {
-            while self.is_over_high_water() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        })
-    }
+/// Checks that the first calls get their answers, and all others `Overloaded`. Returns the number of answers.
+pub(super) async fn answered_before_the_refusals(
+    calls: Vec<impl Future<Output = Result<u64, CallError>>>,
+) -> u64 {
+    let outcomes = futures_util::future::join_all(calls).await;
+    let (answered, refused) = outcomes.split_at(outcomes.partition_point(Result::is_ok));
+    assert!(answered.len() > 1 && answered.iter().all(Result::is_ok), "{outcomes:?}");
+    assert!(
+        !refused.is_empty() && refused.iter().all(|it| *it == Err(CallError::Overloaded)),
+        "{outcomes:?}"
+    );
+    answered.len() as u64
 }

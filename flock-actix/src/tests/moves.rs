@@ -49,13 +49,15 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
 }
 
 #[actix::test]
-async fn a_nest_that_has_left_returns_the_calls_that_wait_for_its_core() {
+async fn a_nest_that_has_left_passes_on_the_calls_that_wait_for_its_core() {
     let [leaver, caller] = &planes(2, settings())[..] else { unreachable!() };
     let name = name_of(leaver, 1, "late");
     leaver.answer_wanted(|_| None);
     let call = caller.bird::<Probe>(name.as_str()).send(Add(2)).at_once();
     leaver.wait_for_input(|input| matches!(input, Input::Wanted { .. }).then_some(())).await;
     caller.start::<Probe>(name.as_str(), Plan::default()).await;
+    leaver.plane.publish(view(NestId(1), &[NestId(2)], |_| flock_proto::Via::Link));
+    caller.plane.publish(view(NestId(2), &[NestId(2)], |_| flock_proto::Via::Link));
     leaver.plane.shutdown.note_left();
     assert_eq!(call.await, Ok(2));
     assert!(!leaver.plane.has_waiting_messages());

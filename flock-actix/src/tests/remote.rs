@@ -93,28 +93,20 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
-    let nests = planes(
-        2,
-        crate::cluster::delivery::settings::Settings { inbox: mailbox_limit(16), ..settings() },
-    );
-    let (_nests, far) = on_last_of(nests, "far-full").await;
+    let (_nests, far) = on_last_of(planes(2, with_mailboxes_of(4000)), "far-full").await;
     let holding = far.send(Atomic("far-full".into())).at_once();
     until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
-    let fitting: Vec<_> = (0..16).map(|_| far.send(Add(1)).at_once()).collect();
+    let calls: Vec<_> = (0..100).map(|_| far.send(Add(1)).at_once()).collect();
     assert_eq!(far.send(Add(1)).await, Err(CallError::Overloaded));
     signal("far-full").notify_one();
     assert_eq!(holding.await, Ok(1));
-    for call in fitting {
-        assert!(call.await.is_ok());
-    }
+    answered_before_the_refusals(calls).await;
 }
 
 /// Sends three messages to a busy bird whose mailbox holds 10,000 bytes. The first two have the given
 /// lengths, and the third is short. Returns the results of the three calls.
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
-    let inbox = crate::cluster::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };
-    let nests = planes(2, crate::cluster::delivery::settings::Settings { inbox, ..settings() });
-    let (nests, far) = on_last_of(nests, stem).await;
+    let (nests, far) = on_last_of(planes(2, with_mailboxes_of(10_000)), stem).await;
     let holding = far.send(Atomic(stem.into())).at_once();
     until("the call is being handled", || history(far.name().as_str()).len() == 2).await;
     let [one, other] = lengths.map(|length| {
@@ -134,9 +126,9 @@ async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallErro
 #[actix::test]
 async fn an_inbox_limits_bytes_but_accepts_one_message_of_any_size() {
     let full = Err(CallError::Overloaded);
-    assert_eq!(wait_together("far-light", [6_000, 3_000]).await, [Ok(1), Ok(1), Ok(2)]);
+    assert_eq!(wait_together("far-light", [6_000, 2_000]).await, [Ok(1), Ok(1), Ok(2)]);
     assert_eq!(wait_together("far-heavy", [6_000, 6_001]).await, [Ok(1), full.clone(), Ok(2)]);
-    assert_eq!(wait_together("far-huge", [50_000, 200]).await, [Ok(1), full, Ok(2)]);
+    assert_eq!(wait_together("far-huge", [50_000, 200]).await, [Ok(1), full.clone(), full]);
 }
 
 #[actix::test]
@@ -160,20 +152,12 @@ async fn an_answer_whose_link_has_closed_takes_another_link() {
 }
 
 #[actix::test]
-async fn a_lost_answer_is_counted_and_its_caller_notified_once_a_link_works() {
-    let cases = [
-        ("far-crowded", Mode::Full, CallError::Overloaded),
-        ("far-gone", Mode::Closed, CallError::OutcomeUnknown),
-    ];
-    for (stem, mode, error) in cases {
+async fn an_answer_that_no_link_takes_is_counted() {
+    for (stem, mode) in [("far-crowded", Mode::Full), ("far-gone", Mode::Closed)] {
         let (nests, far) = pair(stem).await;
-        let ways = [nests[0].links.to(2).far_end(), nests[1].links.to(1)];
-        ways.iter().for_each(|way| way.set(mode));
-        let call = far.send(Add(1)).deadline(PATIENCE).at_once();
+        [nests[0].links.to(2).far_end(), nests[1].links.to(1)].iter().for_each(|way| way.set(mode));
+        let _call = far.send(Add(1)).at_once();
         until("the answer is lost", || nests[1].plane.losses.lost_answers() == 1).await;
-        ways[1].set(Mode::Open);
-        assert_eq!(call.await, Err(error));
-        assert_eq!(nests[1].plane.losses.lost_answers(), 1);
     }
 }
 
@@ -209,7 +193,7 @@ async fn a_lost_link_fails_sent_calls_and_unsent_ones_are_sent_again() {
 }
 
 #[actix::test]
-async fn a_call_sent_to_the_wrong_nest_is_forwarded() {
+async fn a_call_sent_to_the_wrong_nest_is_forwarded_once_the_views_agree() {
     let nests = planes(3, settings());
     // The first nest doesn't know the third one yet, so it believes that the second nest owns the
     // bird.
@@ -219,41 +203,20 @@ async fn a_call_sent_to_the_wrong_nest_is_forwarded() {
         .find(|bird| two.owner(bird.hash64()) == Some(NestId(2)))
         .expect("some name moves from the second nest to the third");
     nests[2].start::<Probe>(bird.as_str(), Plan::default()).await;
+    let three = nests[0].plane.view();
     nests[0].plane.publish(two);
     let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
-    assert_eq!(far.send(Add(1)).await, Ok(1));
+    let call = far.send(Add(1)).at_once();
+    until("the second nest holds the call", || nests[1].plane.has_waiting_messages()).await;
+    nests[0].plane.publish(three);
+    assert_eq!(call.await, Ok(1));
 }
 
 #[actix::test]
-async fn a_nest_without_a_link_is_reached_over_a_relay() {
-    let (nests, far) = on_last_of(planes(3, settings()), "far-relayed").await;
-    let all = [NestId(1), NestId(2), NestId(3)];
-    let over = |far| move |id| if id == far { Via::Relay(NestId(2)) } else { Via::Link };
-    nests[0].plane.publish(view(NestId(1), &all, over(NestId(3))));
-    nests[2].plane.publish(view(NestId(3), &all, over(NestId(1))));
-    for total in 1..20 {
-        assert_eq!(far.send(Add(1)).await, Ok(total));
-    }
-}
-
-#[actix::test]
-async fn a_relayed_call_of_an_unproven_member_waits_for_the_proof() {
-    let (nests, far) = on_last_of(planes(3, settings()), "far-unproven").await;
-    let over = |id| if id == NestId(3) { Via::Relay(NestId(2)) } else { Via::Link };
-    nests[0].plane.publish(view(NestId(1), &[NestId(1), NestId(2), NestId(3)], over));
-    nests[2].plane.unproven.set(vec![NestId(1)]);
-    let patient = far.send(Add(1)).deadline(PATIENCE).at_once();
-    let quick = far.send(Add(0)).deadline(Duration::from_millis(300)).await;
-    assert_eq!(quick, Err(CallError::TimedOut));
-    assert_eq!(nests[1].bird::<Probe>(far.name().as_str()).send(Add(0)).await, Ok(0));
-    nests[2].plane.unproven.set(Vec::new());
-    assert_eq!(patient.await, Ok(1));
-}
-
-#[actix::test]
-async fn views_that_disagree_send_a_call_back_until_they_agree() {
+async fn messages_wait_until_the_views_agree() {
     let nests = planes(2, settings());
     let bird = name_of(&nests[0], 2, "far-circle");
+    let agreed = nests[1].plane.view();
     // The nests' views disagree: each nest believes that the other one owns the bird.
     nests[1].plane.publish(view(NestId(2), &[NestId(1)], |_| Via::Link));
     let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
@@ -262,49 +225,12 @@ async fn views_that_disagree_send_a_call_back_until_they_agree() {
     let patient = far.send(Add(1)).at_once();
     far.do_send(Add(1));
     nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
+    nests[1].plane.publish(agreed);
     assert!(patient.await.is_ok());
     let all = far.clone();
     tokio::time::timeout(PATIENCE, async { while all.send(Add(0)).await != Ok(2) {} })
         .await
         .expect("the cast arrives exactly once");
-}
-
-#[actix::test]
-async fn a_call_that_came_back_often_still_arrives_once_views_agree() {
-    let nests = planes(2, settings());
-    let ours = view(NestId(1), &[NestId(1), NestId(2)], |_| Via::Link);
-    // Nest 2 believes that nest 3 owns the bird, and uses nest 1 as its relay to nest 3. Nest 1
-    // doesn't know nest 3.
-    let all = [NestId(1), NestId(2), NestId(3)];
-    let over = |id| if id == NestId(3) { Via::Relay(NestId(1)) } else { Via::Link };
-    let theirs = view(NestId(2), &all, over);
-    let bird = (0..)
-        .map(|n| name_of(&nests[0], 2, &format!("far-back-{n}")))
-        .find(|bird| theirs.owner(bird.hash64()) == Some(NestId(3)))
-        .expect("some name moves from the second nest to the third");
-    let agreed = nests[1].plane.view();
-    nests[0].plane.publish(ours);
-    nests[1].plane.publish(theirs);
-    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
-    let call = far.send(Add(1)).deadline(Duration::from_secs(10)).at_once();
-    let begun = nests[0].plane.now();
-    let long = || nests[0].plane.now().since(begun) > Duration::from_millis(500);
-    until("the call has come back more often than the hop limit", long).await;
-    nests[1].plane.publish(agreed);
-    nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
-    assert_eq!(call.await, Ok(1));
-}
-
-#[actix::test]
-async fn a_call_waits_until_its_owner_can_be_reached() {
-    let (nests, far) = pair("far-cut").await;
-    let all = [NestId(1), NestId(2)];
-    nests[0].plane.publish(view(NestId(1), &all, |_| Via::Nothing));
-    let soon = Duration::from_millis(50);
-    assert_eq!(far.send(Add(1)).deadline(soon).await, Err(CallError::TimedOut));
-    let patient = far.send(Add(1)).at_once();
-    nests[0].plane.publish(view(NestId(1), &all, |_| Via::Link));
-    assert_eq!(patient.await, Ok(1));
 }
 
 #[actix::test]

@@ -91,12 +91,12 @@ async fn threads_that_share_a_birds_recipient_lose_nothing() {
 
 #[simulated::test]
 async fn try_send_returns_the_message_if_the_mailbox_is_full_or_the_nest_has_ended() {
-    let flock = TestFlock::with(1, |nest| nest.species::<Gated>()).await;
+    let flock = TestFlock::with(1, |nest| nest.species::<Gated>().inbox_bytes(50_000)).await;
     let bird: BirdRef<Gated> = flock.nest(0).start("gated", ()).await.unwrap();
     bird.send(Now).await.unwrap();
     bird.try_send(Atomic("try_send".into())).unwrap();
     reached("try_send").await;
-    assert_eq!((0..1024).filter(|_| bird.try_send(Now).is_ok()).count(), 1024);
+    assert!((100..5000).contains(&(0..5000).filter(|_| bird.try_send(Now).is_ok()).count()));
     let refused = bird.try_send(Atomic("one too many".into()));
     assert!(matches!(refused, Err(SendError::Full(Atomic(text))) if text == "one too many"));
     open("try_send");

@@ -49,7 +49,7 @@ async fn check(expected: &[(Habit, &str)]) {
 async fn handlers_do_the_same_work_or_the_nest_warns() {
     check(&[
         (AtOnce, "==w== ==w=="),
-        (Atomic, "==w=W ==w=W"),
+        (Atomic, "==w== ==w=="),
         (ActFuture, "==W=+ ==W=+"),
         (PlainFuture, "==w== ==W=="),
         (Connected, "==w== ==w=="),

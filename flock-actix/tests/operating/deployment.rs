@@ -74,9 +74,13 @@ fn check_memory(variables: &Variables, limit: &str) {
     let limit = Settings::from_vars([("FLOCK_MEMORY_BYTES", limit)]).unwrap().memory_bytes.unwrap();
     let settings = Settings::from_vars(variables).unwrap();
     let budget = settings.memory_bytes.unwrap_or(limit / 2);
-    let inboxes = 16 * settings.inbox_bytes.expect("the default doesn't fit");
+    assert_eq!(
+        settings.inbox_bytes, None,
+        "the default follows the limit, and a lower one would lose casts"
+    );
+    let messages = limit / 4;
     let checkpoints = settings.standby_bytes.expect("the default doesn't fit");
-    assert!(budget + inboxes + checkpoints + PROGRAM <= limit, "{settings:?}");
+    assert!(budget + messages + checkpoints + PROGRAM <= limit, "{settings:?}");
 }
 
 async fn nest() -> Flock {

@@ -278,8 +278,9 @@ async fn the_page_lists_every_setting_with_its_default() {
     let nest = Flock::builder("defaults").http("127.0.0.1:0").join().await.unwrap();
     let mut settings = api(&nest, "config")["settings"].take();
     settings["page"].take();
-    // The default depends on the machine.
+    // These defaults depend on the machine.
     settings["memory_bytes"].take();
+    settings["inbox_bytes"].take();
     let default = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),

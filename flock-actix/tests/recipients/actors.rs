@@ -184,7 +184,15 @@ pub(crate) struct Scene {
 
 impl Scene {
     pub(crate) async fn new() -> Self {
-        let flock = TestFlock::with(3, |nest| nest.species::<Hub>()).await;
+        Self::on(TestFlock::with(3, |nest| nest.species::<Hub>()).await).await
+    }
+
+    pub(crate) async fn with_inbox_bytes(most: usize) -> Self {
+        Self::on(TestFlock::with(3, move |nest| nest.species::<Hub>().inbox_bytes(most)).await)
+            .await
+    }
+
+    async fn on(flock: TestFlock) -> Self {
         let (name, _) = start_on::<Hub>(&flock, 1, || ()).await;
         let scene = Self { flock, session: Session::start(), name };
         assert_eq!(scene.hub(0).send(Subscribe(scene.session.recipient())).await, Ok(true));

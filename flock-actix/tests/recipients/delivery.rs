@@ -63,7 +63,7 @@ fn mebibyte(number: u64) -> Line {
 #[simulated::test]
 async fn a_stuck_actor_loses_what_exceeds_its_limit_and_delays_no_other() {
     let warnings = Warnings::install();
-    let scene = Scene::new().await;
+    let scene = Scene::with_inbox_bytes(32 << 20).await;
     let proxy = scene.proxy(1).await;
     let neighbour = Session::start();
     scene.hub(0).send(SetAdder(neighbour.address.clone().recipient())).await.unwrap();
@@ -80,11 +80,11 @@ async fn a_stuck_actor_loses_what_exceeds_its_limit_and_delays_no_other() {
 
 #[simulated::test]
 async fn the_queue_for_an_unreachable_nest_is_bounded() {
-    let scene = Scene::new().await;
+    let scene = Scene::with_inbox_bytes(1 << 20).await;
     let proxy = scene.proxy(1).await;
     scene.flock.partition(&[0], &[1, 2]);
     eventually(async || scene.flock.nest(1).nests().await.len() == 2).await;
-    (0..70).for_each(|number| proxy.do_send(mebibyte(number)));
+    (0..46).for_each(|number| proxy.do_send(mebibyte(number)));
     assert_eq!(scene.flock.nest(1).counters().await.lost_casts, 6);
     assert_eq!(in_time(proxy.send(line(0))).await, Err(MailboxError::Closed));
 }

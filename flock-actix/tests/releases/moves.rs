@@ -13,7 +13,6 @@ use flock_actix::watching::Event;
 use flock_actix::{Bird, Builder};
 use tokio::time::sleep;
 
-use crate::deploys::has_problem;
 use crate::moves::new::CartCalls as _;
 use crate::moves::old::CartCalls as _;
 
@@ -199,11 +198,8 @@ impl Handler<Add> for Fleeting {
     }
 }
 
-/// This test needs virtual time, where each new instance ends before the call reaches it.
-///
-/// On real threads, the call may reach the instance's mailbox first, and then fails with `NoSuchBird`.
-#[simulated::test(virtual_only)]
-async fn a_call_that_keeps_moving_its_bird_fails_and_health_says_why() {
+#[simulated::test]
+async fn a_call_moves_its_bird_only_once_although_the_next_instance_ends_before_it() {
     let (flock, ids) = beside_canary::<Fleeting>().await;
     let moves = count_moves(&flock, ids[0]);
     let answer = flock
@@ -213,10 +209,6 @@ async fn a_call_that_keeps_moving_its_bird_fails_and_health_says_why() {
         .add(note())
         .deadline(Duration::from_secs(60))
         .await;
-    assert!(
-        matches!(&answer, Err(CallError::NotDecodable(why)) if why.contains("moved 8 times")),
-        "{answer:?}"
-    );
-    has_problem(flock.nest(0), &["`Add`", "moved 8 times"]).await;
-    assert!(moves.get() <= 8, "{} moves", moves.get());
+    assert_eq!(answer, Err(CallError::NoSuchBird));
+    assert!(moves.get() <= 1, "{} moves", moves.get());
 }

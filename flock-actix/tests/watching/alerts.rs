@@ -62,6 +62,8 @@ const FAULTS: &[(&str, &[Series])] = &[
         ],
     ),
     ("FlockOverloaded", &[("flock_overloaded_total{}", COUNTS)]),
+    ("FlockMessagesLost", &[("flock_lost_messages_total{kind='cast'}", COUNTS)]),
+    ("FlockStateLost", &[("flock_lost_states_total{}", COUNTS)]),
     (
         "FlockSheds",
         &[

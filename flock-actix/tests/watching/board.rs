@@ -27,7 +27,7 @@ async fn each_panel_shows_the_known_load() {
     if !is_installed("prometheus") {
         return;
     }
-    let describe = |nest| watched(nest).species::<Clerk>().species::<Room>();
+    let describe = |nest| watched(nest).inbox_bytes(64 << 10).species::<Clerk>().species::<Room>();
     let flock = TestFlock::with(3, describe).await;
     let (mut board, nest) = (Board::start(&flock), flock.nest(0));
     let birds = names("user", 300).into_iter().map(|name| (name, 0));
@@ -114,10 +114,12 @@ async fn shows_a_full_inbox(board: &mut Board, nest: &Flock) {
     };
     let clerk = nest.by_id::<Clerk>((20..).find(is_local).unwrap()).unwrap();
     clerk.send(Ponder).deadline(PATIENCE).await.unwrap();
-    (0..1024 + 500).for_each(|_| clerk.do_send(Ponder));
-    board.shows("Queued messages", "", 1024.0..=1024.0);
-    board.shows("Rejected and lost messages", "overloaded", count(500.0));
-    board.shows("Rejected and lost messages", "cast", count(500.0));
+    (0..1500).for_each(|_| clerk.do_send(Ponder));
+    let lost = value(nest, "flock_lost_messages_total cast");
+    assert!((500.0..1500.0).contains(&lost), "{lost}");
+    board.shows("Queued messages", "", 1500.0 - lost..=1500.0 - lost);
+    board.shows("Rejected and lost messages", "overloaded", count(lost));
+    board.shows("Rejected and lost messages", "cast", count(lost));
 }
 
 async fn shows_bad_peers(board: &mut Board, nest: &Flock) {

@@ -8,7 +8,7 @@ use flock_actix::calls::CallError;
 use flock_actix::requests::RequestError;
 use flock_actix::store::{Store, Write};
 use flock_actix::testing::{MemoryStore, TestFlock};
-use flock_actix::watching::Events;
+use flock_actix::watching::{Events, Problem};
 use serde_json::json;
 
 use crate::birds::{ChangedRoom, Clerk, Nap, Render, Room, UNLUCKY};
@@ -135,8 +135,9 @@ async fn a_damaged_row_is_reported_until_its_bird_runs() {
     room.do_send(Add(1));
     is_reported(&nest, &mut events, &["room-1", "damaged"]).await;
     nest.delete("room-1").await.unwrap();
-    assert_eq!(room.send(Add(1)).await, Ok(1));
-    assert_eq!(nest.health().problems, []);
+    assert_eq!(room.send(Add(1)).await, Ok(1), "the cast from before the deletion is dropped");
+    let problems = nest.health().problems;
+    assert!(matches!(problems[..], [Problem::MessagesLost { messages: 1, .. }]), "{problems:?}");
 }
 
 #[tokio::test]

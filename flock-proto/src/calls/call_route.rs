@@ -4,9 +4,8 @@ use crate::bugs::{Bug, planted};
 use crate::{Needs, SpeciesId};
 use crate::{NestId, Via, View};
 
-/// How many times a call may be forwarded. After that, the call returns to the nest that made it,
-/// which routes the call again. Without this limit, nests with different views could forward a call
-/// in circles.
+/// After this many hops, a call pauses before it is routed again. Without the pause, nests with different views could
+/// pass a call around at full speed.
 pub const MAX_CALL_HOPS: u8 = 3;
 
 /// What this nest's table of birds contains for a name.
@@ -35,11 +34,8 @@ pub enum Step {
         /// The neighbour to which the call is sent.
         link: NestId,
     },
-    /// Keep the call and route it again shortly: its destination is unknown or unreachable.
+    /// Keep the call and route it again shortly: its destination is unknown or unreachable, or it was forwarded too often.
     Wait,
-    /// Return the call to the nest that made it, because it was forwarded too often. That nest
-    /// routes it again.
-    Retry,
 }
 
 /// The bird to which a call goes.
@@ -81,7 +77,7 @@ pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
 #[inline]
 pub fn pass_on(view: &View, dest: NestId, hop: u8) -> Step {
     if hop >= MAX_CALL_HOPS && !planted(Bug::NoHopLimit) {
-        return Step::Retry;
+        return Step::Wait;
     }
     match view.via(dest) {
         Via::Link => Step::Forward { dest, link: dest },
@@ -167,8 +163,8 @@ mod tests {
     #[test]
     fn no_call_is_forwarded_for_ever() {
         let view = view(NestState::Leaving, Via::Link);
-        assert_eq!(route(&view, Local::Unknown, 5, MAX_CALL_HOPS), Step::Retry);
-        assert_eq!(pass_on(&view, OTHER, MAX_CALL_HOPS), Step::Retry);
+        assert_eq!(route(&view, Local::Unknown, 5, MAX_CALL_HOPS), Step::Wait);
+        assert_eq!(pass_on(&view, OTHER, MAX_CALL_HOPS), Step::Wait);
         assert_eq!(pass_on(&view, OTHER, 2), Step::Forward { dest: OTHER, link: OTHER });
     }
 }

@@ -703,6 +703,14 @@ pub enum Effect {
         /// The fencing token of the instance that continues.
         fence: Fence,
     },
+    /// An instance on another nest has ended, or is handed over to this one. Messages may still wait for it there, and
+    /// must be handled before those that reach this nest directly. This precedes the bird's [`Effect::Hatch`].
+    Vacated {
+        /// The bird's name.
+        name: BirdName,
+        /// The nest that has run the instance.
+        by: NestId,
+    },
     /// Raise a running instance's fencing token above the token of a duplicate instance.
     SetFence {
         /// The bird's name.

@@ -10,8 +10,8 @@ use crate::sim::host::{CallEnd, Envelope, Later, State, Waiting};
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::world::{SPECIES, World};
 use crate::{
-    BirdName, CallHead, CallId, CallKind, DataFrame, Fence, Fingerprint, Hlc, Input, Local,
-    MessageId, NestId, ReplyHead, Step, View, pass_on, route,
+    BirdName, CallHead, CallId, CallKind, Course, DataFrame, Fence, Hlc, Input, Local,
+    MAX_CALL_HOPS, MessageId, NestId, ReplyHead, Step, View, pass_on, route,
 };
 
 pub(super) const DEADLINE: Duration = Duration::from_secs(5);
@@ -126,10 +126,11 @@ impl World {
         let received = !self.is_me(host, envelope.origin);
         let callee = crate::Callee { hash: envelope.name.hash64(), species: SPECIES, received };
         match route(&view, local, callee, envelope.hop) {
-            Step::Deliver | Step::Wait => self.park(host, envelope),
+            Step::Deliver | Step::Wait => {
+                self.park(host, Envelope { hop: envelope.hop % MAX_CALL_HOPS, ..envelope })
+            }
             Step::Want => self.want(host, envelope),
             Step::Forward { dest, link } => self.forward(host, envelope, dest, link, &view),
-            Step::Retry => self.send_back(host, envelope),
         }
     }
 
@@ -174,14 +175,7 @@ impl World {
             return self.settle(host, envelope.id, envelope.number, end);
         }
         let (code, fence) = code_of(end);
-        let head = ReplyHead {
-            redirected: envelope.redirected,
-            hop: 0,
-            code,
-            hlc: Hlc(0),
-            id: envelope.id,
-            dest: envelope.origin,
-        };
+        let head = ReplyHead { hop: 0, code, hlc: Hlc(0), id: envelope.id, dest: envelope.origin };
         let mut frame = BytesMut::with_capacity(48);
         head.write(&mut frame);
         frame.put_u64_le(envelope.number);
@@ -216,16 +210,15 @@ impl World {
             envelope.hop += 1;
         }
         self.checks.on_hop(envelope.hop, "a call");
-        let frame = self.frame_of(&envelope, dest, view.fingerprint());
+        let frame = self.frame_of(&envelope, dest);
         self.send_on(host, link, frame);
     }
 
-    fn frame_of(&self, envelope: &Envelope, dest: NestId, fingerprint: Fingerprint) -> Bytes {
+    fn frame_of(&self, envelope: &Envelope, dest: NestId) -> Bytes {
         let head = CallHead {
             kind: envelope.kind,
-            redirected: envelope.redirected,
+            course: if envelope.redirected { Course::Back } else { Course::ToOwner },
             hop: envelope.hop,
-            fingerprint,
             hlc: envelope.made,
             id: envelope.id,
             origin: envelope.origin,
@@ -239,19 +232,6 @@ impl World {
         head.write(&mut frame);
         frame.put_u64_le(envelope.number);
         frame.freeze()
-    }
-
-    /// Sends an undelivered call back to its origin, which routes the call again.
-    fn send_back(&mut self, host: usize, mut envelope: Envelope) {
-        envelope.hop = 0;
-        envelope.redirected = true;
-        if self.is_me(host, envelope.origin) {
-            return self.park(host, envelope);
-        }
-        let (back, origin) = (envelope.back, envelope.origin);
-        envelope.kind = CallKind::Retry { call: envelope.kind == CallKind::Call };
-        let frame = self.frame_of(&envelope, origin, Fingerprint(0));
-        self.send_toward(host, back, origin, 0, frame);
     }
 
     /// Sends a frame to `dest`. Uses `back`, the link on which the call arrived, if that link leads
@@ -326,14 +306,6 @@ impl World {
         if !self.is_me(host, head.dest) {
             return self.on_transit(host, head, envelope, frame);
         }
-        if let CallKind::Retry { call } = head.kind {
-            envelope.kind = if call { CallKind::Call } else { CallKind::Cast };
-            envelope.back = None;
-            if call && self.hosts[host].process.pending.call_mut(envelope.id).is_none() {
-                return;
-            }
-            return self.park(host, envelope);
-        }
         self.dispatch(host, envelope);
     }
 
@@ -350,9 +322,7 @@ impl World {
             copy.put_u64_le(envelope.number);
             return self.send_on(host, link, copy.freeze());
         }
-        if !matches!(head.kind, CallKind::Retry { .. }) {
-            self.send_back(host, envelope);
-        }
+        self.park(host, Envelope { hop: 0, ..envelope });
     }
 
     fn on_reply(&mut self, host: usize, head: &ReplyHead, mut body: &[u8]) {
@@ -387,9 +357,7 @@ impl World {
         for frame in frames {
             let Ok(DataFrame::Call(head, body)) = DataFrame::read(&frame) else { continue };
             let Some(envelope) = Envelope::read(&head, body, self.now) else { continue };
-            if matches!(head.kind, CallKind::Retry { .. }) {
-                continue;
-            }
+
             if let Some(waiting) = self.hosts[host].process.pending.call_mut(head.id)
                 && waiting.link == Some(link)
             {

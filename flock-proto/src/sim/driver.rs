@@ -193,6 +193,8 @@ impl World {
             Effect::Posted { .. } | Effect::Hurry { .. } | Effect::Rivalled { .. } => {}
             // Nor do they hold messages while they wait for another build.
             Effect::Stay { .. } => {}
+            // The simulator of whole nests checks the order of messages in a move.
+            Effect::Vacated { .. } => {}
             Effect::Remind(fired) => self.begin_reminder(host, fired),
             Effect::WallClock { ahead, system } => self.hosts[host].wall = (ahead, system),
         }

@@ -119,7 +119,7 @@ impl Envelope {
         Some(Self {
             number: bytes::Buf::try_get_u64_le(&mut body).unwrap_or_default(),
             kind: head.kind,
-            redirected: head.redirected,
+            redirected: head.course == crate::Course::Back,
             hop: head.hop,
             id: head.id,
             origin: head.origin,

@@ -2,20 +2,19 @@
 //! that a reader can use them in place. The rest of a frame is the user's payload.
 //!
 //! ```text
-//! call, cast, retry                      reply
+//! call, cast                             reply
 //!  0 u8  wire version                     0 u8  wire version
 //!  1 u8  kind                             1 u8  kind
-//!  2 u8  flags                            2 u8  flags
-//!  3 u8  hop                              3 u8  hop
-//!  4 u64 fingerprint of the sender's view 4 u8  code, 0 if the answer follows
-//! 12 u64 hybrid logical clock             5 u64 hybrid logical clock
-//! 20 u32 slot, u32 generation            13 u32 slot, u32 generation
-//! 28 u64 origin                          21 u64 destination
-//! 36 u64 destination                     29     answer, or the error as text
-//! 44 u32 remaining time in µs
-//! 48 u64 species
-//! 56 u64 message
-//! 64 u8  length of the name, the name, the payload
+//!  2 u8  course                           2 u8  hop
+//!  3 u8  hop                              3 u8  code, 0 if the answer follows
+//!  4 u64 hybrid logical clock             4 u64 hybrid logical clock
+//! 12 u32 slot, u32 generation            12 u32 slot, u32 generation
+//! 20 u64 origin                          20 u64 destination
+//! 28 u64 destination                     28     answer, or the error as text
+//! 36 u32 remaining time in µs
+//! 40 u64 species
+//! 48 u64 message
+//! 56 u8  length of the name, the name, the payload
 //! ```
 //!
 //! A `Passed` frame has the layout of a reply. The `code` field holds the call's hop count, and the
@@ -27,22 +26,17 @@ use std::time::Duration;
 use bytes::BufMut;
 
 use crate::wire::WIRE_VERSION;
-use crate::{Fingerprint, Hlc, MessageId, NestId, SpeciesId};
+use crate::{Hlc, MessageId, NestId, SpeciesId};
 
 const CALL: u8 = 100;
 const CAST: u8 = 101;
 const REPLY: u8 = 102;
-const RETRY_CALL: u8 = 103;
-const RETRY_CAST: u8 = 104;
 const PASSED: u8 = 105;
 const CANCELLED: u8 = 106;
 
-/// Flag: the message was rerouted, so it may arrive in a different order than it was sent.
-const REDIRECTED: u8 = 1;
-
 /// The size of a call's header without the bird's name.
-const CALL_HEAD: usize = 65;
-const REPLY_HEAD: usize = 29;
+const CALL_HEAD: usize = 57;
+const REPLY_HEAD: usize = 28;
 
 /// Headers with names up to this length are written into a small buffer.
 const SHORT_NAME: usize = 63;
@@ -64,26 +58,29 @@ pub enum CallKind {
     Call,
     /// A message without a reply.
     Cast,
-    /// An undelivered message, returned to the calling nest to be routed again. The bird has
-    /// definitely not received it.
-    Retry {
-        /// Whether the message is a call; otherwise it is a cast.
-        call: bool,
-    },
 }
 
-/// The header of a call or cast, or of a message that returns undelivered.
+/// Why a message is sent to a nest. That tells the nest where it belongs among the bird's other messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Course {
+    /// The nest owns the bird's name.
+    #[default]
+    ToOwner,
+    /// The sender believes that the bird is on that nest. If it isn't, the message returns.
+    ToBird,
+    /// The message returns, or comes from the bird's last mailbox. It is older than those that wait on that nest.
+    Back,
+}
+
+/// The header of a call or cast.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallHead<'a> {
     /// The kind of the message.
     pub kind: CallKind,
-    /// Whether the message was rerouted, for example because the bird moved. Rerouted messages may
-    /// arrive in a different order than they were sent.
-    pub redirected: bool,
+    /// Why the message is sent to this nest.
+    pub course: Course,
     /// How many times the message was forwarded.
     pub hop: u8,
-    /// The hash of the sender's member list.
-    pub fingerprint: Fingerprint,
     /// The timestamp of the sender's clock.
     pub hlc: Hlc,
     /// The call's ID, which the reply repeats. Casts have the default value.
@@ -106,9 +103,6 @@ pub struct CallHead<'a> {
 /// The header of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyHead {
-    /// Whether the call was rerouted, for example because the bird moved. Replies to rerouted calls
-    /// may arrive in a different order than the calls were sent.
-    pub redirected: bool,
     /// How many times the reply was forwarded.
     pub hop: u8,
     /// 0 if the payload is the answer. Otherwise an error code, with the error's text as payload.
@@ -124,8 +118,7 @@ pub struct ReplyHead {
 /// A frame of the data plane. Borrows name and payload from the received bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataFrame<'a> {
-    /// A call or cast and its payload. The message may be on its way back, because it wasn't
-    /// delivered.
+    /// A call or cast and its payload.
     Call(CallHead<'a>, &'a [u8]),
     /// A reply and its payload.
     Reply(ReplyHead, &'a [u8]),
@@ -176,8 +169,6 @@ impl<'a> DataFrame<'a> {
         let kind = match at.u8()? {
             CALL => CallKind::Call,
             CAST => CallKind::Cast,
-            RETRY_CALL => CallKind::Retry { call: true },
-            RETRY_CAST => CallKind::Retry { call: false },
             REPLY => {
                 let (head, payload) = at.reply()?;
                 return Ok(Self::Reply(head, payload));
@@ -235,8 +226,6 @@ impl<'a> CallHead<'a> {
         let kind = match self.kind {
             CallKind::Call => CALL,
             CallKind::Cast => CAST,
-            CallKind::Retry { call: true } => RETRY_CALL,
-            CallKind::Retry { call: false } => RETRY_CAST,
         };
         self.write_as(kind, out);
     }
@@ -252,9 +241,8 @@ impl<'a> CallHead<'a> {
     fn write_as(&self, kind: u8, out: &mut impl BufMut) {
         out.put_u8(WIRE_VERSION);
         out.put_u8(kind);
-        out.put_u8(if self.redirected { REDIRECTED } else { 0 });
+        out.put_u8(self.course as u8);
         out.put_u8(self.hop);
-        out.put_u64_le(self.fingerprint.0);
         out.put_u64_le(self.hlc.0);
         out.put_u32_le(self.id.slot);
         out.put_u32_le(self.id.generation);
@@ -293,7 +281,6 @@ impl ReplyHead {
     fn write_as(&self, kind: u8, out: &mut impl BufMut) {
         out.put_u8(WIRE_VERSION);
         out.put_u8(kind);
-        out.put_u8(if self.redirected { REDIRECTED } else { 0 });
         out.put_u8(self.hop);
         out.put_u8(self.code);
         out.put_u64_le(self.hlc.0);
@@ -311,9 +298,12 @@ impl<'a> Reader<'a> {
         self.expect(CALL_HEAD)?;
         let head = CallHead {
             kind,
-            redirected: self.u8()? & REDIRECTED != 0,
+            course: match self.u8()? {
+                1 => Course::ToBird,
+                2 => Course::Back,
+                _ => Course::ToOwner,
+            },
             hop: self.u8()?,
-            fingerprint: Fingerprint(self.u64()?),
             hlc: Hlc(self.u64()?),
             id: self.id()?,
             origin: NestId(self.u64()?),
@@ -330,7 +320,6 @@ impl<'a> Reader<'a> {
     fn reply(mut self) -> Result<(ReplyHead, &'a [u8]), HeadError> {
         self.expect(REPLY_HEAD)?;
         let head = ReplyHead {
-            redirected: self.u8()? & REDIRECTED != 0,
             hop: self.u8()?,
             code: self.u8()?,
             hlc: Hlc(self.u64()?),
@@ -390,9 +379,8 @@ mod tests {
     fn call() -> CallHead<'static> {
         CallHead {
             kind: CallKind::Call,
-            redirected: true,
+            course: Course::ToBird,
             hop: 2,
-            fingerprint: Fingerprint(0x0102_0304_0506_0708),
             hlc: Hlc(0x1112_1314_1516_1718),
             id: CallId { slot: 0x2122_2324, generation: 0x3132_3334 },
             origin: NestId(0x41),
@@ -405,7 +393,6 @@ mod tests {
     }
 
     const GOLDEN_CALL: &[u8] = b"\x02\x64\x01\x02\
-        \x08\x07\x06\x05\x04\x03\x02\x01\
         \x18\x17\x16\x15\x14\x13\x12\x11\
         \x24\x23\x22\x21\x34\x33\x32\x31\
         \x41\0\0\0\0\0\0\0\
@@ -427,7 +414,6 @@ mod tests {
     #[test]
     fn a_reply_has_its_fixed_layout() {
         let head = ReplyHead {
-            redirected: false,
             hop: 1,
             code: 9,
             hlc: Hlc(0x11),
@@ -437,8 +423,7 @@ mod tests {
         let mut out = Vec::new();
         head.write(&mut out);
         out.extend_from_slice(b"why");
-        let golden =
-            b"\x02\x66\0\x01\x09\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\x21\0\0\0\0\0\0\0why";
+        let golden = b"\x02\x66\x01\x09\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\x21\0\0\0\0\0\0\0why";
         assert_eq!(out, golden);
         assert_eq!(DataFrame::read(golden), Ok(DataFrame::Reply(head, b"why")));
     }
@@ -456,7 +441,6 @@ mod tests {
     #[test]
     fn a_forwarding_notice_has_its_fixed_layout() {
         let head = ReplyHead {
-            redirected: false,
             hop: 0,
             code: 2,
             hlc: Hlc(0x11),
@@ -465,25 +449,19 @@ mod tests {
         };
         let mut out = Vec::new();
         head.write_passed(NestId(0x31), &mut out);
-        let golden = b"\x02\x69\0\0\x02\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\
+        let golden = b"\x02\x69\0\x02\x11\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\
             \x21\0\0\0\0\0\0\0\x31\0\0\0\0\0\0\0";
         assert_eq!(out, golden);
         assert_eq!(DataFrame::read(golden), Ok(DataFrame::Passed(head, NestId(0x31))));
-        assert_eq!(DataFrame::read(&golden[..36]), Err(HeadError::Short));
+        assert_eq!(DataFrame::read(&golden[..35]), Err(HeadError::Short));
     }
 
     #[test]
-    fn every_kind_of_call_decodes_as_it_was_encoded() {
-        for kind in [
-            CallKind::Call,
-            CallKind::Cast,
-            CallKind::Retry { call: true },
-            CallKind::Retry { call: false },
-        ] {
-            let mut out = Vec::new();
-            CallHead { kind, ..call() }.write(&mut out);
-            let Ok(DataFrame::Call(head, _)) = DataFrame::read(&out) else { panic!("{kind:?}") };
-            assert_eq!(head.kind, kind);
+    fn every_kind_and_course_decodes_as_it_was_encoded() {
+        for (kind, course) in [(CallKind::Call, Course::Back), (CallKind::Cast, Course::ToOwner)] {
+            let (head, mut out) = (CallHead { kind, course, ..call() }, Vec::new());
+            head.write(&mut out);
+            assert_eq!(DataFrame::read(&out), Ok(DataFrame::Call(head, &[])));
         }
     }
 
@@ -499,7 +477,7 @@ mod tests {
         assert_eq!(DataFrame::read(b"\x03\x64"), Err(HeadError::Version(3)));
         assert_eq!(DataFrame::read(b"\x02\xc7"), Err(HeadError::Kind(199)));
         let mut broken = GOLDEN_CALL.to_vec();
-        broken[66] = 0xff;
+        broken[58] = 0xff;
         assert_eq!(DataFrame::read(&broken), Err(HeadError::Name));
     }
 }

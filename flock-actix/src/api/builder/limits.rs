@@ -75,13 +75,14 @@ impl Builder {
         self
     }
 
-    /// Limits the total size of messages from other nests in one bird's mailbox. Default: 64 MiB.
+    /// Limits the memory of the messages that wait for one bird. Default: 512 MiB, which holds about two million small
+    /// messages, but at most an eighth of what the process may use.
     ///
-    /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::calls::CallError::Overloaded),
-    /// but an empty mailbox accepts a message of any size. A second limit, 16 times this value,
-    /// applies to all mailboxes of the nest together.
+    /// Beyond the limit, calls fail with [`CallError::Overloaded`](crate::calls::CallError::Overloaded), `try_send` refuses,
+    /// and `do_send` loses its cast. An empty mailbox accepts a message of any size.
     ///
-    /// Messages from this nest don't count, because they aren't encoded and so have no known size.
+    /// A second limit applies to all waiting messages of the nest together. It is a quarter of what the process may use,
+    /// but from 2 to 16 times this value, and at least 80 MiB. Birds with only a few waiting messages are exempt from it.
     pub const fn inbox_bytes(mut self, most: usize) -> Self {
         self.chosen.inbox_bytes = Some(most);
         self

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::api::builder::Builder;
 use crate::api::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
 use crate::cluster::memory::MAX_BUDGET;
+use crate::cluster::memory::messages::MessageBudget;
 
 /// The upper limit of [`Builder::drain_timeout`], so that adding it to the current time can't
 /// overflow.
@@ -95,7 +96,8 @@ impl Builder {
         plane.default_budget.take_if(|_| chosen.memory_bytes.is_some());
         apply_or_default(&mut chosen.memory_bytes, &mut plane.memory_bytes);
         apply_or_default(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
-        apply_or_default(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
+        plane.messages =
+            MessageBudget::new(*chosen.inbox_bytes.get_or_insert(plane.messages.mailbox));
         apply_or_default(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);
         apply_or_default(&mut chosen.keep_copies_for, &mut plane.keep_copies_for);
         apply_or_default(&mut chosen.deliver_within, &mut plane.deliver_within);

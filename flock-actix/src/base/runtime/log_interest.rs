@@ -25,3 +25,17 @@ macro_rules! may_want_debug {
 }
 
 pub(crate) use may_want_debug;
+
+/// Logs a warning about a lost message or state. Without a `tracing` subscriber, it goes to standard error.
+macro_rules! warn_of_loss {
+    ($($text:tt)+) => {
+        if tracing::dispatcher::get_default(|it| it.is::<tracing::subscriber::NoSubscriber>()) {
+            // This panics if standard error is closed.
+            let _ = $crate::base::runtime::panics::caught(|| eprintln!("flock: {}", format_args!($($text)+)));
+        } else {
+            tracing::warn!($($text)+);
+        }
+    };
+}
+
+pub(crate) use warn_of_loss;

@@ -64,12 +64,12 @@ pub(crate) enum Lane {
     Worker(u8),
     /// Those of the application's runtime with this number (see `callers`).
     Runtime(u8),
-    /// Those of the nest's router, whichever thread runs its handlers.
+    /// Those of the nest's router and of the `Recipient`s of birds, whichever thread sends their messages on.
     Router,
 }
 
 impl Lane {
-    /// Ten bits, which casts carry on the wire.
+    /// The lane in ten bits.
     #[inline(always)]
     pub(crate) const fn code(self) -> u16 {
         match self {
@@ -151,6 +151,15 @@ enum Control {
     Simulated(turmoil::Jobs),
 }
 
+/// Makes the calls in `run` take the router's lane, through whichever nest of this process they leave. `run` must not panic.
+#[inline]
+pub(crate) fn in_router_lane<R>(run: impl FnOnce() -> R) -> R {
+    let outer = LANE.replace(Some((0, Lane::Router)));
+    let result = run();
+    LANE.set(outer);
+    result
+}
+
 /// Whether this thread runs the birds of a nest.
 pub(crate) fn is_worker() -> bool {
     IS_WORKER.get()
@@ -190,16 +199,6 @@ impl Executors {
             #[cfg(feature = "turmoil")]
             (_, Host::Turmoil(_)) => Lane::Shared,
         }
-    }
-
-    /// Makes the calls in `run` take the router's lane, also those that leave through another nest of this process.
-    /// `run` must not panic.
-    #[inline]
-    pub(crate) fn as_router<R>(&self, run: impl FnOnce() -> R) -> R {
-        let outer = LANE.replace(Some((self.number, Lane::Router)));
-        let result = run();
-        LANE.set(outer);
-        result
     }
 
     /// Notes that the current code has sent a message to the router.

@@ -63,7 +63,7 @@ pub(super) async fn answer(core: &Core, plane: &DataPlane, question: Question) -
     let Question { bird, known } = question;
     let find = || plane.table.find(bird.as_str(), bird.hash64());
     if let Some(entry) = find() {
-        let changes = entry.room();
+        let changes = entry.changes();
         let change = async {
             loop {
                 let changed = changes.notified();

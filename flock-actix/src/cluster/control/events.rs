@@ -6,6 +6,7 @@ mod log;
 
 use std::collections::VecDeque;
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::base::collections::SortedMap;
 use crate::base::runtime::lock;
 use crate::base::runtime::log_interest::may_want_debug;
 use crate::cluster::control::events::log::EventLog;
+use crate::cluster::delivery::losses::RecentLosses;
 use crate::cluster::transport::LogLimiter;
 
 /// How many unread events are kept for readers. A reader that is further behind loses the oldest
@@ -40,6 +42,9 @@ pub(crate) struct EventHub {
     changed: Notify,
     limits: RateLimits,
     log: EventLog,
+    /// How many birds have lost their state, or have ended without saving it.
+    pub(crate) lost_states: AtomicU64,
+    pub(crate) recently_lost_states: RecentLosses,
     #[cfg(feature = "http")]
     pub(crate) journal: journal::Journal,
 }
@@ -117,6 +122,10 @@ impl EventHub {
         let events: Vec<_> =
             events.into_iter().filter_map(|event| self.limits.pass(now, event)).collect();
         events.iter().for_each(|event| self.log.write(now, event));
+        for event in events.iter().filter(|event| log::is_lost_state(event)) {
+            self.lost_states.fetch_add(1, Ordering::Relaxed);
+            self.recently_lost_states.add(1, &event.to_string(), now);
+        }
         #[cfg(feature = "http")]
         self.journal.add_events(now, &events);
         let mut recent = lock(&self.recent);

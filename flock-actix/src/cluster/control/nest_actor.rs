@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::base::collections::SortedMap;
 use crate::base::error::StartError;
+use crate::base::runtime::log_interest::warn_of_loss;
 use crate::base::runtime::{heap, lock};
 use crate::base::spans;
 use crate::cluster::control::core_handle::{Core, CoreMessage};
@@ -278,6 +279,7 @@ impl NestActor {
                 instances.checkpointed(&name, fence, number, by);
             }
             Effect::SetFence { name, old, new } => instances.set_fence(&name, old, new),
+            Effect::Vacated { name, by } => self.plane.await_mailbox(&name, by),
             Effect::Route { name, route } => self.plane.route(&name, route),
             Effect::Answer { req, answer } => self.requests.answer(req, answer),
             Effect::Posted { from, body } => {
@@ -298,7 +300,7 @@ impl NestActor {
     fn depart(&self, name: &BirdName, fence: Fence) {
         // Without a reason, the core has ended the bird since, and that effect follows.
         let why = self.nest.suspension_of(name).unwrap_or(Suspension::LastNest);
-        self.plane.instances().send_command(name, fence, Command::Depart(why));
+        self.plane.instances().depart(name, fence, why);
     }
 
     fn remind(&self, fired: Box<ReminderEntry>) {
@@ -348,8 +350,7 @@ impl NestActor {
     fn update_status(&self) {
         lock(&self.core.status).update(&self.nest, self.plane.now());
         let view = self.nest.view();
-        let members = view.members().iter().map(|member| member.id);
-        self.plane.unproven.set(members.filter(|&id| self.nest.is_unproven(id)).collect());
+
         if let Some(directory) = self.links.directory() {
             directory.set_members(view.members().iter().map(|member| member.name.clone()));
         }
@@ -441,14 +442,14 @@ impl NestActor {
         let [casts, answers] = lost;
         if casts > logged[0] {
             let count = casts - logged[0];
-            tracing::warn!(
+            warn_of_loss!(
                 "{count} casts were dropped ({casts} so far); the level `debug` logs the bird and the cause of each"
             );
         }
         if answers > logged[1] {
             let count = answers - logged[1];
-            tracing::warn!(
-                "{count} answers were dropped: links to their callers were full or broken ({answers} so far)"
+            warn_of_loss!(
+                "{count} answers were dropped: links to their callers were full ({answers} so far)"
             );
         }
         self.lost = (lost, now + Duration::from_secs(60));

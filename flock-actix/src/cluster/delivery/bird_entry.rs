@@ -17,29 +17,36 @@ use crate::cluster::delivery::commands::Command;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::epoch::Epoch;
 use crate::cluster::delivery::inbox::{Inbox, Pick};
+use crate::cluster::delivery::last_words::LastWords;
+use crate::cluster::delivery::order::gate::Gate;
 use crate::cluster::delivery::orders::HatchOrder;
 use crate::cluster::delivery::species::{Restart, Species};
 use crate::store::{Row, Status};
+
+/// A mailbox takes this many typed messages without measuring them, because that costs as much as their encoding.
+const UNMEASURED: usize = 256;
 
 /// What this nest knows about the bird with a certain name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum BirdPhase {
     /// Waiting for the nest's core to locate the bird. Holds the time of the request.
     Waiting(Time),
+    /// The bird couldn't be started for its casts. They wait until this time, or until a call arrives, and then try again.
+    BackingOff(Time),
     /// The bird is hatching, for the first time or after a crash.
     Hatching,
     /// The last hatch failed for this reason, and the nest will try again.
     Retrying(Arc<String>),
     Running,
     Ending,
-    /// The instance has ended because the bird is moving or was idle. Calls wait until the nest's
+    /// The instance has ended because the bird is moving. Calls wait until the nest's
     /// core says where the bird runs next.
     Departed,
     /// The bird has moved to the nest with this id. Until the stored time, calls that still arrive
-    /// here are forwarded to that nest. Boxed, like `Grounded`, to keep `BirdPhase` small.
+    /// here are forwarded to that nest. A sender keeps a clone while it forwards.
     ///
     /// This is needed only if the member list alone doesn't lead to that nest. After most moves, the phase is `Gone`.
-    Moved(Box<(NestId, Time)>),
+    Moved(Arc<(NestId, Time)>),
     /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
     /// expires at the stored time, and the next call then looks the bird up again.
     Grounded(Box<(String, Time)>),
@@ -109,9 +116,8 @@ pub(super) struct Rare {
     pub(super) commands: VecDeque<Command>,
     /// A pending request to hatch the bird again once the current instance has ended.
     next: Option<HatchOrder>,
-    /// Senders wait on this while the mailbox is full. It is notified when the mailbox has room again
-    /// or the phase changes.
-    room: Option<Arc<Notify>>,
+    /// Notified when the phase or the epoch changes, and when the gate opens.
+    changes: Option<Arc<Notify>>,
     /// How many times the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
     /// Each guard from `Awake::keep` holds a clone. The idle timeout can't end the bird while a
@@ -122,8 +128,12 @@ pub(super) struct Rare {
     /// The row that the look-up has found, until the instance reads its own.
     looked_up: Option<Box<Row>>,
     withdrawals: u32,
-    /// How many messages the actor wants its mailbox to hold. This outlasts the bird's crashes.
-    pub(super) capacity: usize,
+    pub(super) gate: Option<Box<Gate>>,
+    /// Whether the mailbox may hold a probe.
+    pub(super) has_probes: bool,
+    pub(super) last_words: LastWords,
+    /// When a deletion of the bird was last announced.
+    pub(super) deleted_at: Time,
     pub(super) build_wait: Option<Box<BuildWait>>,
 }
 
@@ -255,10 +265,22 @@ impl State {
         self.instance.is_none() || self.rare.as_ref().is_some_and(|rare| !rare.commands.is_empty())
     }
 
-    pub(super) fn notify_of_room(&self) {
-        if let Some(room) = self.rare.as_ref().and_then(|rare| rare.room.as_ref()) {
-            room.notify_waiters();
+    pub(super) fn notify_of_change(&self) {
+        if let Some(changes) = self.rare.as_ref().and_then(|rare| rare.changes.as_ref()) {
+            changes.notify_waiters();
         }
+    }
+
+    /// Whether a bird that isn't running takes this message into its mailbox.
+    #[inline(never)]
+    fn takes_while_inactive(&mut self, envelope: &Envelope) -> bool {
+        match &mut self.phase {
+            BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone => return false,
+            BirdPhase::BackingOff(until) if envelope.info().is_call => *until = Time::default(),
+            BirdPhase::Ending => self.note_message_while_ending(),
+            _ => {}
+        }
+        true
     }
 
     /// Registers the task to wake when a message or command arrives. Clones the waker only if the
@@ -300,7 +322,7 @@ impl BirdEntry {
             let result = change(&mut state);
             let changed = state.phase != before;
             if changed {
-                state.notify_of_room();
+                state.notify_of_change();
                 self.gone.store(state.phase == BirdPhase::Gone, Ordering::Release);
             }
             let waker = if changed || state.needs_attention() {
@@ -379,8 +401,11 @@ impl BirdEntry {
     /// Marks the instance as running. Call this after its first poll.
     pub(crate) fn run(&self) {
         let mut state = lock(&self.state);
-        if state.enter(BirdPhase::Running) {
-            state.notify_of_room();
+        if state.rare.as_ref().is_some_and(|rare| rare.has_probes) {
+            drop(state);
+            self.with_probes(|state| state.enter(BirdPhase::Running));
+        } else if state.enter(BirdPhase::Running) {
+            state.notify_of_change();
         }
     }
 
@@ -392,22 +417,40 @@ impl BirdEntry {
         self.awaits_message() && state.inbox.is_empty() && !state.needs_attention()
     }
 
-    /// Returns a `Notify` that fires when a full mailbox has room again, and when the phase or epoch changes.
-    pub(crate) fn room(&self) -> Arc<Notify> {
-        lock(&self.state).rare().room.get_or_insert_default().clone()
+    /// Returns a `Notify` that fires when the phase or the epoch changes.
+    pub(crate) fn changes(&self) -> Arc<Notify> {
+        lock(&self.state).rare().changes.get_or_insert_default().clone()
     }
 
     /// Appends a message to the mailbox. If the bird isn't on this nest or its mailbox is full, returns
     /// the message and the phase.
-    pub(crate) fn push(&self, mut envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
-        let mut state = lock(&self.state);
-        let is_away =
-            matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone);
-        if is_away || !state.admit(&mut envelope, &self.home) {
+    pub(crate) fn push(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
+        let (mut state, mut content) = (lock(&self.state), 0);
+        let (is_own_call, sender) = match &envelope {
+            Envelope::Encoded(call) => {
+                (call.reply.link.is_none(), call.unhandled.as_ref().map(|_| call.info.origin))
+            }
+            Envelope::Typed(_) if state.inbox.len() >= UNMEASURED => {
+                drop(state);
+                content = envelope.content(&self.home);
+                state = lock(&self.state);
+                (false, None)
+            }
+            Envelope::Typed(_) => (false, None),
+        };
+        if !matches!(state.phase, BirdPhase::Running) && !state.takes_while_inactive(&envelope) {
             return Err((envelope, state.phase.clone()));
         }
-        let is_own_call = matches!(&envelope, Envelope::Encoded(call) if call.reply.link.is_none());
-        state.inbox.push(envelope);
+        let budget = &self.home.settings.messages;
+        let pushed = state.inbox.push(envelope, content, budget);
+        if let Some(sender) = sender.filter(|_| budget.is_crowded(state.inbox.bytes())) {
+            let phase = state.phase.clone();
+            drop(state);
+            self.home.report_crowded(self.hash, sender);
+            self.wake();
+            return pushed.map_err(|envelope| (envelope, phase));
+        }
+        pushed.map_err(|envelope| (envelope, state.phase.clone()))?;
         if !self.awaits_message() {
             return Ok(());
         }
@@ -426,6 +469,13 @@ impl BirdEntry {
         Ok(())
     }
 
+    fn wake(&self) {
+        let state = lock(&self.state);
+        if self.awaits_message.swap(false, Ordering::Relaxed) {
+            state.waker.iter().for_each(Waker::wake_by_ref);
+        }
+    }
+
     /// Whether the instance has found the mailbox empty and now waits for the next message.
     #[inline]
     pub(crate) fn awaits_message(&self) -> bool {
@@ -441,9 +491,7 @@ impl BirdEntry {
         state.handled = state.handled.wrapping_add(envelope.is_some().into());
         state.has_taken |= envelope.is_some();
         let others = !state.inbox.is_empty();
-        if envelope.is_some() && state.is_half_full(self.home.settings.inbox) {
-            state.notify_of_room();
-        }
+
         if envelope.is_none() || !others {
             self.awaits_message.store(true, Ordering::Relaxed);
             state.wake_next(waker);
@@ -471,7 +519,6 @@ impl BirdEntry {
         };
         state.handled = state.handled.wrapping_add(1);
         state.has_taken = true;
-        state.notify_of_room();
         envelope
     }
 
@@ -494,7 +541,7 @@ impl BirdEntry {
             return Some(envelope);
         }
         state.handled = state.handled.wrapping_sub(1);
-        state.inbox.push_front(envelope);
+        state.inbox.push_front(envelope, &self.home.settings.messages);
         None
     }
 

@@ -7,10 +7,13 @@ use flock_proto::BirdName;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry as TableEntry;
 
+use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::gate::age_of;
+use crate::cluster::delivery::order::queues::Fate;
 
 const SHARDS: usize = 64;
 
@@ -60,26 +63,26 @@ impl BirdTable {
         }
     }
 
-    /// Sets an entry's phase, then drains the mailbox and returns its messages. Two phases are
-    /// special: `BirdPhase::Gone` also removes the entry, and `BirdPhase::Departed` leaves the
-    /// messages queued.
+    /// Sets an entry's phase. `BirdPhase::Gone` also removes the entry. If the new phase holds no messages, those in the
+    /// mailbox go to the queue for their route in the same step, so that no later message can overtake them.
     ///
     /// First calls `applies` with the shard and the entry locked. If it returns `false`, this
-    /// function makes no further change and returns no messages.
+    /// function makes no further change.
     pub(super) fn enter(
         &self,
         entry: &Arc<BirdEntry>,
         phase: BirdPhase,
+        fate: Fate,
         applies: impl FnOnce(&mut State) -> bool,
-    ) -> Vec<Envelope> {
-        let Some(shard) = self.shard(entry.hash) else { return Vec::new() };
+    ) {
+        let Some(shard) = self.shard(entry.hash) else { return };
         let mut entries = lock(shard);
-        entry.with(|state| {
+        let unqueued = entry.with(|state| {
             if state.phase == BirdPhase::Gone || !applies(state) {
                 return Vec::new();
             }
-            let was_here = !matches!(state.phase, BirdPhase::Waiting(_));
-            state.phase = phase;
+            let was_waiting =
+                matches!(std::mem::replace(&mut state.phase, phase), BirdPhase::Waiting(_));
             if state.phase == BirdPhase::Gone {
                 state.instance = None;
                 if let Ok(slot) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
@@ -87,14 +90,33 @@ impl BirdTable {
                     slot.remove();
                 }
             }
-            let mut messages =
-                if state.phase == BirdPhase::Departed { Vec::new() } else { state.inbox.take() };
-            if was_here && !messages.is_empty() {
-                let now = entry.home.now();
-                messages.iter_mut().for_each(|message| message.info_mut().leave_mailbox(now));
+            let is_away = matches!(
+                state.phase,
+                BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone
+            );
+            if !is_away || state.inbox.is_empty() {
+                return Vec::new();
             }
-            messages
-        })
+            let mut messages = state.inbox.take();
+            if was_waiting {
+                messages.sort_by_key(|message| age_of(message, None));
+            } else {
+                messages.iter_mut().for_each(Envelope::end_course);
+            }
+            entry.home.queues.add_older(entry.name.as_str(), Some((entry.clone(), fate)), messages)
+        });
+        drop(entries);
+        entry.fail_all(unqueued, &CallError::Leaving);
+    }
+
+    /// Removes an entry if `applies` returns `true`. Its messages are routed again.
+    pub(super) fn remove(&self, entry: &Arc<BirdEntry>, applies: impl FnOnce(&mut State) -> bool) {
+        self.enter(entry, BirdPhase::Gone, Fate::Reroute, applies);
+    }
+
+    /// Whether `holds` returns `true` for any entry. It must not run user code.
+    pub(super) fn any(&self, holds: impl Fn(&mut State) -> bool) -> bool {
+        self.0.iter().any(|shard| lock(shard).iter().any(|entry| holds(&mut lock(&entry.state))))
     }
 
     pub(crate) fn entries(&self) -> Vec<Arc<BirdEntry>> {

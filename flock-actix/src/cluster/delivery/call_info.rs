@@ -1,6 +1,11 @@
 //! What a call or cast carries beside its message.
 
-use flock_proto::{CallId, Hlc, MessageId, NestId, SpeciesId, Time};
+use std::time::Duration;
+
+use flock_proto::{CallId, Course, Hlc, MessageId, NestId, SpeciesId, Time};
+
+/// How long a cast may take to reach its handler. The header of a frame has room for 71 minutes.
+pub(crate) const CAST_LIFETIME: Duration = Duration::from_hours(1);
 
 /// The value of `CallInfo::made` for messages that must not start a bird on demand.
 pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
@@ -20,6 +25,9 @@ pub(crate) const IF_EXISTS: MessageId = MessageId::of("flock.if-exists");
 /// The first byte of a [`WRAPPED_CALL`] that wraps a [`HOLD`].
 pub(crate) const HOLD_KIND: u8 = 8;
 
+/// Tells a durable bird's nest that the coming stop is part of a deletion.
+pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
+
 /// The request of a transaction for a bird.
 pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
 
@@ -31,7 +39,7 @@ pub(crate) const PING_EVEN_IF_HELD: MessageId = MessageId::of("flock.knock");
 /// The metadata of a call or cast.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallInfo {
-    /// The call's key in the calling nest's table of pending calls. A cast has its `CastTag` here.
+    /// The call's key in the calling nest's table of pending calls.
     pub(crate) id: CallId,
     /// The call's deadline. A call made on this nest has `Time::NEVER` here until it crosses a
     /// link. This saves reading the clock for each call. The call still times out, because the
@@ -45,6 +53,8 @@ pub(crate) struct CallInfo {
     pub(crate) made: Hlc,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
+    /// Why the message was last sent to this nest.
+    pub(crate) course: Course,
     /// The number of pending calls on the sender's thread, including this one, or 0 if unknown. The
     /// link uses it as a hint for batching writes. Threads that share a table of pending calls are
     /// counted together.
@@ -69,6 +79,7 @@ impl CallInfo {
             origin,
             is_call: false,
             hop: 0,
+            course: Course::ToOwner,
             calls_in_flight: 0,
             weight: 0,
         }

@@ -9,7 +9,8 @@ use flock_proto::{BirdName, Input, Time};
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
+use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
+use crate::cluster::delivery::call_info::CAST_LIFETIME;
 use crate::cluster::delivery::envelope::Envelope;
 
 /// How often deadlines are checked. A call may time out up to two intervals late, because its timer
@@ -19,27 +20,38 @@ const EVERY: Duration = Duration::from_millis(20);
 /// How often to retry a bird lookup while calls are waiting for its result.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+/// The longest pause before a bird is started again for its casts. Up to that, the pause is half of their age.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
 /// The time allowed for a hatch error to travel back to a caller on another nest. While a bird
 /// can't hatch, such calls are failed this much ahead of their deadline. The caller then sees the
 /// hatch error instead of a timeout.
 const RETURN_TRIP: Duration = Duration::from_millis(100);
 
 impl DataPlane {
-    /// Runs the periodic checks until the data plane is closed or dropped. The checks may run user
-    /// code. Slow user code doesn't delay heartbeats, because they are sent from another thread.
+    /// Runs the periodic checks, and routes the queued messages, until the data plane is closed or dropped. Both may run
+    /// user code. Slow user code doesn't delay heartbeats, because they are sent from another thread.
     pub(crate) fn sweep_forever(self: &Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
-        let weak = Arc::downgrade(self);
+        let (weak, queues) = (Arc::downgrade(self), self.queues.clone());
         async move {
             let mut ticks = tokio::time::interval(EVERY);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
-                let due = ticks.tick().await;
-                let Some(plane) = weak.upgrade() else { return };
-                if plane.is_closed() {
-                    return;
+                let due = tokio::select! {
+                    biased;
+                    due = ticks.tick() => Some(due),
+                    () = queues.ready() => None,
+                };
+                let Some(plane) = weak.upgrade().filter(|plane| !plane.is_closed()) else { return };
+                if let Some(due) = due {
+                    plane.stats.add_lag("data", due.elapsed());
+                    plane.sweep();
                 }
-                plane.stats.add_lag("data", due.elapsed());
-                plane.sweep();
+                if queues.is_active() {
+                    plane.route_queued();
+                    drop(plane);
+                    tokio::task::yield_now().await;
+                }
             }
         }
     }
@@ -51,12 +63,11 @@ impl DataPlane {
         }
         self.pending.fail_expired(now);
         for link in self.forwarded.take_overdue(now) {
-            self.pending.fail_sent_over(link, |_| false);
+            self.pending.fail_sent_over(link);
         }
-        self.retries.sweep(self, now);
-        self.received_paths.sweep(now);
-        self.backlogs.send_more(self);
-        self.notify_of_lost_replies(now);
+        self.queues.sweep();
+        self.flushes.sweep(now);
+        self.agreements.sweep();
         self.check_inactive_entries(now);
         self.recipients.sweep(self, now);
         self.service.sweep(self, now);
@@ -87,50 +98,84 @@ impl DataPlane {
     /// Checks an entry without a running instance. Returns `false` if the entry needs no further
     /// checks.
     fn check_inactive_entry(self: &Arc<Self>, entry: &Arc<BirdEntry>, now: Time) -> bool {
-        let phase = entry.phase();
-        if let BirdPhase::Departed | BirdPhase::Waiting(_) = phase {
+        let (phase, is_gated) = entry.with(|state| (state.phase.clone(), state.is_gated()));
+        if let BirdPhase::Departed | BirdPhase::Waiting(_) | BirdPhase::BackingOff(_) = phase {
             fail_overdue(entry, now, &CallError::TimedOut);
         }
-        let is_valid = match &phase {
+        match &phase {
+            BirdPhase::Gone => return false,
+            _ if is_gated => {}
             BirdPhase::Retrying(reason) => {
                 let error = CallError::NotHatched { reason: reason.as_ref().clone() };
                 fail_overdue(entry, now + RETURN_TRIP, &error);
-                true
             }
-            BirdPhase::Departed => true,
-            BirdPhase::Waiting(asked) => self.keeps_waiting(entry, *asked, now),
-            BirdPhase::Moved(moved) => now < moved.1,
-            BirdPhase::Grounded(why) => now < why.1,
-            BirdPhase::Hatching | BirdPhase::Running | BirdPhase::Ending | BirdPhase::Gone => {
-                return false;
+            BirdPhase::Waiting(_) | BirdPhase::BackingOff(_) if self.is_for_other_nest(entry) => {
+                self.table.remove(entry, |state| state.phase == phase && !state.is_gated());
             }
-        };
-        if !is_valid {
-            // Remove the expired entry, and reroute its queued messages.
-            let left = self.table.enter(entry, BirdPhase::Gone, |state| state.phase == phase);
-            self.release(entry, left, None);
+            BirdPhase::Waiting(asked) if now.since(*asked) >= ASK_EVERY => {
+                self.look_up_again(entry)
+            }
+            BirdPhase::BackingOff(until) if now >= *until => self.look_up_again(entry),
+            BirdPhase::Moved(moved) if now >= moved.1 => entry.close_gate(None),
+            BirdPhase::Grounded(why) if now >= why.1 => {
+                self.table.remove(entry, |state| state.phase == phase)
+            }
+            BirdPhase::Hatching | BirdPhase::Running | BirdPhase::Ending => return false,
+            _ => {}
         }
-        is_valid
+        true
     }
 
-    /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
-    /// While messages are queued, asks the core again every `ASK_EVERY`.
-    fn keeps_waiting(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
+    fn is_for_other_nest(&self, entry: &BirdEntry) -> bool {
         let view = self.members.load();
         let has_other_owner = view.owner(entry.hash).is_some_and(|owner| owner != view.me());
-        if (view.is_uniform() && has_other_owner) || self.shutdown.has_left() {
-            return false;
-        }
-        if now.since(asked) < ASK_EVERY {
-            return true;
-        }
-        let oldest = entry.with(|state| {
-            let oldest =
-                *state.inbox.first().filter(|_| state.phase == BirdPhase::Waiting(asked))?.info();
+        (view.is_uniform() && has_other_owner) || self.shutdown.has_left()
+    }
+
+    /// Asks the core again for the bird of an entry that waits. Removes the entry instead if it has no messages, or if
+    /// these belong elsewhere.
+    pub(super) fn look_up_again(&self, entry: &Arc<BirdEntry>) {
+        let (now, mut oldest) = (self.now(), None);
+        let is_for_other_nest = self.is_for_other_nest(entry);
+        self.table.remove(entry, |state| {
+            if !matches!(state.phase, BirdPhase::Waiting(_) | BirdPhase::BackingOff(_))
+                || state.is_gated()
+            {
+                return false;
+            }
             state.phase = BirdPhase::Waiting(now);
-            Some(oldest)
+            oldest = state.inbox.first().filter(|_| !is_for_other_nest).map(|first| *first.info());
+            oldest.is_none()
         });
-        oldest.inspect(|info| self.request_bird(entry, info)).is_some()
+        oldest.inspect(|info| self.request_bird(entry, info));
+    }
+
+    /// Fails some messages of an entry whose bird couldn't be started. The others wait, and try again later. Does nothing
+    /// unless `applies`, which is called with the entry locked, returns `true`.
+    pub(super) fn back_off(
+        &self,
+        entry: &Arc<BirdEntry>,
+        error: &CallError,
+        fails: impl Fn(&Envelope) -> bool,
+        applies: impl FnOnce(&mut State) -> bool,
+    ) {
+        let (now, mut failed) = (self.now(), Vec::new());
+        self.table.remove(entry, |state| {
+            if !applies(state) {
+                return false;
+            }
+            failed = state.withdraw(|inbox| inbox.take_if(fails));
+            let Some(oldest) = state.inbox.first().map(|first| first.info()) else { return true };
+            let age = if oldest.is_call {
+                Duration::ZERO
+            } else {
+                CAST_LIFETIME.saturating_sub(oldest.deadline.since(now))
+            };
+            state.phase = BirdPhase::BackingOff(now + (age / 2).min(MAX_BACKOFF));
+            false
+        });
+        self.track_inactive(entry);
+        entry.fail_all(failed, error);
     }
 
     /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the
@@ -151,13 +196,5 @@ impl DataPlane {
 
 /// Fails the messages that can't wait until `until`, or whose caller has gone.
 fn fail_overdue(entry: &BirdEntry, until: Time, error: &CallError) {
-    let overdue = entry.with(|state| {
-        // While the bird is looked up, its casts have found no mailbox yet.
-        let is_over = match state.phase {
-            BirdPhase::Waiting(_) => Envelope::is_over,
-            _ => Envelope::is_over_in_mailbox,
-        };
-        state.inbox.take_if(|envelope| is_over(envelope, until))
-    });
-    entry.fail_all(overdue, error);
+    entry.fail_all(entry.with(|state| state.inbox.take_overdue(until)), error);
 }

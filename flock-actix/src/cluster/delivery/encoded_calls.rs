@@ -48,9 +48,8 @@ impl DataPlane {
         parent: Option<Parent>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
         let answer = self.pending.add(&mut info, decode, within, None, None);
-        if let Some(envelope) =
-            answer.as_ref().and_then(|_| self.own_envelope(name, &info, body, within))
-        {
+        if answer.is_some() {
+            let envelope = self.own_envelope(name, &info, body, within);
             self.dispatch_or_fail(name, parent.into_iter().fold(envelope, Envelope::traced));
         }
         async move {
@@ -59,15 +58,15 @@ impl DataPlane {
         }
     }
 
-    /// Makes the message of a pending call. If there is no memory for it, fails the call instead.
+    /// Makes a cast, or the message of a pending call.
     pub(crate) fn own_envelope(
         self: &Arc<Self>,
         name: &str,
         info: &CallInfo,
         body: &[u8],
         within: Duration,
-    ) -> Option<Envelope> {
-        let head = self.head(info, name, self.me(), self.members.load().fingerprint(), within);
+    ) -> Envelope {
+        let head = self.head(info, name, self.me(), within);
         self.envelope(None, &head, body)
     }
 }

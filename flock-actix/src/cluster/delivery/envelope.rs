@@ -6,20 +6,21 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flock_proto::Time;
+use flock_proto::{Course, Time};
 use smallvec::SmallVec;
 
-use crate::base::codec::Value;
+use crate::base::codec::{self, Value};
 use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
 use crate::base::spans::Parent;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::boxed_call::BoxedCall;
-use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::call_info::{CallInfo, counts_if_lost};
+use crate::cluster::delivery::decode::BindingPurpose;
+use crate::cluster::delivery::order::probe::PROBE;
 use crate::cluster::delivery::reply::ReplyTo;
-use crate::cluster::transport::interface::{DataLink, LinkError};
+use crate::cluster::transport::interface::{DataLink, LinkError, UnhandledCast};
 
 pub(crate) enum Envelope {
     /// Made in this process and not encoded so far.
@@ -36,7 +37,6 @@ type Appended = Result<(), LinkError>;
 /// A type-erased message for a bird of any species.
 pub(crate) trait TypedMessage: Send {
     fn info(&self) -> &CallInfo;
-    fn info_mut(&mut self) -> &mut CallInfo;
     /// Whether the caller has stopped waiting, or the call has already completed.
     fn is_cancelled(&self) -> bool;
     /// Runs the bird's handler for this message. Fails the call instead if the bird has the wrong
@@ -68,10 +68,6 @@ pub(crate) struct Traced(pub(crate) Box<dyn TypedMessage>, pub(crate) Parent);
 impl TypedMessage for Traced {
     fn info(&self) -> &CallInfo {
         self.0.info()
-    }
-
-    fn info_mut(&mut self) -> &mut CallInfo {
-        self.0.info_mut()
     }
 
     fn is_cancelled(&self) -> bool {
@@ -113,8 +109,8 @@ impl TypedMessage for Traced {
 pub(crate) struct EncodedCall {
     pub(crate) info: CallInfo,
     pub(crate) body: Payload,
-    /// For a large body, a guard that counts its size in `WaitingBytes`.
-    pub(crate) held: Option<Reservation>,
+    /// Set for a cast that has arrived over a link.
+    pub(crate) unhandled: Option<UnhandledCast>,
     pub(crate) reply: ReplyTo,
     pub(crate) parent: Option<Box<Parent>>,
 }
@@ -127,10 +123,18 @@ impl Envelope {
         }
     }
 
-    pub(super) fn info_mut(&mut self) -> &mut CallInfo {
-        match self {
-            Self::Typed(message) => message.info_mut(),
-            Self::Encoded(call) => &mut call.info,
+    /// Whether this is a cast that counts as lost if it is dropped.
+    pub(crate) fn counts_if_lost(&self) -> bool {
+        let info = self.info();
+        counts_if_lost(info.is_call, info.message)
+    }
+
+    /// Forgets why a message has come to this nest, once it has been in its bird's mailbox.
+    pub(super) fn end_course(&mut self) {
+        if let Self::Encoded(call) = self
+            && call.info.message != PROBE
+        {
+            call.info.course = Course::ToOwner;
         }
     }
 
@@ -154,14 +158,32 @@ impl Envelope {
         }
     }
 
-    /// The size of the encoded message on the heap. 0 for a message that was made in this process,
-    /// because its size isn't known.
+    /// About how much memory the message takes while it waits. What a typed one holds on the heap isn't included.
     #[inline]
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
+        const SLOT: usize = 40;
         match self {
-            Self::Encoded(call) if call.body.spilled() => call.body.len(),
-            _ => 0,
+            Self::Typed(message) => SLOT + size_of_val(&**message),
+            Self::Encoded(call) if call.body.spilled() => {
+                SLOT + size_of::<EncodedCall>() + call.body.len()
+            }
+            Self::Encoded(_) => SLOT + size_of::<EncodedCall>(),
         }
+    }
+
+    /// Estimates what a typed message holds on the heap, by its encoded size. Runs user code.
+    #[cold]
+    pub(super) fn content(&self, plane: &Arc<DataPlane>) -> usize {
+        let Self::Typed(typed) = self else { return 0 };
+        let (species, message) = typed.message();
+        let encoded =
+            plane.bound(BindingPurpose::Measuring, || codec::encode_for(species, message));
+        encoded.map_or(0, |encoded| encoded.0.len())
+    }
+
+    #[inline]
+    pub(super) fn is_large(&self) -> bool {
+        matches!(self, Self::Encoded(call) if call.body.len() >= 4096)
     }
 
     /// Whether to skip this message because its deadline has passed or its caller has stopped
@@ -224,77 +246,3 @@ impl Envelope {
 
 /// The bytes of an encoded message. Short messages are stored inline, without an allocation.
 pub(crate) type Payload = SmallVec<[u8; 96]>;
-
-/// Messages of at least this size count towards `WaitingBytes`. Counting smaller ones would make
-/// threads contend for the counter, and the message limit per mailbox already bounds their memory.
-const COUNTED: usize = 4096;
-
-/// The total size of messages from other nests that are in a mailbox or awaiting a route. Only large
-/// messages are counted.
-#[derive(Debug, Default)]
-pub(crate) struct WaitingBytes(Arc<AtomicUsize>);
-
-impl WaitingBytes {
-    /// Whether another message of this length fits within the limit. A small message always fits.
-    /// So does a large message of any size, as long as it is the only large one.
-    #[inline]
-    pub(crate) fn has_room(&self, length: usize, limit: usize) -> bool {
-        if length < COUNTED {
-            return true;
-        }
-        let held = self.0.load(Ordering::Relaxed);
-        held == 0 || held.saturating_add(length) <= limit
-    }
-
-    /// Counts even a small message, which the usual limit of a mailbox doesn't bound. Returns whether it fits.
-    pub(super) fn hold_small(&self, envelope: &mut Envelope, limit: usize) -> bool {
-        if let Envelope::Encoded(call) = envelope
-            && call.held.is_none()
-        {
-            let length = size_of::<EncodedCall>() + call.body.len();
-            let before = self.0.fetch_add(length, Ordering::Relaxed);
-            call.held = Some(Reservation { length, sum: self.0.clone() })
-                .filter(|_| before.saturating_add(length) <= limit);
-            return call.held.is_some();
-        }
-        true
-    }
-
-    /// Counts a message of this length until the returned value is dropped.
-    #[inline]
-    pub(crate) fn hold(&self, length: usize) -> Option<Reservation> {
-        (length >= COUNTED).then(|| {
-            self.0.fetch_add(length, Ordering::Relaxed);
-            Reservation { length, sum: self.0.clone() }
-        })
-    }
-}
-
-/// A guard that subtracts one message's size from [`WaitingBytes`] when dropped.
-pub(crate) struct Reservation {
-    length: usize,
-    sum: Arc<AtomicUsize>,
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.sum.fetch_sub(self.length, Ordering::Relaxed);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::cluster::delivery::envelope::*;
-
-    #[test]
-    fn long_messages_fit_up_to_the_limit_and_a_single_one_always_fits() {
-        let waiting = WaitingBytes::default();
-        assert!(waiting.has_room(3 * COUNTED, COUNTED));
-        let held = waiting.hold(2 * COUNTED);
-        assert!(waiting.has_room(COUNTED, 3 * COUNTED));
-        assert!(!waiting.has_room(COUNTED + 1, 3 * COUNTED));
-        assert!(waiting.has_room(COUNTED - 1, 0), "short messages aren't counted");
-        drop(held);
-        assert!(waiting.has_room(3 * COUNTED, COUNTED));
-    }
-}

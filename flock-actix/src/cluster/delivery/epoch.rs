@@ -89,7 +89,7 @@ impl BirdEntry {
         let began = self.home.now().as_micros().saturating_sub(age.as_micros() as u64);
         let mut state = lock(&self.state);
         state.epoch = Epoch { id, cause, began: Time::from_micros(began) };
-        state.notify_of_room();
+        state.notify_of_change();
     }
 
     pub(crate) fn epoch(&self) -> SentEpoch {
@@ -98,7 +98,7 @@ impl BirdEntry {
         SentEpoch { id: *id, cause: cause.clone(), age: now.since(*began) }
     }
 
-    /// `None` while the bird hatches or ends. [`Self::room`] notifies of each change.
+    /// `None` while the bird hatches or ends. [`Self::changes`] notifies of each change.
     pub(crate) fn running_epoch(&self) -> Option<SentEpoch> {
         (self.phase() == BirdPhase::Running).then(|| self.epoch())
     }

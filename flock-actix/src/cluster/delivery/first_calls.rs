@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flock_proto::{BirdName, FirstCall, Hlc, Input, NestId};
+use flock_proto::{BirdName, FirstCall, Hlc, Input};
 
 use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::call_info::{CallInfo, IF_EXISTS, NEVER_STARTS, WAKE};
-use crate::cluster::delivery::envelope::Envelope;
-use crate::cluster::delivery::send::Routing;
+
 use crate::cluster::delivery::stored_names::BirdStore;
 
 impl DataPlane {
@@ -72,54 +71,26 @@ impl DataPlane {
             .submit(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
-    /// Forwards messages to `owner`, the name's owner on the hash ring. Messages that can start the
-    /// bird on demand are routed from scratch instead, because `owner` may not know the species.
-    pub(super) fn start_or_forward(
-        self: &Arc<Self>,
-        entry: &BirdEntry,
-        waiting: Vec<Envelope>,
-        owner: NestId,
-    ) {
-        for envelope in waiting {
-            let info = envelope.info();
-            let starts = (self.may_wake(entry, info) || self.first_call(&entry.name, info).is_ok())
-                && !envelope.is_over(self.now());
-            let routing = if starts { Routing::New } else { Routing::To(owner) };
-            if let Err(no_room) =
-                self.dispatch_by(entry.name.as_str(), entry.hash, routing, envelope)
-            {
-                self.losses.lose(entry.name.as_str(), no_room.envelope);
-            }
-        }
+    /// Whether this message may start or wake its bird. It must then be routed from scratch, because the name's owner on
+    /// the ring may not know its species.
+    pub(super) fn may_start(&self, entry: &BirdEntry, info: &CallInfo) -> bool {
+        self.may_wake(entry, info) || self.first_call(&entry.name, info).is_ok()
     }
 
-    /// Handles the queued messages for a bird that doesn't exist. A message may start the bird on
-    /// demand only if it was sent after `stopped`, the time when the bird was stopped. All other
-    /// messages fail.
-    pub(super) fn start_or_fail(
-        self: &Arc<Self>,
+    /// Checks that a message may start a bird that doesn't exist. It must have been sent after `stopped`, the time when
+    /// the bird was stopped.
+    pub(super) fn check_start(
+        &self,
         entry: &BirdEntry,
-        waiting: Vec<Envelope>,
+        info: &CallInfo,
         stopped: Hlc,
-    ) {
-        for envelope in waiting {
-            let info = envelope.info();
-            let starts = if self.may_wake(entry, info) {
-                Ok(info.made)
-            } else {
-                self.first_call(&entry.name, info).map(|call| call.made)
-            };
-            match starts {
-                Ok(made) if made <= stopped => {
-                    self.losses.fail(entry.name.as_str(), envelope, error_after_stop(entry))
-                }
-                Ok(_) if envelope.is_over(self.now()) => {
-                    self.losses.fail(entry.name.as_str(), envelope, CallError::TimedOut)
-                }
-                Ok(_) => self.dispatch_or_fail(entry.name.as_str(), envelope),
-                Err(error) => self.losses.fail(entry.name.as_str(), envelope, error),
-            }
-        }
+    ) -> Result<(), CallError> {
+        let made = if self.may_wake(entry, info) {
+            info.made
+        } else {
+            self.first_call(&entry.name, info)?.made
+        };
+        if made <= stopped { Err(error_after_stop(entry)) } else { Ok(()) }
     }
 }
 

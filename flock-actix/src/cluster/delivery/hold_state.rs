@@ -12,8 +12,11 @@ use bytes::Bytes;
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::cluster::delivery::call_info::{HOLD_KIND, PING_EVEN_IF_HELD, TRY_HOLD, WRAPPED_CALL};
+use crate::cluster::delivery::call_info::{
+    DELETING, HOLD_KIND, PING_EVEN_IF_HELD, TRY_HOLD, WRAPPED_CALL,
+};
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::probe::PROBE;
 
 pub(super) const REFUSED: CallError = CallError::Overloaded;
 
@@ -51,14 +54,15 @@ impl Drop for HoldGuard {
 }
 
 impl BirdEntry {
-    /// Like [`Self::push`], for a message that may be a [`TRY_HOLD`] or a [`PING_EVEN_IF_HELD`].
+    /// Like [`Self::push`], for a message that this nest may have to act on as it arrives.
     #[inline]
     pub(super) fn receive(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
-        match &envelope {
-            Envelope::Encoded(call) if call.info.message == TRY_HOLD => self.on_try_hold(envelope),
-            Envelope::Encoded(call) if call.info.message == PING_EVEN_IF_HELD => {
-                self.on_ping(envelope)
-            }
+        let Envelope::Encoded(call) = &envelope else { return self.push(envelope) };
+        match call.info.message {
+            TRY_HOLD => self.on_try_hold(envelope),
+            PING_EVEN_IF_HELD => self.on_ping(envelope),
+            PROBE => self.on_probe(envelope),
+            DELETING => self.on_deleting(envelope),
             _ => self.push(envelope),
         }
     }

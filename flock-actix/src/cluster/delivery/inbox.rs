@@ -1,20 +1,22 @@
-//! A bird's mailbox. Its limits give callers backpressure: if it is full, calls fail with
-//! `Overloaded` or wait.
+//! A bird's mailbox. It takes messages as long as the nest's budget for them lasts.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
 
-use flock_proto::{CallId, NestId};
+use flock_proto::{CallId, NestId, Time};
 
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::memory::messages::{MessageBudget, QueueCharge};
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct InboxLimits {
-    /// The maximum number of queued calls and casts.
-    pub(crate) messages: usize,
-    /// The maximum total size of messages from other nests, in bytes. An empty mailbox accepts one
-    /// message of any size.
-    pub(crate) bytes: usize,
-}
+/// An empty mailbox keeps room for at most this many messages.
+const KEPT_CAPACITY: usize = 1024;
+
+/// A cancelled call is searched among this many of the latest messages.
+const SEARCHED: usize = 4096;
+
+/// How often the mailbox of a bird that doesn't run is searched for calls that their local callers have given up.
+const SEARCH_EVERY: Duration = Duration::from_millis(250);
 
 /// What to do with a message, while the mailbox is searched for one to take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,87 +28,122 @@ pub(crate) enum Pick {
     Stop,
 }
 
-/// Messages in order of arrival. Usually at most one message is waiting, so the first one is stored
-/// inline. This avoids an allocation, and saves cache misses for birds that are rarely called.
+/// Messages in order of arrival. Usually at most one message is waiting, so a small one that finds the mailbox empty is
+/// stored inline. This avoids an allocation, and saves cache misses for birds that are rarely called.
 #[derive(Default)]
 pub(crate) struct Inbox {
     first: Option<Envelope>,
-    /// The messages after the first one. Always empty while `first` is `None`.
     rest: Option<Box<Rest>>,
 }
 
-#[derive(Default)]
 struct Rest {
-    envelopes: VecDeque<Envelope>,
-    /// The sum of [`Envelope::bytes`] of all `envelopes`.
+    /// Each message with its size.
+    envelopes: VecDeque<(Envelope, usize)>,
     bytes: usize,
+    charge: QueueCharge,
+    /// None of the first `checked` messages is overdue before `next_due`.
+    checked: usize,
+    next_due: Time,
 }
 
 impl Rest {
-    #[inline]
-    fn pop(&mut self) -> Option<Envelope> {
-        let envelope = self.envelopes.pop_front();
-        // `self.bytes` is usually 0, because short messages aren't counted. In that case, don't
-        // call `Envelope::bytes`, which costs a memory access.
-        if self.bytes > 0 {
-            self.bytes -= envelope.as_ref().map_or(0, Envelope::bytes);
+    #[inline(always)]
+    fn push(&mut self, envelope: Envelope, size: usize) {
+        self.envelopes.push_back((envelope, size));
+        self.bytes += size;
+        self.charge.set(self.bytes);
+    }
+
+    /// Notes that a message of this size has left.
+    #[inline(always)]
+    fn removed(&mut self, (envelope, size): (Envelope, usize)) -> Envelope {
+        (self.bytes, self.checked) = (self.bytes - size, 0);
+        self.charge.set(self.bytes);
+        if self.bytes == 0 && self.envelopes.capacity() > KEPT_CAPACITY {
+            self.envelopes.shrink_to_fit();
         }
         envelope
     }
 }
 
 impl Inbox {
-    pub(crate) const fn first(&self) -> Option<&Envelope> {
-        self.first.as_ref()
+    pub(crate) fn first(&self) -> Option<&Envelope> {
+        self.iter().next()
     }
 
+    #[inline]
     pub(crate) fn len(&self) -> usize {
         usize::from(self.first.is_some())
             + self.rest.as_ref().map_or(0, |rest| rest.envelopes.len())
     }
 
     #[inline]
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.first.is_none()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.first.is_none() && self.bytes() == 0
     }
 
+    /// The size of the messages, apart from an inline one.
     #[inline]
-    pub(crate) fn has_room(&self, envelope: &Envelope, limits: InboxLimits) -> bool {
-        let bytes = envelope.bytes();
-        self.len() < limits.messages
-            && (bytes == 0 || self.is_empty() || self.bytes().saturating_add(bytes) <= limits.bytes)
+    pub(super) fn bytes(&self) -> usize {
+        self.rest.as_ref().map_or(0, |rest| rest.bytes)
     }
 
-    fn bytes(&self) -> usize {
-        self.first.as_ref().map_or(0, Envelope::bytes)
-            + self.rest.as_ref().map_or(0, |rest| rest.bytes)
+    /// Appends a message, or returns it if there is no room. `content` is what a typed message holds on the heap, as far
+    /// as that is known.
+    #[inline(always)]
+    pub(super) fn push(
+        &mut self,
+        envelope: Envelope,
+        content: usize,
+        budget: &Arc<MessageBudget>,
+    ) -> Result<(), Envelope> {
+        if self.is_empty() && !envelope.is_large() {
+            self.first = Some(envelope);
+            return Ok(());
+        }
+        let size = envelope.size() + content;
+        let rest = self.rest(budget);
+        if !budget.admits(rest.bytes, size, || !envelope.info().is_call) {
+            return Err(envelope);
+        }
+        rest.push(envelope, size);
+        Ok(())
+    }
+
+    /// Appends one of Flock's own small messages, which must not be refused.
+    pub(super) fn push_anyway(&mut self, envelope: Envelope, budget: &Arc<MessageBudget>) {
+        let size = envelope.size();
+        self.rest(budget).push(envelope, size);
     }
 
     #[inline(always)]
-    pub(crate) fn push(&mut self, envelope: Envelope) {
-        match &self.first {
-            None => self.first = Some(envelope),
-            Some(_) => {
-                let rest = self.rest.get_or_insert_default();
-                rest.bytes += envelope.bytes();
-                rest.envelopes.push_back(envelope);
-            }
-        }
+    fn rest(&mut self, budget: &Arc<MessageBudget>) -> &mut Rest {
+        self.rest.get_or_insert_with(|| {
+            let charge = QueueCharge::new(budget);
+            Box::new(Rest {
+                envelopes: VecDeque::new(),
+                bytes: 0,
+                charge,
+                checked: 0,
+                next_due: Time::NEVER,
+            })
+        })
     }
 
     #[inline(always)]
     pub(crate) fn pop(&mut self) -> Option<Envelope> {
-        match &mut self.rest {
-            None => self.first.take(),
-            Some(rest) => std::mem::replace(&mut self.first, rest.pop()),
-        }
+        self.first.take().or_else(|| {
+            let rest = self.rest.as_mut()?;
+            rest.envelopes.pop_front().map(|next| rest.removed(next))
+        })
     }
 
-    pub(super) fn push_front(&mut self, envelope: Envelope) {
+    pub(super) fn push_front(&mut self, envelope: Envelope, budget: &Arc<MessageBudget>) {
         if let Some(second) = self.first.replace(envelope) {
-            let rest = self.rest.get_or_insert_default();
-            rest.bytes += second.bytes();
-            rest.envelopes.push_front(second);
+            let (size, rest) = (second.size(), self.rest(budget));
+            rest.push(second, size);
+            rest.envelopes.rotate_right(1);
+            rest.checked = 0;
         }
     }
 
@@ -116,36 +153,97 @@ impl Inbox {
     }
 
     pub(super) fn take_at(&mut self, at: usize) -> Option<Envelope> {
-        let Some(at) = at.checked_sub(1) else { return self.pop() };
+        let Some(at) = at.checked_sub(self.first.is_some().into()) else {
+            return self.first.take();
+        };
         let rest = self.rest.as_mut()?;
-        rest.envelopes.remove(at).inspect(|envelope| rest.bytes -= envelope.bytes())
+        rest.envelopes.remove(at).map(|taken| rest.removed(taken))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Envelope> {
-        self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes))
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Envelope> {
+        let rest = self.rest.iter().flat_map(|rest| &rest.envelopes);
+        self.first.iter().chain(rest.map(|(envelope, _)| envelope))
     }
 
-    pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
+    /// How many messages the bird must take to have had all casts.
+    pub(crate) fn up_to_last_cast(&self) -> usize {
+        let after = self.iter().rev().position(Envelope::counts_if_lost);
+        after.map_or(0, |after| self.len() - after)
+    }
+
+    pub(super) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
         let is_wanted = |envelope: &Envelope| {
             let info = envelope.info();
             info.is_call && (info.origin, info.id) == (origin, id)
         };
-        self.take_if(is_wanted).pop()
+        let after = self.iter().rev().take(SEARCHED).position(is_wanted)?;
+        self.take_at(self.len() - after - 1)
     }
 
     /// Removes all messages.
-    pub(crate) fn take(&mut self) -> Vec<Envelope> {
-        let rest = self.rest.take().map_or_else(VecDeque::new, |rest| rest.envelopes);
-        self.first.take().into_iter().chain(rest).collect()
+    pub(super) fn take(&mut self) -> Vec<Envelope> {
+        let rest = self
+            .rest
+            .take()
+            .map(|mut rest| std::mem::take(&mut rest.envelopes))
+            .unwrap_or_default();
+        self.first
+            .take()
+            .into_iter()
+            .chain(rest.into_iter().map(|(envelope, _)| envelope))
+            .collect()
     }
 
     /// Removes and returns the messages for which `goes` returns `true`. Usually there are none.
     pub(crate) fn take_if(&mut self, goes: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
-        if !self.iter().any(&goes) {
-            return Vec::new();
+        let mut gone = Vec::from_iter(self.first.take_if(|first| goes(first)));
+        if let Some(rest) = &mut self.rest
+            && rest.envelopes.iter().any(|(envelope, _)| goes(envelope))
+        {
+            let (taken, kept): (VecDeque<_>, _) =
+                rest.envelopes.drain(..).partition(|(envelope, _)| goes(envelope));
+            rest.envelopes = kept;
+            gone.extend(taken.into_iter().map(|taken| rest.removed(taken)));
         }
-        let (gone, stay): (Vec<_>, Vec<_>) = self.take().into_iter().partition(goes);
-        stay.into_iter().for_each(|envelope| self.push(envelope));
         gone
+    }
+
+    /// Removes the messages that can't wait until `until`, or whose caller has gone. A message is examined again only
+    /// when one is due, so casts that wait cost no time.
+    pub(crate) fn take_overdue(&mut self, until: Time) -> Vec<Envelope> {
+        let mut is_any_due = self.first.as_ref().is_some_and(|first| first.is_over(until));
+        if let Some(rest) = &mut self.rest {
+            if rest.checked == 0 || until >= rest.next_due {
+                (rest.checked, rest.next_due) = (0, Time::NEVER);
+            }
+            for (envelope, _) in rest.envelopes.range(rest.checked..) {
+                is_any_due |= envelope.is_over(until);
+                let deadline = envelope.info().deadline;
+                let due = if deadline == Time::NEVER { until + SEARCH_EVERY } else { deadline };
+                rest.next_due = rest.next_due.min(due);
+            }
+            rest.checked = rest.envelopes.len();
+        }
+        if is_any_due { self.take_if(|envelope| envelope.is_over(until)) } else { Vec::new() }
+    }
+
+    /// Messages with equal keys keep their order.
+    pub(super) fn sort_by_key(
+        &mut self,
+        key: impl Fn(&Envelope) -> u8,
+        budget: &Arc<MessageBudget>,
+    ) {
+        if self.iter().map(&key).is_sorted() {
+            return;
+        }
+        let first = self.first.take();
+        let rest = self.rest(budget);
+        if let Some(first) = first {
+            let size = first.size();
+            rest.push(first, size);
+            rest.envelopes.rotate_right(1);
+        }
+        rest.envelopes.make_contiguous().sort_by_key(|(envelope, _)| key(envelope));
+        rest.checked = 0;
     }
 }

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::Message;
-use flock_proto::{BirdName, CheckpointFailure, EndWhy, Fence, Input, NestName, SpeciesId, Why};
+use flock_proto::{
+    BirdName, CheckpointFailure, EndWhy, Fence, Input, NestName, SpeciesId, Suspension, Why,
+};
 
 use crate::base::error::{CallError, CheckpointError};
 use crate::cluster::delivery::DataPlane;
@@ -14,7 +16,8 @@ use crate::cluster::delivery::call_info::NEVER_STARTS;
 use crate::cluster::delivery::checkpoint_requests::CheckpointRequests;
 use crate::cluster::delivery::commands::{Command, Commands};
 use crate::cluster::delivery::effects::GROUNDED_FOR;
-use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::queues::Fate;
+
 use crate::cluster::delivery::epoch::Loss;
 use crate::cluster::delivery::orders::{HatchOrder, InstanceEnd};
 use crate::cluster::delivery::species::Restart;
@@ -54,11 +57,15 @@ impl Instances<'_> {
             _ => {}
         }
         while !self.0.is_closed() {
-            let (entry, _) = self.0.table.find_or_insert(self.0, &order.name, BirdPhase::Hatching);
+            let (entry, is_first) =
+                self.0.table.find_or_insert(self.0, &order.name, BirdPhase::Hatching);
             let fence = Arc::new(AtomicU64::new(order.fence.0));
             let has_checkpoints = species.is_some_and(|s| s.has_checkpoints);
             let checkpoints = has_checkpoints.then(Arc::<CheckpointRequests>::default);
-            let is_new = entry.with(|state| {
+            if !is_first {
+                entry.prepare_hatch(order.species);
+            }
+            let is_new = entry.with_probes(|state| {
                 if state.phase == BirdPhase::Gone {
                     return None;
                 }
@@ -125,15 +132,17 @@ impl Instances<'_> {
         }
     }
 
+    /// Ends an instance whose bird moves to another nest.
+    pub(crate) fn depart(self, name: &BirdName, fence: Fence, why: Suspension) {
+        self.send_command(name, fence, Command::Depart(why));
+        self.0.dial_ahead(None, name.hash64(), SpeciesId(0));
+    }
+
     /// Applies `Effect::End` to a bird that no longer has an instance here. For example, the
     /// instance may have ended because the bird began to move to another nest.
     fn end_departed(self, entry: &Arc<BirdEntry>, fence: Fence, why: EndWhy) {
         let ended = Input::Ended { name: entry.name.clone(), fence, snapshot: None };
-        let (waiting, _) = self.remove_instance(entry, BirdPhase::Gone, ended);
-        let entry = entry.clone();
-        self.0.on_side_thread(waiting, move |plane, waiting| {
-            plane.release(&entry, waiting, error_after_end(why))
-        });
+        self.remove_instance(entry, BirdPhase::Gone, fate_after_end(why), ended);
     }
 
     /// Sends a command to the instance with this fencing token. Returns `false` if that instance
@@ -208,54 +217,74 @@ impl Instances<'_> {
         crashes: Vec<Duration>,
     ) {
         let name = entry.name.clone();
-        let no_such_bird = Some(CallError::NoSuchBird);
+        let no_such_bird = Fate::Fail(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
         // After a bird stops itself, its queued calls may restart it on demand. Allow this only if
         // the instance took at least one message from the mailbox. A bird that always stops before
         // its first message would otherwise be restarted forever by the same calls.
-        let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
-        let (phase, input, error) = match end {
+        let may_restart = || entry.with(|state| state.has_taken);
+        let (phase, input, fate) = match end {
             // `Outdated` isn't expected here, because the bird's task hatches an outdated bird again by itself.
             InstanceEnd::Idle | InstanceEnd::Outdated => return self.instance_idled(entry, fence),
             InstanceEnd::Displaced(species) => {
-                (BirdPhase::Gone, Input::Displaced { name, fence, species }, None)
+                (BirdPhase::Gone, Input::Displaced { name, fence, species }, Fate::Reroute)
             }
             InstanceEnd::NotHatched(reason)
                 if let Some(species) = entry.species()
                     && (species.rules.on_demand || species.rules.durable) =>
             {
                 self.0.report_failed_hatch(species.name, &name, &reason);
-                let error = CallError::NotHatched { reason: reason.clone() };
-                (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
+                return self.first_hatch_failed(entry, fence, reason);
+            }
+            InstanceEnd::Itself if may_restart() => {
+                (BirdPhase::Gone, ended(None), Fate::StartOrFail(NEVER_STARTS))
             }
             InstanceEnd::Itself => (BirdPhase::Gone, ended(None), no_such_bird),
             InstanceEnd::Stopped(why, snapshot) => {
-                (BirdPhase::Gone, ended(snapshot), error_after_end(why))
+                (BirdPhase::Gone, ended(snapshot), fate_after_end(why))
             }
             InstanceEnd::NoSuchThing(reason) | InstanceEnd::NotHatched(reason) => {
                 (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
             }
-            InstanceEnd::Departed(_, snapshot) => {
-                (BirdPhase::Departed, Input::Departed { name, fence, crashes, snapshot }, None)
-            }
+            InstanceEnd::Departed(_, snapshot) => (
+                BirdPhase::Departed,
+                Input::Departed { name, fence, crashes, snapshot },
+                Fate::Reroute,
+            ),
             InstanceEnd::Crashed(reason) => {
                 let phase =
                     BirdPhase::Grounded(Box::new((reason.clone(), self.0.now() + GROUNDED_FOR)));
                 let error = CallError::Grounded { reason: reason.clone() };
                 let crashes = crashes.len() as u32;
-                (phase, Input::Grounded { name, fence, reason, crashes }, Some(error))
+                (phase, Input::Grounded { name, fence, reason, crashes }, Fate::Fail(error))
             }
         };
         let is_end = matches!(input, Input::Ended { .. });
-        let (waiting, pending_end) = self.remove_instance(entry, phase, input);
-        if may_restart {
-            self.0.start_or_fail(entry, waiting, NEVER_STARTS);
-        } else {
-            self.0.release(entry, waiting, error);
-        }
+        let pending_end = self.remove_instance(entry, phase, fate, input);
+        self.after_end(entry, fence, pending_end.filter(|_| !is_end));
+    }
+
+    /// Fails the calls to a bird that a message was to start or wake. Its casts start it again.
+    fn first_hatch_failed(self, entry: &Arc<BirdEntry>, fence: Fence, reason: String) {
+        let error = CallError::NotHatched { reason: reason.clone() };
+        let mut pending_end = None;
+        self.0.back_off(
+            entry,
+            &error,
+            |envelope| !envelope.counts_if_lost(),
+            |state| {
+                self.0.nest.submit(Input::HatchFailed { name: entry.name.clone(), fence, reason });
+                pending_end = state.remove_instance();
+                state.next().is_none()
+            },
+        );
+        self.after_end(entry, fence, pending_end);
+    }
+
+    fn after_end(self, entry: &Arc<BirdEntry>, fence: Fence, pending_end: Option<EndWhy>) {
         // The instance ended (for example, by crashing) before it could handle the core's `End`
         // command. The core still expects a reply to that command.
-        if let Some(why) = pending_end.filter(|_| !is_end) {
+        if let Some(why) = pending_end {
             self.end_departed(entry, fence, why);
         }
         if let Some(order) = entry.with(|state| state.next().take()) {
@@ -271,7 +300,7 @@ impl Instances<'_> {
         fence: Fence,
         species: SpeciesId,
     ) -> bool {
-        self.0.table.enter(entry, BirdPhase::Gone, |state| {
+        self.0.table.remove(entry, |state| {
             let is_unwanted = state.inbox.is_empty() && !state.needs_attention();
             if is_unwanted {
                 // With `Idled`, the bird's record in the registry would pass to the new owner, which would conclude
@@ -286,30 +315,35 @@ impl Instances<'_> {
     /// Removes an idle instance. Messages that have arrived meanwhile stay in the mailbox, in order.
     fn instance_idled(self, entry: &Arc<BirdEntry>, fence: Fence) {
         let idled = |called| Input::Idled { name: entry.name.clone(), fence, called };
-        self.0.table.enter(entry, BirdPhase::Gone, |state| {
+        self.0.table.remove(entry, |state| {
             if state.inbox.is_empty() {
                 self.0.nest.submit(idled(false));
             }
             state.inbox.is_empty()
         });
         if !entry.is_gone() {
-            self.remove_instance(entry, BirdPhase::Departed, idled(true));
+            self.remove_instance(
+                entry,
+                BirdPhase::Waiting(self.0.now()),
+                Fate::Reroute,
+                idled(true),
+            );
         }
     }
 
     /// Removes an ended instance, sets the entry's new phase, and informs the nest's core. If
     /// another hatch is already pending on this nest, the entry keeps its phase and its messages.
     ///
-    /// Returns the messages to fail or reroute. If an `End` command was still queued, also returns
-    /// its reason.
+    /// If an `End` command was still queued, returns its reason.
     fn remove_instance(
         self,
         entry: &Arc<BirdEntry>,
         phase: BirdPhase,
+        fate: Fate,
         input: Input,
-    ) -> (Vec<Envelope>, Option<EndWhy>) {
+    ) -> Option<EndWhy> {
         let mut pending_end = None;
-        let waiting = self.0.table.enter(entry, phase, |state| {
+        self.0.table.enter(entry, phase, fate, |state| {
             // Inform the core while holding the locks, so that the report and the phase change are
             // one atomic step. No thread can then see one without the other.
             self.0.nest.submit(input);
@@ -317,12 +351,11 @@ impl Instances<'_> {
             state.next().is_none()
         });
         self.0.track_inactive(entry);
-        (waiting, pending_end)
+        pending_end
     }
 }
 
-/// Returns the error for the messages that are still queued when the nest's core ends a bird.
-/// Returns `None` if the messages go to another instance instead.
-fn error_after_end(why: EndWhy) -> Option<CallError> {
-    (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
+/// What becomes of the messages that are still queued when the nest's core ends a bird.
+fn fate_after_end(why: EndWhy) -> Fate {
+    if why == EndWhy::Stopped { Fate::Fail(CallError::NoSuchBird) } else { Fate::Reroute }
 }

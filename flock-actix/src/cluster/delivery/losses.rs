@@ -1,20 +1,49 @@
-//! Counts the frames, messages and answers that this nest has dropped, and warns of dropped casts.
+//! Counts the frames, messages and answers that this nest has dropped, and warns of the messages and answers.
 
 use std::fmt::Display;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use flock_proto::Shown;
+use flock_proto::{NestName, Shown, Time};
 
 use crate::base::error::CallError;
 use crate::base::runtime::clock::Clock;
-use crate::cluster::delivery::call_info::counts_if_lost;
+use crate::base::runtime::lock;
+use crate::base::runtime::log_interest::warn_of_loss;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::transport::LogLimiter;
 
-/// This many dropped casts get a warning at once, and then one in each `WARN_EVERY`.
+/// This many losses get a warning at once, and then one in each `WARN_EVERY`.
 const WARNINGS_AT_ONCE: u32 = 8;
 const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// Losses are a problem in health until there has been none for this long.
+const SHOWN_FOR: Duration = Duration::from_secs(600);
+
+/// The latest run of losses of one kind.
+#[derive(Debug, Default)]
+pub(crate) struct RecentLosses(Mutex<(u64, String, Time)>);
+
+impl RecentLosses {
+    /// Returns whether the last loss had the same description.
+    pub(crate) fn add(&self, count: u64, description: &str, now: Time) -> bool {
+        let (sum, last, at) = &mut *lock(&self.0);
+        *sum = count + if now < *at + SHOWN_FOR { *sum } else { 0 };
+        *at = now;
+        let is_repeat = last == description;
+        if !is_repeat {
+            description.clone_into(last);
+        }
+        is_repeat
+    }
+
+    /// How many there were, and the description of the last.
+    pub(crate) fn get(&self, now: Time) -> Option<(u64, String)> {
+        let (sum, last, at) = &*lock(&self.0);
+        (*sum > 0 && now < *at + SHOWN_FOR).then(|| (*sum, last.clone()))
+    }
+}
 
 pub(crate) struct Losses {
     /// Messages that were rejected because a mailbox or a buffer was full.
@@ -23,8 +52,7 @@ pub(crate) struct Losses {
     unknown_frames: AtomicU64,
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
-    /// The hash of the bird and the cause in the last warning.
-    last_warning: AtomicU64,
+    pub(crate) recent: RecentLosses,
     warnings: LogLimiter,
     repeated_warnings: LogLimiter,
     clock: Clock,
@@ -38,7 +66,7 @@ impl Losses {
             unknown_frames: AtomicU64::default(),
             lost_casts: AtomicU64::default(),
             lost_answers: AtomicU64::default(),
-            last_warning: AtomicU64::default(),
+            recent: RecentLosses::default(),
             warnings: LogLimiter::with(clock.now(), WARNINGS_AT_ONCE, WARN_EVERY),
             repeated_warnings: LogLimiter::with(clock.now(), 1, WARN_EVERY * 6),
             clock,
@@ -63,41 +91,58 @@ impl Losses {
         self.unknown_frames.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many casts (messages that need no answer) this nest has dropped without handling them.
+    /// How many casts (messages that need no answer) this nest has dropped, or has sent to a nest that has died.
     pub(crate) fn lost_casts(&self) -> u64 {
         self.lost_casts.load(Ordering::Relaxed)
     }
 
-    /// Counts casts whose loss the caller reports.
-    pub(crate) fn count_lost_casts(&self, count: usize) {
-        self.lost_casts.fetch_add(count as u64, Ordering::Relaxed);
+    /// How many answers were lost, because the link to their caller was full.
+    pub(crate) fn lost_answers(&self) -> u64 {
+        self.lost_answers.load(Ordering::Relaxed)
     }
 
-    /// Counts and logs a dropped cast. `bird` may be invalid, because it can come from another nest.
+    /// Counts and reports lost casts, if there are any.
     #[cold]
-    pub(crate) fn lose_cast(&self, bird: &str, why: &dyn Display) {
-        self.count_lost_casts(1);
-        let text = format!("dropped a cast to {}: {why}", Shown(bird));
-        // One full mailbox must not use up the warnings of all other birds.
-        let hash = flock_proto::hash64(&text);
-        let is_repeat = self.last_warning.swap(hash, Ordering::Relaxed) == hash;
-        let limiter = if is_repeat { &self.repeated_warnings } else { &self.warnings };
-        match limiter.allow(self.clock.now()) {
-            Some(_) => tracing::warn!("{text}"),
-            None => tracing::debug!("{text}"),
+    pub(crate) fn lose_casts(&self, count: usize, description: impl Display) {
+        if count > 0 {
+            self.lost_casts.fetch_add(count as u64, Ordering::Relaxed);
+            self.report(count as u64, &description.to_string());
         }
+    }
+
+    #[cold]
+    pub(crate) fn lose_answer(&self, caller: &NestName) {
+        self.lost_answers.fetch_add(1, Ordering::Relaxed);
+        self.report(
+            1,
+            &format!("dropped an answer: too much waits to be sent to the nest {caller}"),
+        );
+    }
+
+    fn report(&self, count: u64, description: &str) {
+        let now = self.clock.now();
+        // One full mailbox must not use up the warnings of all other birds.
+        let is_repeat = self.recent.add(count, description, now);
+        let limiter = if is_repeat { &self.repeated_warnings } else { &self.warnings };
+        match limiter.allow(now) {
+            Some(_) => warn_of_loss!("{description}"),
+            None => tracing::debug!("{description}"),
+        }
+    }
+
+    /// Counts and reports a dropped cast. `bird` may be invalid, because it can come from another nest.
+    pub(crate) fn lose_cast(&self, bird: &str, why: &dyn Display) {
+        self.lose_casts(1, format_args!("dropped a cast to {}: {why}", Shown(bird)));
     }
 
     /// Like [`Self::lose_cast`], with the error that a call would have got.
     pub(crate) fn fail_cast(&self, bird: &str, error: &CallError) {
         let why: &dyn Display = match error {
             CallError::Overloaded => {
-                &"its mailbox or a buffer on the way is full; send more slowly, or call \
-                  `ctx.set_mailbox_capacity` in `started`"
+                &"the waiting messages have used up their memory (`Builder::inbox_bytes`); slow the \
+                  sender down with `send` or `try_send`"
             }
-            CallError::TimedOut => {
-                &"it didn't reach the bird's mailbox in time, or has waited there for an hour"
-            }
+            CallError::TimedOut => &"it has found no nest for a minute, or has waited for an hour",
             error => error,
         };
         self.lose_cast(bird, why);
@@ -112,8 +157,7 @@ impl Losses {
 
     /// Drops a message. A call fails with `error`, and a cast is counted as lost.
     pub(crate) fn fail(&self, bird: &str, envelope: Envelope, error: CallError) {
-        let info = envelope.info();
-        if counts_if_lost(info.is_call, info.message) {
+        if envelope.counts_if_lost() {
             self.fail_cast(bird, &error);
             envelope.disarm();
         } else {
@@ -129,13 +173,20 @@ impl Losses {
     ) {
         messages.into_iter().for_each(|envelope| self.fail(bird, envelope, error.clone()));
     }
+}
 
-    /// How many answers were lost since start, because a link was full or there was no route.
-    pub(crate) fn lost_answers(&self) -> u64 {
-        self.lost_answers.load(Ordering::Relaxed)
-    }
+#[cfg(test)]
+mod tests {
+    use crate::cluster::delivery::losses::*;
 
-    pub(super) fn count_lost_answer(&self) {
-        self.lost_answers.fetch_add(1, Ordering::Relaxed);
+    #[test]
+    fn losses_are_summed_until_there_has_been_none_for_ten_minutes() {
+        let (losses, minute) =
+            (RecentLosses::default(), |count| Time::default() + Duration::from_mins(count));
+        assert_eq!(losses.get(minute(0)), None);
+        assert!(!losses.add(2, "first", minute(1)) && !losses.add(3, "last", minute(10)));
+        assert_eq!([19, 20].map(|now| losses.get(minute(now))), [Some((5, "last".into())), None]);
+        assert!(losses.add(1, "last", minute(30)));
+        assert_eq!(losses.get(minute(30)), Some((1, "last".into())));
     }
 }

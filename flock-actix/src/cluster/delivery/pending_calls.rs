@@ -57,7 +57,7 @@ impl Table {
 struct PendingCall {
     caller: Arc<dyn PendingCaller>,
     /// The link that the call was sent over, or `None` if it wasn't sent over a link. If the link
-    /// breaks, the call fails.
+    /// ends, the call fails.
     link: Option<LinkId>,
     /// How many times the call has been forwarded, as reported by the nests that forwarded it.
     forwards: u8,
@@ -72,7 +72,7 @@ impl PendingCalls {
     /// if too many calls are pending.
     ///
     /// `link` is the link that the call will use. It is recorded before the call is sent, because
-    /// the link may break at once. `waker` wakes the caller's task, if a task is already waiting.
+    /// the link may end at once. `waker` wakes the caller's task, if a task is already waiting.
     #[inline(always)]
     pub(crate) fn add<R: Send + 'static>(
         &self,
@@ -143,7 +143,7 @@ impl PendingCalls {
     }
 
     /// Records the link that a call was sent over, so that the call fails with `OutcomeUnknown` if
-    /// that link breaks. Returns `false` if the call is no longer pending.
+    /// that link ends. Returns `false` if the call is no longer pending.
     pub(super) fn sent_over(&self, id: CallId, link: Option<LinkId>) -> bool {
         let sent = self.with_table(id, |table, id| {
             table.call_mut(id).map(|call| (call.link, call.forwards) = (link, 0))
@@ -189,23 +189,18 @@ impl PendingCalls {
         }
     }
 
-    /// Fails the calls that were sent over a lost link. Skips the calls for which `was_kept`
-    /// returns `true`, because they were never written to the link.
-    pub(super) fn fail_sent_over(&self, link: LinkId, was_kept: impl Fn(CallId) -> bool) {
-        self.fail_if(&CallError::OutcomeUnknown, |id, call| {
-            call.link == Some(link) && !was_kept(id)
-        });
+    /// Fails the calls that were sent over an ended link.
+    pub(super) fn fail_sent_over(&self, link: LinkId) {
+        self.fail_if(&CallError::OutcomeUnknown, |call| call.link == Some(link));
     }
 
     pub(super) fn fail_all(&self, error: &CallError) {
-        self.fail_if(error, |_, _| true);
+        self.fail_if(error, |_| true);
     }
 
-    fn fail_if(&self, error: &CallError, which: impl Fn(CallId, &PendingCall) -> bool) {
-        for (number, table) in (0u32..).zip(&self.0) {
-            let failed = lock(table).calls.take_where(|id, call| {
-                which(CallId { slot: id.slot * TABLES + number, ..id }, call)
-            });
+    fn fail_if(&self, error: &CallError, which: impl Fn(&PendingCall) -> bool) {
+        for table in &self.0 {
+            let failed = lock(table).calls.take_where(|_, call| which(call));
             for (_, call) in failed {
                 call.caller.end(Err(error.clone()));
             }

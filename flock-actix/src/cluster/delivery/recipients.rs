@@ -40,7 +40,7 @@ use crate::cluster::delivery::recipients::bird_proxies::BirdProxies;
 use crate::cluster::delivery::recipients::departures::Departures;
 use crate::cluster::delivery::recipients::endpoints::Caller;
 use crate::cluster::delivery::recipients::groups::broadcasts::BroadcastOrder;
-use crate::cluster::delivery::recipients::groups::handover::Handovers;
+
 use crate::cluster::delivery::recipients::groups::member_calls::MemberCalls;
 use crate::cluster::delivery::recipients::groups::memberships::Memberships;
 use crate::cluster::delivery::recipients::groups::message_types::MessageTypes;
@@ -63,7 +63,6 @@ pub(crate) struct Recipients {
     pub(crate) pools: Pools,
     pub(crate) message_types: MessageTypes,
     broadcast_order: BroadcastOrder,
-    handovers: Handovers,
     pub(crate) peers: Peers,
     pub(crate) departures: Departures,
     handled: HandledBatches,
@@ -87,8 +86,11 @@ impl Recipients {
     pub(super) fn close(&self, plane: &DataPlane) {
         self.registry.close();
         self.bird_proxies.close();
-        plane.losses.count_lost_casts(self.memberships.close());
-        self.peers.close();
+        let count = self.memberships.close() + self.peers.close();
+        plane.losses.lose_casts(
+            count,
+            format_args!("this nest has ended with {count} messages to recipients or groups"),
+        );
     }
 }
 
@@ -122,8 +124,7 @@ pub(crate) fn call(
 }
 
 pub(crate) fn lose_cast(plane: &DataPlane, why: &dyn Display) {
-    plane.losses.count_lost_casts(1);
-    warn(plane, &format_args!("dropped a message to a recipient or a group: {why}"));
+    plane.losses.lose_casts(1, format_args!("dropped a message to a recipient or a group: {why}"));
 }
 
 /// Logs a warning, unless there have been too many.

@@ -1,29 +1,17 @@
 //! Sends answers to their callers.
-//!
-//! Sending an answer to another nest fails if a send buffer is full or there is no route. The
-//! answer is then lost, and this nest sends the caller an error instead, retrying if necessary. So
-//! most of these calls fail promptly instead of timing out.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, CallId, DataFrame, NestId, ReplyHead, Step, Time, Via, pass_on};
+use flock_proto::{BirdName, CallId, DataFrame, MAX_CALL_HOPS, NestId, NestState, ReplyHead};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::error::CallError;
-use crate::base::runtime::{activity, lock};
+use crate::base::runtime::activity;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::pending_calls::Completion;
 use crate::cluster::transport::interface::{DataLink, LinkError};
-
-/// Maximum number of "answer lost" errors queued for a retry. Beyond that, callers just time out.
-const MAX_LOST: usize = 16_384;
-
-/// How long this nest tries to tell a caller that an answer was lost. Most calls have reached their
-/// deadlines by then.
-const NOTIFY_FOR: Duration = Duration::from_secs(60);
 
 /// Where the answer of a bird goes.
 pub(crate) enum AnswerTo<R> {
@@ -87,7 +75,6 @@ pub(crate) struct ReplyTo {
     pub(crate) link: Option<Arc<dyn DataLink>>,
     pub(crate) origin: NestId,
     pub(crate) id: CallId,
-    pub(crate) redirected: bool,
     /// Set if this call was the only one in its socket read. The answer is then flushed
     /// immediately, because there are probably no other answers to batch it with.
     pub(crate) alone: bool,
@@ -173,8 +160,8 @@ impl ReplyTo {
         };
         let id = self.id;
         let dest = self.origin;
-        let redirected = self.redirected;
-        let head = ReplyHead { redirected, hop: 0, code, hlc: plane.hlc(), id, dest };
+
+        let head = ReplyHead { hop: 0, code, hlc: plane.hlc(), id, dest };
         plane.send_reply(self.link.as_ref(), self.alone.into(), head, body);
     }
 }
@@ -188,8 +175,7 @@ impl Drop for ReplyTo {
 }
 
 impl DataPlane {
-    /// Sends a reply to another nest. If that fails, counts the answer as lost, and sends the
-    /// caller an error. An error that can't be sent is retried later.
+    /// Sends a reply to another nest. If that fails, the answer is counted as lost, and its call times out.
     #[inline(always)]
     pub(super) fn send_reply(
         &self,
@@ -198,103 +184,56 @@ impl DataPlane {
         head: ReplyHead,
         body: &[u8],
     ) {
-        if let Err(why) = self.append_toward(back, calls_in_flight, &DataFrame::Reply(head, body)) {
-            self.lose_answer(back, head, why);
+        if head.hop > MAX_CALL_HOPS
+            || self
+                .append_toward(back, calls_in_flight, head.dest, &DataFrame::Reply(head, body))
+                .is_err()
+        {
+            self.lose_answer(head.dest);
         }
     }
 
+    /// An answer doesn't count as lost if either nest has left. That is normal in a deploy, because a
+    /// bird delays its answers to `until_some` until it changes.
     #[cold]
-    fn lose_answer(&self, back: Option<&Arc<dyn DataLink>>, head: ReplyHead, why: LinkError) {
-        // An answer doesn't count as lost if its caller's nest is no longer a member. That is normal
-        // in a deploy, because a bird delays its answers to `until_some` until it changes.
-        if why == LinkError::Full || self.members.load().member(head.dest).is_some() {
-            self.losses.count_lost_answer();
-        }
-        let error = match why {
-            LinkError::Full => CallError::Overloaded,
-            LinkError::Closed => CallError::OutcomeUnknown,
-        };
-        let head = ReplyHead { code: error.code(), ..head };
-        if self.notify(back, &DataFrame::Reply(head, &[])).is_err() {
-            let mut lost = lock(&self.lost_replies);
-            if lost.len() < MAX_LOST {
-                lost.push((self.now() + NOTIFY_FOR, head));
-            }
+    fn lose_answer(&self, caller: NestId) {
+        if let Some(nest) =
+            self.view().member(caller).filter(|nest| nest.state != NestState::Leaving)
+            && !self.shutdown.has_left()
+        {
+            self.losses.lose_answer(&nest.name);
         }
     }
 
-    /// Tries again to send the errors for lost answers.
-    pub(super) fn notify_of_lost_replies(&self, now: Time) {
-        let mut lost = std::mem::take(&mut *lock(&self.lost_replies));
-        lost.retain(|(until, head)| {
-            *until > now
-                && self.members.load().member(head.dest).is_some()
-                && self.notify(None, &DataFrame::Reply(*head, &[])).is_err()
-        });
-        lock(&self.lost_replies).append(&mut lost);
-    }
-
-    /// Sends a small status frame about a call to the caller's nest.
-    ///
-    /// The caller's nest fails a call when the link that carried it closes. To arrive before that
-    /// happens, the frame must travel over the same link. This nest doesn't know which link that
-    /// is, so it sends the frame over every link that the caller's nest dialled. If there is no
-    /// such link, the frame is routed like a reply.
-    pub(super) fn notify(
-        &self,
-        back: Option<&Arc<dyn DataLink>>,
-        frame: &DataFrame<'_>,
-    ) -> Result<(), LinkError> {
-        let theirs = self.links.get().map(|links| links.dialled_by(destination(frame).0));
-        let theirs = theirs.unwrap_or_default();
-        let sent = theirs.iter().map(|link| frame.write(|head, body| link.append(head, body)));
-        match sent.filter(Result::is_ok).count() {
-            0 => self.append_toward(back, 0, frame),
-            _ => Ok(()),
-        }
-    }
-
-    /// Sends a frame towards its destination. Prefers `back`, the link that the call arrived on, if
+    /// Sends a frame to the nest `dest`, which has made a call. Prefers `back`, the link that the call arrived on, if
     /// it is open and leads there.
     #[inline(always)]
     pub(super) fn append_toward(
         &self,
         back: Option<&Arc<dyn DataLink>>,
         calls_in_flight: u32,
+        dest: NestId,
         frame: &DataFrame<'_>,
     ) -> Result<(), LinkError> {
-        let (dest, _) = destination(frame);
-        if let Some(link) = back
-            && (link.peer() == dest || self.members.load().via(dest) == Via::Relay(link.peer()))
-        {
+        if let Some(link) = back.filter(|link| link.peer() == dest) {
             let sent = frame.write(|head, body| link.append_with_hint(calls_in_flight, head, body));
             if sent != Err(LinkError::Closed) {
                 return sent;
             }
         }
-        self.append_routed(calls_in_flight, frame)
+        self.append_routed(back, calls_in_flight, dest, frame)
     }
 
+    /// If this nest doesn't know the caller's yet, the nest that has forwarded the call passes the answer on.
     #[inline(never)]
-    fn append_routed(&self, calls_in_flight: u32, frame: &DataFrame<'_>) -> Result<(), LinkError> {
-        let (dest, hop) = destination(frame);
-        // `pass_on` expects the number of completed hops, but `hop` also includes the hop that is
-        // about to be made, so subtract 1. Saturate, because a frame created on this nest has `hop`
-        // 0.
-        match pass_on(&self.members.load(), dest, hop.saturating_sub(1)) {
-            Step::Forward { link, .. } => {
-                let link = self.link(link, None).ok_or(LinkError::Closed)?;
-                frame.write(|head, body| link.append_with_hint(calls_in_flight, head, body))
-            }
-            _ => Err(LinkError::Closed),
-        }
-    }
-}
-
-/// Returns a frame's destination nest and hop count.
-const fn destination(frame: &DataFrame<'_>) -> (NestId, u8) {
-    match frame {
-        DataFrame::Call(head, _) | DataFrame::Cancelled(head) => (head.dest, head.hop),
-        DataFrame::Reply(head, _) | DataFrame::Passed(head, _) => (head.dest, head.hop),
+    fn append_routed(
+        &self,
+        back: Option<&Arc<dyn DataLink>>,
+        calls_in_flight: u32,
+        dest: NestId,
+        frame: &DataFrame<'_>,
+    ) -> Result<(), LinkError> {
+        let link = self.link(dest, None).or_else(|| back.cloned()).ok_or(LinkError::Closed)?;
+        frame.write(|head, body| link.append_with_hint(calls_in_flight, head, body))
     }
 }

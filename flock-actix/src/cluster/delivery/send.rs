@@ -6,23 +6,20 @@
 //!
 //! - If that nest's table lacks the bird, the call waits while the core is asked. An unknown name
 //!   goes on to its ring owner, because only that nest knows for certain that the name is free.
-//! - If no nest can take the call, it is routed again every 20 ms, until its deadline. Later messages to
-//!   the same bird wait behind it: see `order`.
-//! - If the link breaks, a call is routed again only if none of its bytes were sent. All others end
-//!   as `OutcomeUnknown`, because the bird may have handled them.
-//!
-//! Up to 16,384 calls can wait for a route, and as many names for the core. A further call fails
-//! with `Overloaded`.
+//! - If no nest can take the message, it waits in a queue. Later messages to the same bird wait behind it: see `order`.
+//! - If its link ends, it is routed again only if it wasn't sent. Any other call ends as `OutcomeUnknown`, and any other
+//!   cast is counted as lost, although the bird may have handled it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use arc_swap::Guard;
 use flock_proto::Callee;
 use flock_proto::{
-    BirdName, CallHead, CallId, CallKind, DataFrame, Fingerprint, Local, MessageId, NestId,
-    NestState, SpeciesId, Step, Time, hash64, route,
+    BirdName, CallHead, CallId, CallKind, Course, DataFrame, Local, MAX_CALL_HOPS, MessageId,
+    Needs, NestId, NestState, SpeciesId, Step, Time, hash64, pass_on, route,
 };
 
 use crate::base::codec::{Encoded, Value};
@@ -32,50 +29,59 @@ use crate::base::spans::Parent;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::call_info::{CallInfo, TRY_HOLD};
 use crate::cluster::delivery::envelope::Envelope;
-use crate::cluster::delivery::order::cast_tag::CastTag;
-use crate::cluster::delivery::order::retries::{Position, Retry};
-use crate::cluster::delivery::{DataPlane, MAX_WAITING, hold_state};
-use crate::cluster::transport::interface::{DataLink, LinkError, LinkId};
+use crate::cluster::delivery::order::probe::PROBE;
+use crate::cluster::delivery::order::switch::RoutingView;
+use crate::cluster::delivery::{DataPlane, MAX_WAITING, hold_state, last_words};
+use crate::cluster::transport::interface::{DataLink, LinkError};
 
-/// What is known about a message that is to be routed.
+/// From where a message comes to be routed.
 #[derive(Clone, Copy)]
-pub(super) enum Routing {
-    New,
-    /// Its bird is on this other nest, unless the bird table knows better.
-    To(NestId),
-    /// It comes from the queue of retries, and its sender has this lane.
-    Retry(Lane),
+pub(crate) enum Source {
+    /// A sender on this nest has just sent it.
+    Sender,
+    /// It has just arrived over a link.
+    Peer,
+    /// It has waited since a sender with this lane sent it.
+    OwnQueue(Lane),
+    /// It has waited since it arrived, or left a mailbox. If a nest is given, it goes to that owner of the name, unless the
+    /// bird table knows better.
+    PassingQueue(Option<NestId>),
+    /// It goes to this nest together with the messages around it: a mailbox, or misrouted messages.
+    BatchFor(NestId, Course),
 }
 
-/// A message that was rejected because a queue is full.
-pub(crate) struct NoRoom {
-    pub(crate) envelope: Envelope,
-    pub(crate) full: Full,
+impl Source {
+    pub(super) const fn is_own(self) -> bool {
+        matches!(self, Self::Sender | Self::OwnQueue(_))
+    }
+}
+
+/// The result of one attempt to route a message.
+pub(super) enum Routed {
+    /// A mailbox or this link has taken it, or it has failed.
+    Taken(Option<Arc<dyn DataLink>>),
+    /// Older messages must go first.
+    Behind(Envelope),
+    /// It has come here although another nest owns the name.
+    Misrouted(Envelope),
+    NoRoute(Envelope),
+    NoRoom(Envelope),
 }
 
 /// What became of a message that this nest has tried to send.
 pub(crate) enum Sent {
     /// A mailbox, a link or a queue has taken it.
     Accepted,
-    NoRoom(NoRoom),
+    /// The budget for messages is used up.
+    NoRoom(Envelope),
     /// It can't be encoded or, in a test, decoded again.
     Failed(CallError),
 }
 
-/// Which queue was full. The message can be retried once that queue has room.
-pub(crate) enum Full {
-    Inbox(Arc<BirdEntry>),
-    /// The link's send buffer.
-    Link(Arc<dyn DataLink>),
-    /// The queue of messages waiting for a bird lookup, or the queue of messages waiting for a
-    /// retry.
-    Queues,
-}
-
 pub(crate) struct RemoteRoute {
-    dest: NestId,
     link: Arc<dyn DataLink>,
-    fingerprint: Fingerprint,
+    dest: NestId,
+    _routing: Guard<Arc<RoutingView>>,
 }
 
 /// The bird to which a message goes.
@@ -108,8 +114,8 @@ pub(crate) enum DeliveryPath<'a> {
 
 impl DeliveryPath<'_> {
     #[inline]
-    pub(crate) fn link(&self) -> Option<LinkId> {
-        if let Self::Link(route) = self { Some(route.link.id()) } else { None }
+    pub(crate) fn link(&self) -> Option<&dyn DataLink> {
+        if let Self::Link(route) = self { Some(&*route.link) } else { None }
     }
 }
 
@@ -154,7 +160,7 @@ impl Target {
     #[inline(always)]
     pub(crate) fn delivery_path(&self, plane: &DataPlane, species: SpeciesId) -> DeliveryPath<'_> {
         match self {
-            Self::Here(entry) if !entry.is_gone() && !plane.retries.is_active() => {
+            Self::Here(entry) if !entry.is_gone() && !plane.queues.is_active() => {
                 DeliveryPath::Inbox(Cow::Borrowed(entry))
             }
             _ => plane.find_path(self.name(), self.hash(), species),
@@ -168,7 +174,7 @@ impl Target {
         plane: &Arc<DataPlane>,
         path: &DeliveryPath<'_>,
         mut envelope: Envelope,
-    ) -> Result<(), NoRoom> {
+    ) -> Result<(), Envelope> {
         if let DeliveryPath::Inbox(entry) = path {
             match entry.push(envelope) {
                 Ok(()) => return Ok(()),
@@ -182,35 +188,31 @@ impl Target {
 impl DataPlane {
     fn find_path(&self, name: &BirdName, hash: u64, species: SpeciesId) -> DeliveryPath<'static> {
         match self.table.find(name.as_str(), hash) {
-            Some(_) if self.retries.is_active() => DeliveryPath::Unknown,
+            Some(_) if self.queues.is_active() => DeliveryPath::Unknown,
             Some(entry) => DeliveryPath::Inbox(Cow::Owned(entry)),
-            None => {
-                self.remote_route(hash, species).map_or(DeliveryPath::Unknown, DeliveryPath::Link)
-            }
+            None => self
+                .remote_route(name, hash, species)
+                .map_or(DeliveryPath::Unknown, DeliveryPath::Link),
         }
     }
 
     /// The fast path for a bird without a local entry. Returns a route if another nest owns the
     /// name and the link to that nest has room.
     #[inline]
-    fn remote_route(&self, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
+    fn remote_route(&self, name: &BirdName, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
         if self.is_closed() {
             return None;
         }
-        let view = self.members.load();
+        let routing = self.routes.load();
         let callee = Callee { hash, species, received: false };
-        let Step::Forward { dest, link } = route(&view, Local::Unknown, callee, 0) else {
+        let Step::Forward { dest, .. } = route(&routing.view, Local::Unknown, callee, 0) else {
             return None;
         };
-        let next = link;
-        let link = self.link(link, (link == dest).then_some(hash))?;
-        if self.retries.is_active()
-            && self.retries.holds_back((hash, species), false, &[dest, next])
-        {
+        if self.queues.holds_back(name.as_str(), species, Source::Sender, &routing.view) {
             return None;
         }
-        let fingerprint = view.fingerprint();
-        (!link.is_over_high_water()).then_some(RemoteRoute { dest, link, fingerprint })
+        let link = self.link(dest, Some(hash)).filter(|link| !link.is_over_high_water())?;
+        Some(RemoteRoute { link, dest, _routing: routing })
     }
 
     /// Appends a message that originates on this nest to a link. Returns `false` if the link rejects
@@ -224,7 +226,7 @@ impl DataPlane {
         remaining: Duration,
         body: &[u8],
     ) -> bool {
-        let head = self.head(info, name.as_str(), route.dest, route.fingerprint, remaining);
+        let head = self.head(info, name.as_str(), route.dest, remaining);
         let append = |head: &[u8], body: &[u8]| {
             route.link.append_with_hint(info.calls_in_flight, head, body)
         };
@@ -235,19 +237,11 @@ impl DataPlane {
         sent
     }
 
-    /// Notes in a new cast which link it takes.
-    #[inline(always)]
-    pub(crate) fn add_path(&self, info: &mut CallInfo, route: &RemoteRoute) {
-        let path = Some(self.sent_paths.path(self.lane(), route.dest, &*route.link));
-        info.id = CastTag { moves: 0, path }.encode();
-    }
-
     pub(super) fn head<'a>(
         &self,
         info: &CallInfo,
         name: &'a str,
         dest: NestId,
-        fingerprint: Fingerprint,
         remaining: Duration,
     ) -> CallHead<'a> {
         #[cfg(feature = "testing")]
@@ -258,9 +252,8 @@ impl DataPlane {
         }
         CallHead {
             kind: if info.is_call { CallKind::Call } else { CallKind::Cast },
-            redirected: false,
+            course: Course::ToOwner,
             hop: info.hop,
-            fingerprint,
             hlc: info.made,
             id: info.id,
             origin: info.origin,
@@ -272,164 +265,294 @@ impl DataPlane {
         }
     }
 
-    /// Routes a message, or fails it if the target queue is full.
+    /// Routes a message, or fails it if there is no room.
     #[inline(always)]
     pub(crate) fn dispatch_or_fail(self: &Arc<Self>, name: &str, envelope: Envelope) {
-        if let Err(no_room) = self.dispatch(name, hash64(name), envelope) {
-            self.losses.lose(name, no_room.envelope);
+        if let Err(envelope) = self.dispatch(name, hash64(name), envelope) {
+            self.losses.lose(name, envelope);
         }
     }
 
-    /// Routes a message, or returns it if the target queue is full. `name` may be invalid, because
-    /// it can come from another nest.
+    /// Routes or queues a message, or returns it if there is no room. `name` may be invalid, because it can come from
+    /// another nest.
+    #[inline]
     pub(crate) fn dispatch(
         self: &Arc<Self>,
         name: &str,
         hash: u64,
         envelope: Envelope,
-    ) -> Result<(), NoRoom> {
-        self.dispatch_by(name, hash, Routing::New, envelope)
+    ) -> Result<(), Envelope> {
+        let source = if envelope.came_over().is_some() { Source::Peer } else { Source::Sender };
+        match self.route_message(name, hash, source, envelope) {
+            Routed::Taken(_) => Ok(()),
+            Routed::NoRoom(envelope) => Err(envelope),
+            Routed::Behind(envelope) | Routed::Misrouted(envelope) => {
+                self.queue(name, source, envelope, true)
+            }
+            Routed::NoRoute(envelope) => self.queue(name, source, envelope, false),
+        }
     }
 
-    /// Like [`DataPlane::dispatch`], for a message of which more is known.
-    pub(super) fn dispatch_by(
+    #[cold]
+    fn queue(
+        self: &Arc<Self>,
+        name: &str,
+        source: Source,
+        envelope: Envelope,
+        has_route: bool,
+    ) -> Result<(), Envelope> {
+        let source = if source.is_own() {
+            self.dial_ahead(Some(self.lane()), hash64(name), envelope.info().species);
+            Source::OwnQueue(self.lane())
+        } else {
+            Source::PassingQueue(None)
+        };
+        let size = envelope.size() + envelope.content(self);
+        match self.queues.add(name, (envelope, size), source, has_route) {
+            Err(envelope) if self.is_closed() => {
+                self.losses.fail(name, envelope, CallError::Leaving)
+            }
+            added => return added,
+        }
+        Ok(())
+    }
+
+    /// Dials the link that waiting messages to a bird will take, so that they needn't wait for its handshake, too.
+    /// Without a lane, it is the link of passing messages.
+    pub(super) fn dial_ahead(&self, lane: Option<Lane>, hash: u64, species: SpeciesId) {
+        let owner = self.members.load().owner_for(hash, Needs::of(species));
+        if let Some((links, owner)) = self.links.get().zip(owner) {
+            links.data_in(lane.unwrap_or_else(|| links.lane_of(hash)), owner, Some(hash));
+        }
+    }
+
+    fn fail(&self, name: &str, envelope: Envelope, error: CallError) -> Routed {
+        self.losses.fail(name, envelope, error);
+        Routed::Taken(None)
+    }
+
+    /// Makes one attempt to put a message into a mailbox or a link.
+    pub(super) fn route_message(
         self: &Arc<Self>,
         name: &str,
         hash: u64,
-        routing: Routing,
+        source: Source,
         mut envelope: Envelope,
-    ) -> Result<(), NoRoom> {
+    ) -> Routed {
         if self.is_closed() {
-            self.losses.fail(name, envelope, CallError::Leaving);
-            return Ok(());
+            return self.fail(name, envelope, CallError::Leaving);
         }
         if envelope.is_cancelled() {
-            self.losses.fail(name, envelope, CallError::TimedOut);
-            return Ok(());
+            return self.fail(name, envelope, CallError::TimedOut);
         }
-        if self.must_wait(hash, &envelope, routing, &[]) {
-            return self.retry_later(name, routing, envelope);
+        if let Source::BatchFor(nest, course) = source
+            && self.is_other_member(nest)
+        {
+            return self.forward(name, hash, source, envelope, (nest, course));
         }
         loop {
-            let mut local =
-                if let Routing::To(nest) = routing { Local::Moved(nest) } else { Local::Unknown };
-            if let Some(entry) = self.table.find(name, hash) {
-                let Err((back, phase)) = entry.receive(envelope) else { return Ok(()) };
-                envelope = back;
-                let view = self.members.load();
-                match phase {
-                    BirdPhase::Grounded(why) => {
-                        self.losses.fail(name, envelope, CallError::Grounded { reason: why.0 });
-                        return Ok(());
-                    }
-                    BirdPhase::Moved(to) if to.0 != view.me() && view.member(to.0).is_some() => {
-                        local = Local::Moved(to.0);
-                    }
-                    // The entry is outdated, or the nest that the bird moved to is gone.
-                    BirdPhase::Moved(_) | BirdPhase::Gone => {
-                        self.table.enter(&entry, BirdPhase::Gone, |state| state.instance.is_none());
-                        continue;
-                    }
-                    _ => return Err(NoRoom { envelope, full: Full::Inbox(entry) }),
-                }
-            }
-            // Validate the name only now: names found in the bird table are known to be valid.
-            let Ok(name) = BirdName::new(name) else {
-                self.losses.count_bad_frame();
-                self.losses.fail(name, envelope, CallError::NoSuchBird);
-                return Ok(());
-            };
-            let &CallInfo { species, origin, hop, .. } = envelope.info();
-            let callee = Callee { hash, species, received: origin != self.me() };
-            match route(&self.members.load(), local, callee, hop) {
-                Step::Want if envelope.info().message == TRY_HOLD => {
-                    self.losses.fail(name.as_str(), envelope, hold_state::REFUSED);
-                    return Ok(());
-                }
-                Step::Want if self.shutdown.has_left() && (callee.received || hop > 0) => {
-                    return self.return_to_sender(name.as_str(), routing, envelope);
-                }
-                Step::Want if self.waiting.load(Ordering::Relaxed) >= MAX_WAITING => {
-                    return Err(NoRoom { envelope, full: Full::Queues });
-                }
-                Step::Want => match self.ask_core(name, envelope) {
-                    Ok(()) => return Ok(()),
-                    // The mailbox is full, or the bird's entry has changed since the lookup above.
+            let Some(entry) = self.table.find(name, hash) else {
+                let local = if let Source::PassingQueue(Some(nest)) = source {
+                    Local::Moved(nest)
+                } else {
+                    Local::Unknown
+                };
+                match self.route_elsewhere(name, hash, source, local, envelope) {
+                    Ok(routed) => return routed,
                     Err(back) => envelope = back,
-                },
-                Step::Forward { dest, link } => {
-                    return self.forward(&name, hash, routing, envelope, dest, link);
                 }
-                Step::Deliver | Step::Wait => {
-                    return self.retry_later(name.as_str(), routing, envelope);
+                continue;
+            };
+            if self.queues.is_active() && self.must_wait(name, source, &envelope) {
+                return Routed::Behind(envelope);
+            }
+            if let Some(sender) =
+                self.waits_for_return(&envelope).filter(|_| entry.returns_messages())
+            {
+                return self.forward(name, hash, source, envelope, (sender, Course::Back));
+            }
+            let Err((back, phase)) = entry.receive(envelope) else { return Routed::Taken(None) };
+            envelope = back;
+            match phase {
+                BirdPhase::Grounded(why) => {
+                    return self.fail(name, envelope, CallError::Grounded { reason: why.0 });
                 }
-                Step::Retry => return self.return_to_sender(name.as_str(), routing, envelope),
+                BirdPhase::Moved(to) => {
+                    let has_bounced = matches!(source, Source::Peer)
+                        && (envelope.info().course == Course::Back
+                            || (envelope.info().hop > 0
+                                && envelope.came_over().is_some_and(|link| link.peer() == to.0)));
+                    if !has_bounced && self.is_other_member(to.0) {
+                        match self.route_elsewhere(name, hash, source, Local::Moved(to.0), envelope)
+                        {
+                            Ok(routed) => return routed,
+                            Err(back) => envelope = back,
+                        }
+                    }
+                    // That nest is gone, or no longer has the bird.
+                    entry.close_gate(None);
+                }
+                BirdPhase::Gone => {}
+                _ => return Routed::NoRoom(envelope),
             }
         }
     }
 
-    /// Whether the message could overtake an older one that waits for a route.
+    /// The nest that has sent a message here because it takes this nest for the bird's.
     #[inline(always)]
-    fn must_wait(&self, hash: u64, envelope: &Envelope, routing: Routing, over: &[NestId]) -> bool {
-        self.retries.is_active() && {
-            let is_retry = matches!(routing, Routing::Retry(_));
-            self.retries.holds_back((hash, envelope.info().species), is_retry, over)
+    pub(super) fn waits_for_return(&self, envelope: &Envelope) -> Option<NestId> {
+        let link = envelope.came_over().filter(|_| envelope.info().course == Course::ToBird)?;
+        Some(link.peer()).filter(|nest| self.is_other_member(*nest))
+    }
+
+    #[cold]
+    fn must_wait(&self, name: &str, source: Source, envelope: &Envelope) -> bool {
+        self.queues.holds_back(name, envelope.info().species, source, &self.routes.load().view)
+    }
+
+    pub(super) fn is_other_member(&self, nest: NestId) -> bool {
+        let view = self.members.load();
+        nest != view.me() && view.member(nest).is_some()
+    }
+
+    /// Routes a message whose bird has no mailbox here. Returns it if the bird table has changed meanwhile.
+    #[inline(never)]
+    fn route_elsewhere(
+        self: &Arc<Self>,
+        name: &str,
+        hash: u64,
+        source: Source,
+        local: Local,
+        envelope: Envelope,
+    ) -> Result<Routed, Envelope> {
+        // Validate the name only now: names found in the bird table are known to be valid.
+        let Ok(valid_name) = BirdName::new(name) else {
+            self.losses.count_bad_frame();
+            return Ok(self.fail(name, envelope, CallError::NoSuchBird));
+        };
+        let routing = self.routes.load();
+        let (view, &CallInfo { species, origin, hop, message, .. }) =
+            (&*routing.view, envelope.info());
+        if self.queues.holds_back(name, species, source, view) {
+            return Ok(Routed::Behind(envelope));
         }
+        // Nests with different views could pass a message back and forth, so it pauses after every few hops.
+        let pauses = matches!(source, Source::Peer) && hop > 0 && hop % MAX_CALL_HOPS == 0;
+        let hop = if pauses { MAX_CALL_HOPS } else { hop.min(1) };
+        let mut step =
+            route(view, local, Callee { hash, species, received: origin != self.me() }, hop);
+        if step == Step::Want && self.shutdown.has_left() {
+            let owner = view.owner_for(hash, Needs::of(species));
+            step = owner.map_or(Step::Wait, |owner| pass_on(view, owner, hop));
+        }
+        let is_outsider = || matches!(source, Source::Sender) && !last_words::is_sent_by_bird();
+        Ok(match step {
+            Step::Forward { dest, .. } if local == Local::Moved(dest) => {
+                let course = match source {
+                    Source::PassingQueue(Some(owner)) if owner == dest => {
+                        if self.waits_for_return(&envelope) == Some(owner) {
+                            Course::Back
+                        } else {
+                            Course::ToOwner
+                        }
+                    }
+                    _ => Course::ToBird,
+                };
+                self.forward(name, hash, source, envelope, (dest, course))
+            }
+            Step::Forward { .. } if let Some(sender) = self.waits_for_return(&envelope) => {
+                self.forward(name, hash, source, envelope, (sender, Course::Back))
+            }
+            // Nothing waits behind a probe.
+            Step::Forward { .. } if !source.is_own() && message != PROBE => {
+                Routed::Misrouted(envelope)
+            }
+            Step::Forward { dest, .. } => {
+                self.forward(name, hash, source, envelope, (dest, Course::ToOwner))
+            }
+            Step::Want if message == TRY_HOLD => self.fail(name, envelope, hold_state::REFUSED),
+            Step::Want if self.shutdown.is_ending_birds() && is_outsider() => {
+                self.fail(name, envelope, CallError::Leaving)
+            }
+            Step::Want if self.waiting.load(Ordering::Relaxed) < MAX_WAITING => {
+                return self.ask_core(&valid_name, source, envelope);
+            }
+            // This nest is leaving, and no other can take over the birds.
+            _ if view.ring().is_empty() && view.my_state() == Some(NestState::Leaving) => {
+                self.fail(name, envelope, CallError::Leaving)
+            }
+            Step::Want | Step::Deliver | Step::Wait => Routed::NoRoute(envelope),
+        })
     }
 
     /// Queues a message until the nest's core says where its bird is.
-    fn ask_core(self: &Arc<Self>, name: BirdName, envelope: Envelope) -> Result<(), Envelope> {
-        let (entry, is_new) =
-            self.table.find_or_insert(self, &name, BirdPhase::Waiting(self.now()));
+    fn ask_core(
+        self: &Arc<Self>,
+        name: &BirdName,
+        source: Source,
+        envelope: Envelope,
+    ) -> Result<Routed, Envelope> {
+        let (entry, is_new) = self.waiting_entry(name);
         let info = *envelope.info();
-        let pushed = entry.push(envelope);
+        let routed = if self.queues.is_active() && self.must_wait(name.as_str(), source, &envelope)
+        {
+            Ok(Routed::Behind(envelope))
+        } else {
+            entry.receive(envelope).map(|()| Routed::Taken(None)).map_err(|(envelope, _)| envelope)
+        };
+        if is_new && !entry.is_gone() {
+            self.request_bird(&entry, &info);
+        }
+        routed
+    }
+
+    /// Returns the entry of a name, and whether it is new. A new entry waits for the core.
+    pub(super) fn waiting_entry(self: &Arc<Self>, name: &BirdName) -> (Arc<BirdEntry>, bool) {
+        let (entry, is_new) = self.table.find_or_insert(self, name, BirdPhase::Waiting(self.now()));
         if self.is_closed() {
             // `close` may have emptied the table already. The entry would then keep this nest alive.
-            entry
-                .fail_all(self.table.enter(&entry, BirdPhase::Gone, |_| true), &CallError::Leaving);
+            self.table.remove(&entry, |_| true);
         } else if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.track_inactive(&entry);
-            self.request_bird(&entry, &info);
         }
-        pushed.map_err(|(envelope, _)| envelope)
+        (entry, is_new)
     }
 
     /// Sends a message over a link to another nest.
-    fn forward(
+    pub(super) fn forward(
         self: &Arc<Self>,
-        name: &BirdName,
+        name: &str,
         hash: u64,
-        routing: Routing,
+        source: Source,
         envelope: Envelope,
-        dest: NestId,
-        link: NestId,
-    ) -> Result<(), NoRoom> {
-        let lane = if let Routing::Retry(lane) = routing { lane } else { self.lane() };
-        let bird = (link == dest).then_some(hash);
-        let over = [dest, link];
-        let link = self.links.get().and_then(|links| links.data_in(lane, link, bird));
-        let Some(link) = link.filter(|_| !self.must_wait(hash, &envelope, routing, &over)) else {
-            return self.retry_later(name.as_str(), routing, envelope);
-        };
+        (dest, course): (NestId, Course),
+    ) -> Routed {
+        let link = self.links.get().and_then(|links| {
+            let lane = match source {
+                Source::Sender => links.lane(),
+                Source::OwnQueue(lane) => lane,
+                Source::Peer | Source::PassingQueue(_) | Source::BatchFor(..) => {
+                    links.lane_of(hash)
+                }
+            };
+            links.data_in(lane, dest, Some(hash))
+        });
+        let Some(link) = link else { return Routed::NoRoute(envelope) };
         let info = *envelope.info();
-        let own = self.members.is_me(info.origin);
-        if own && link.is_over_high_water() {
-            return Err(NoRoom { envelope, full: Full::Link(link) });
+        // A message that this nest has already accepted waits for room.
+        let no_room =
+            if matches!(source, Source::Sender) { Routed::NoRoom } else { Routed::NoRoute };
+        if !info.is_call && link.is_over_high_water() {
+            return no_room(envelope);
         }
-        let fingerprint = self.members.load().fingerprint();
-        let mut head = self.head(&info, name.as_str(), dest, fingerprint, self.remaining(&info));
-        // Later calls may take a direct route and overtake this one, so mark it as possibly out of
-        // order.
-        head.redirected = true;
-        if !info.is_call {
-            let path = own.then(|| self.sent_paths.path(lane, dest, &*link));
-            head.id = CastTag { path, ..CastTag::without_path(info.id) }.encode();
-        } else if own {
-            // The link is recorded before the frame is sent, because the link may break at once.
+        let mut head = CallHead { course, ..self.head(&info, name, dest, self.remaining(&info)) };
+        let is_own_call = info.is_call && self.members.is_me(info.origin);
+        if is_own_call {
+            // The link is recorded before the frame is sent, because the link may end at once.
             self.pending.sent_over(info.id, Some(link.id()));
         }
-        if !own {
+        if !source.is_own() {
             head.hop = head.hop.saturating_add(1);
         }
         let context = envelope.parent().and_then(Parent::context);
@@ -440,24 +563,27 @@ impl DataPlane {
             DataFrame::Call(head, body).write(append)
         });
         match sent {
-            Ok(Ok(())) => {
-                if !own && info.is_call {
-                    self.record_forward(link.id(), envelope.came_over(), &head);
-                }
-                envelope.disarm();
-            }
+            Ok(Ok(())) => {}
             Ok(Err(refused)) => {
-                if own && info.is_call {
+                if is_own_call {
                     self.pending.sent_over(info.id, None);
                 }
-                return match refused {
-                    LinkError::Full => Err(NoRoom { envelope, full: Full::Link(link) }),
-                    LinkError::Closed => self.retry_later(name.as_str(), routing, envelope),
+                return if refused == LinkError::Full {
+                    no_room(envelope)
+                } else {
+                    Routed::NoRoute(envelope)
                 };
             }
-            Err(error) => self.losses.fail(name.as_str(), envelope, error),
+            Err(error) => return self.fail(name, envelope, error),
         }
-        Ok(())
+        if !source.is_own() {
+            self.flushes.note_forward(dest, self.now());
+        }
+        if info.is_call && !is_own_call {
+            self.record_forward(link.id(), envelope.came_over(), &head);
+        }
+        envelope.disarm();
+        Routed::Taken(Some(link))
     }
 
     fn remaining(&self, info: &CallInfo) -> Duration {
@@ -466,65 +592,6 @@ impl DataPlane {
             return self.pending.remaining(info.id, now);
         }
         info.deadline.since(now)
-    }
-
-    /// Queues a message that can't be delivered yet. The next sweep routes it again.
-    pub(super) fn retry_later(
-        &self,
-        name: &str,
-        routing: Routing,
-        envelope: Envelope,
-    ) -> Result<(), NoRoom> {
-        let (lane, at) = match routing {
-            Routing::Retry(lane) => (lane, Position::AsBefore),
-            Routing::New | Routing::To(_) => (self.lane(), Position::Back),
-        };
-        self.queue(Retry { name: name.into(), lane, envelope }, at)
-    }
-
-    pub(super) fn queue(&self, retry: Retry, at: Position) -> Result<(), NoRoom> {
-        let view = self.members.load();
-        // True if this nest is leaving and no other nest can take over the birds.
-        let is_last = view.ring().is_empty() && view.my_state() == Some(NestState::Leaving);
-        let Retry { name, envelope, .. } = if is_last
-            && self.members.is_me(retry.envelope.info().origin)
-        {
-            retry
-        } else {
-            match self.retries.add(self, retry, at) {
-                Ok(()) => return Ok(()),
-                Err(retry) if self.is_closed() => retry,
-                Err(retry) => return Err(NoRoom { envelope: retry.envelope, full: Full::Queues }),
-            }
-        };
-        self.losses.fail(&name, envelope, CallError::Leaving);
-        Ok(())
-    }
-
-    /// Returns a message to its origin nest, because it has exceeded the hop limit or this nest has
-    /// left. If this nest is the origin, queues the message for a retry.
-    fn return_to_sender(
-        self: &Arc<Self>,
-        name: &str,
-        routing: Routing,
-        mut envelope: Envelope,
-    ) -> Result<(), NoRoom> {
-        if let Envelope::Encoded(call) = &mut envelope
-            && self.members.is_me(call.info.origin)
-        {
-            call.info.hop = 0;
-            return self.retry_later(name, routing, envelope);
-        }
-        let info = envelope.info();
-        let fingerprint = self.members.load().fingerprint();
-        let head = self.head(info, name, info.origin, fingerprint, self.remaining(info));
-        let sent =
-            envelope.with_body(self, &mut |body| self.send_back(envelope.came_over(), &head, body));
-        if sent != Ok(Ok(())) {
-            return Err(NoRoom { envelope, full: Full::Queues });
-        }
-        envelope.disarm();
-        Ok(())
     }
 
     /// Removes a pending call whose caller stopped waiting. If the call was sent to another nest,
@@ -538,15 +605,14 @@ impl DataPlane {
             Some(BirdPhase::Moved(moved)) => Local::Moved(moved.0),
             _ => Local::Unknown,
         };
-        if let Step::Forward { dest, link } =
+        if let Step::Forward { dest, .. } =
             route(&view, local, Callee { hash, species, received: false }, 0)
-            && let Some(link) = self.link(link, (link == dest).then_some(hash))
+            && let Some(link) = self.link(dest, Some(hash))
             && !link.is_over_high_water()
         {
             let info = CallInfo::new(self.me(), species, MessageId(0));
-            let fingerprint = view.fingerprint();
             let info = CallInfo { id, is_call: true, ..info };
-            let head = self.head(&info, name.as_str(), dest, fingerprint, Duration::ZERO);
+            let head = self.head(&info, name.as_str(), dest, Duration::ZERO);
             let _ = DataFrame::Cancelled(head).write(|head, body| link.append(head, body));
         }
     }

@@ -14,7 +14,10 @@ use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::builds::names;
 use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::congestion::{CROWDED, IS_CROWDED};
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::flush::FLUSH;
+use crate::cluster::delivery::order::misrouted::VIEW;
 use crate::cluster::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::cluster::delivery::recipients::receiver;
 use crate::cluster::delivery::recipients::wire::BATCH;
@@ -54,6 +57,9 @@ pub(crate) const RECENT_WRITE: Duration = Duration::from_secs(5);
 /// A call to a nest's service. Its answer shows that the nest has read all that came before it on its link.
 const PING: MessageId = MessageId::of("flock.ping");
 
+/// A call from a leaving nest to another's service. The answer says whether it has had that nest's last message.
+pub(super) const SENDS_NO_MORE: MessageId = MessageId::of("flock.sends_no_more");
+
 /// A layer above the data plane that lives as long as it does. The engine's `NestServices` implements this.
 pub(crate) trait Service: Any + Send + Sync {
     fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo);
@@ -86,8 +92,9 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Arc<Completion<R>> {
-        let send = |link| self.call_over(Some(link), dest, message, body, within, Self::decode_own);
-        self.link_to(dest, None).and_then(send).unwrap_or_else(Completion::failed)
+        self.link_to(dest, None).map_or_else(Completion::failed, |link| {
+            self.begin_call_over(link, message, body, within)
+        })
     }
 
     /// Sends a [`STEP`] at once, and returns a future for its answer. It goes straight to the thread of the bird with
@@ -107,25 +114,38 @@ impl DataPlane {
     }
 
     fn link_to(&self, dest: NestId, bird: Option<u64>) -> Result<Arc<dyn DataLink>, CallError> {
-        let Step::Forward { link, .. } = pass_on(&self.members.load(), dest, 0) else {
-            return Err(CallError::Interrupted);
-        };
-        self.link(link, bird.filter(|_| link == dest)).ok_or(CallError::Interrupted)
+        let is_reachable = matches!(pass_on(&self.members.load(), dest, 0), Step::Forward { .. });
+        // The link between the data threads stands in while the peer's threads aren't known.
+        let link = || self.link(dest, bird).or_else(|| self.link(dest, None));
+        is_reachable.then(link).flatten().ok_or(CallError::Interrupted)
     }
 
-    /// Waits until the peer has read all that was sent over this link. Returns `false` if the link has failed, or the
+    /// Waits until the peer has read all that was sent over this link. Returns `false` if the link has ended, or the
     /// time is up.
     pub(crate) async fn ping(self: &Arc<Self>, link: Arc<dyn DataLink>, within: Duration) -> bool {
-        let dest = link.peer();
-        let sent = self.call_over::<()>(Some(link), dest, PING, &[], within, Self::decode_own);
-        let Ok(answer) = sent else { return false };
+        let answer = self.begin_ping(link, within);
         poll_fn(|cx| answer.poll(cx)).await.is_ok()
     }
 
-    /// Like [`Self::ping`], but first waits for room on the link, and has the time of a leave.
-    pub(crate) async fn confirm(self: &Arc<Self>, link: Arc<dyn DataLink>) -> bool {
-        link.drained().await;
-        self.ping(link, self.settings.leave_timeout).await
+    pub(super) fn begin_ping(
+        self: &Arc<Self>,
+        link: Arc<dyn DataLink>,
+        within: Duration,
+    ) -> Arc<Completion<()>> {
+        self.begin_call_over(link, PING, &[], within)
+    }
+
+    /// Calls the service of a link's peer, which gets the call after the link's earlier frames.
+    pub(super) fn begin_call_over<R: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        link: Arc<dyn DataLink>,
+        message: MessageId,
+        body: &[u8],
+        within: Duration,
+    ) -> Arc<Completion<R>> {
+        let dest = link.peer();
+        self.call_over(Some(link), dest, message, body, within, Self::decode_own)
+            .unwrap_or_else(Completion::failed)
     }
 
     /// Sends a call at once. Without a link, it goes to this nest's own service.
@@ -142,7 +162,7 @@ impl DataPlane {
         let link_id = link.as_ref().map(|link| link.id());
         let answer = self.pending.add(&mut info, decode, within, None, link_id);
         let answer = answer.ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, NAME, dest, self.members.load().fingerprint(), within);
+        let head = self.head(&info, NAME, dest, within);
         let Some(link) = link else {
             self.on_service_call(None, &head, body);
             return Ok(answer);
@@ -163,43 +183,35 @@ impl DataPlane {
         head: &CallHead<'_>,
         body: &[u8],
     ) {
-        let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
+        let Envelope::Encoded(call) = self.envelope(link, head, &[]) else { return };
         let mut reply = call.into_reply();
         // Flush the answer at once. Only the steps of transactions are frequent enough to batch their answers.
         reply.alone |= head.message != STEP;
-        if head.message == PING {
-            return answer(reply, &());
+        let number = || body.as_array().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        match (head.message, self.store.get()) {
+            (PING, _) => answer(reply, &()),
+            (VIEW, _) => self.on_view_asked(reply),
+            (FLUSH, _) => self.on_flush(body, reply),
+            (SENDS_NO_MORE, _) => self.on_leaver_asking(reply),
+            (CROWDED, _) => {
+                self.on_crowded(number(), head.origin);
+                answer(reply, &());
+            }
+            (IS_CROWDED, _) => answer(reply, &self.is_crowded(number())),
+            (BATCH, _) => reply.send(receiver::on_batch(self, body)),
+            (HAS_STORE, store) => {
+                let unwritten_for = store.and_then(|store| store.unwritten_for());
+                answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < RECENT_WRITE));
+            }
+            (EPOCH, _) if let Some(server) = self.epochs.server.get() => server(body, reply),
+            (READS, _) => self.on_sample(body, reply),
+            (NAME_OF, _) => answer(reply, &names::of(MessageId(number())).map(String::from)),
+            (LOAD, _) => answer(reply, &self.load()),
+            (JOBS, Some(store)) => store.on_jobs_call(self, body, reply),
+            (STEP, Some(store)) => store.on_step(body, reply),
+            (JOBS | STEP, None) => reply.fail(CallError::Interrupted),
+            (message, _) => self.service.on_call(self, message, body, reply),
         }
-        if head.message == BATCH {
-            return reply.send(receiver::on_batch(self, body));
-        }
-        if head.message == HAS_STORE {
-            let unwritten_for = self.store.get().and_then(|store| store.unwritten_for());
-            return answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < RECENT_WRITE));
-        }
-        if head.message == EPOCH
-            && let Some(server) = self.epochs.server.get()
-        {
-            return server(body, reply);
-        }
-        if head.message == READS {
-            return self.on_sample(body, reply);
-        }
-        if head.message == NAME_OF {
-            let id = body.as_array().map(|id| MessageId(u64::from_le_bytes(*id)));
-            return answer(reply, &id.and_then(names::of).map(String::from));
-        }
-        if head.message == LOAD {
-            return answer(reply, &self.load());
-        }
-        if head.message == JOBS || head.message == STEP {
-            return match self.store.get() {
-                Some(store) if head.message == JOBS => store.on_jobs_call(self, body, reply),
-                Some(store) => store.on_step(body, reply),
-                None => reply.fail(CallError::Interrupted),
-            };
-        }
-        self.service.on_call(self, head.message, body, reply);
     }
 }
 

@@ -6,14 +6,14 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::base::runtime::clock::SystemClock;
-use crate::cluster::delivery::inbox::InboxLimits;
 use crate::cluster::memory;
+use crate::cluster::memory::messages::{self, MessageBudget};
 
 /// The `Builder` fills these in.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// How many messages, and how many bytes, may wait for one bird.
-    pub(crate) inbox: InboxLimits,
+    /// Limits the memory of the messages that wait.
+    pub(crate) messages: Arc<MessageBudget>,
     /// Maximum number of restarts within `restart_window`. After one more crash the bird isn't
     /// restarted: it is *grounded*.
     pub(crate) restarts: u32,
@@ -38,7 +38,7 @@ pub(crate) struct Settings {
     pub(crate) stays_awake: bool,
     /// How long this nest remembers where a bird has moved, if the member list alone doesn't lead there.
     pub(crate) forward_for: Duration,
-    /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
+    /// Default deadline of calls.
     pub(crate) call_deadline: Duration,
     /// The wait above which this nest refuses new calls to durable birds.
     pub(crate) shed_after: Option<Duration>,
@@ -92,7 +92,7 @@ impl Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            inbox: InboxLimits { messages: 1024, bytes: 64 << 20 },
+            messages: MessageBudget::new(messages::default_mailbox()),
             restarts: 5,
             restart_window: Duration::from_secs(30),
             backoff: Duration::from_millis(50),

@@ -1,10 +1,14 @@
 //! Whether this nest has left its flock, is shut down, or has run out of time to leave.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
+use flock_proto::Input;
 use tokio::time::Instant;
 
+use crate::base::runtime::lock;
 use crate::base::runtime::watched::Watched;
+use crate::cluster::delivery::DataPlane;
 
 #[derive(Default)]
 pub(crate) struct Shutdown {
@@ -16,6 +20,36 @@ pub(crate) struct Shutdown {
     cut_short: Watched<bool>,
     /// Set when a leave begins: until when its birds may wait for their own work.
     work_until: Watched<Option<Instant>>,
+    /// Set while the last nest of a flock ends its birds. See `last_words`.
+    is_ending_birds: Watched<bool>,
+    /// How many [`LeaveDelay`]s exist.
+    delays: Mutex<usize>,
+}
+
+/// Keeps a leaving nest in its flock until it is dropped, or until the time for the leave is up.
+pub(crate) struct LeaveDelay(Arc<DataPlane>);
+
+impl LeaveDelay {
+    pub(crate) fn new(plane: &Arc<DataPlane>) -> Self {
+        let delay = Self(plane.clone());
+        delay.count(1);
+        delay
+    }
+
+    fn count(&self, change: isize) {
+        let mut count = lock(&self.0.shutdown.delays);
+        let was_any = *count > 0;
+        *count = count.saturating_add_signed(change);
+        if was_any != (*count > 0) {
+            self.0.nest.submit(Input::DelayLeave(!was_any));
+        }
+    }
+}
+
+impl Drop for LeaveDelay {
+    fn drop(&mut self) {
+        self.count(-1);
+    }
 }
 
 impl Shutdown {
@@ -30,6 +64,18 @@ impl Shutdown {
         tokio::time::sleep_until(until.unwrap_or_else(Instant::now)).await;
     }
 
+    pub(crate) fn set_ending_birds(&self, is_ending: bool) {
+        self.is_ending_birds.set(is_ending);
+    }
+
+    pub(super) fn is_ending_birds(&self) -> bool {
+        *self.is_ending_birds.borrow()
+    }
+
+    pub(super) async fn birds_ended(&self) {
+        self.is_ending_birds.wait_for(|is_ending| !is_ending).await;
+    }
+
     pub(crate) fn note_left(&self) {
         self.left.store(true, Ordering::Release);
     }
@@ -40,9 +86,10 @@ impl Shutdown {
 
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::Release);
+        self.set_ending_birds(false);
     }
 
-    pub(super) fn hurry(&self) {
+    pub(crate) fn hurry(&self) {
         self.cut_short.set(true);
     }
 

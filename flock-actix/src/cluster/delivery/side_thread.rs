@@ -1,7 +1,7 @@
 //! Runs user code outside of birds, such as the `drop` of messages, so that it can't block the control
 //! thread.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -14,23 +14,13 @@ use crate::base::runtime::threads::Executor;
 pub(crate) struct SideThread {
     /// Not set in the simulator, which uses the calling thread instead.
     pub(crate) thread: OnceLock<Executor>,
-    /// Each unfinished piece of work holds a clone.
-    unfinished: Arc<()>,
 }
 
 impl SideThread {
     /// Work runs in the order in which it was submitted.
     pub(super) fn run(&self, work: impl FnOnce() + Send + 'static) {
         let Some(thread) = self.thread.get() else { return work() };
-        let unfinished = self.unfinished.clone();
-        thread.spawn(async move {
-            work();
-            drop(unfinished);
-        });
-    }
-
-    pub(crate) fn is_busy(&self) -> bool {
-        Arc::strong_count(&self.unfinished) > 1
+        thread.spawn(async move { work() });
     }
 
     /// Runs a task on the side thread, or on the current runtime if there is none.

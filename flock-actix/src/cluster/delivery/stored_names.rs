@@ -14,6 +14,7 @@ use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::call_info::{CallInfo, NEVER_STARTS};
+use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::cluster::overload::load::Load;
 
@@ -84,14 +85,17 @@ impl DataPlane {
         }
     }
 
-    /// Fails the waiting messages for the species of `info`. The others are routed again.
-    fn refuse(self: &Arc<Self>, entry: &Arc<BirdEntry>, info: &CallInfo, error: &CallError) {
-        let waiting = self
-            .table
-            .enter(entry, BirdPhase::Gone, |state| matches!(state.phase, BirdPhase::Waiting(_)));
-        let (refused, others): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|envelope| envelope.info().species == info.species);
-        entry.fail_all(refused, error);
-        self.release(entry, others, None);
+    /// Fails the waiting calls for the species of `info`. Its casts wait if the error may pass.
+    fn refuse(&self, entry: &Arc<BirdEntry>, info: &CallInfo, error: &CallError) {
+        let may_pass = matches!(
+            error,
+            CallError::NotStored { .. } | CallError::NotHatched { .. } | CallError::Overloaded
+        );
+        let fails = |envelope: &Envelope| {
+            envelope.info().species == info.species && !(may_pass && envelope.counts_if_lost())
+        };
+        self.back_off(entry, error, fails, |state| {
+            matches!(state.phase, BirdPhase::Waiting(_)) && !state.is_gated()
+        });
     }
 }

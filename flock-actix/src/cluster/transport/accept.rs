@@ -16,7 +16,7 @@ use crate::cluster::transport::frame::MAX_HELLO;
 use crate::cluster::transport::half_open::HalfOpen;
 use crate::cluster::transport::handshake::NewConnection;
 use crate::cluster::transport::hello::{
-    Greeting, HandshakeFrame, Hello, LinkKind, Reason, Refusal,
+    Greeting, HandshakeFrame, Hello, LinkKind, Reason, Refusal, Relay, StreamPosition,
 };
 use crate::cluster::transport::links::Links;
 use crate::cluster::transport::log_limiter::LogLimiter;
@@ -47,6 +47,7 @@ impl Opening {
 
 impl Links {
     pub(crate) fn accept(self: &Arc<Self>, listener: Listener) {
+        self.spawn(self.clone().send_acks());
         let links = self.clone();
         self.spawn(async move {
             let mut half_open = HalfOpen::new(links.config.half_open, links.config.half_open_each);
@@ -112,7 +113,7 @@ impl Links {
                 return close(connection, &answer).await;
             }
         };
-        if self.partition.is_cut(hello.nest.as_str()) {
+        if self.partition.is_cut(self.next_hop_of(&hello).as_str()) {
             return;
         }
         let named = connection.incoming.check_name(&hello.nest);
@@ -131,26 +132,62 @@ impl Links {
             self.report_refused(&hello, &refusal);
             return close(connection, &HandshakeFrame::Refusal(refusal).encode()).await;
         }
-        let welcome = HandshakeFrame::Welcome(self.hello(hello.link, hello.nonce)).encode();
-        let me = self.id();
+        match (hello.link, hello.relay) {
+            (LinkKind::Control, _) => {
+                if self.welcome(&connection, &hello, None).await {
+                    self.open_control(&self.connection(&hello, false), None, connection);
+                }
+            }
+            (LinkKind::Data, Some(Relay::To(member))) => match self
+                .open_far_end(&hello, member)
+                .await
+            {
+                Ok(far) if self.welcome(&connection, &hello, None).await => {
+                    self.run_tunnel(connection, far)
+                }
+                Ok(_) => {}
+                Err(refusal) => close(connection, &HandshakeFrame::Refusal(refusal).encode()).await,
+            },
+            (LinkKind::Data, _) => self.answer_for_data(connection, hello).await,
+        }
+    }
+
+    async fn answer_for_data(self: Arc<Self>, mut connection: NewConnection, hello: Hello) {
+        let (link, resumes) = match self.link_for(&hello) {
+            Ok(found) => found,
+            Err(refusal) => {
+                let refusal = Refusal { above: self.id(), ..refusal };
+                return close(connection, &HandshakeFrame::Refusal(refusal).encode()).await;
+            }
+        };
         // The peer sends calls as soon as it is welcomed, so a leave must wait for a busy thread to open the link.
         let arriving = self.arriving.clone();
-        if connection.outgoing.write_all(&welcome).await.is_err() || self.id() != me {
-            return;
+        let stream = hello.stream.map(|it| StreamPosition { seen: Some(resumes.reads_from), ..it });
+        if !self.welcome(&connection, &hello, stream).await {
+            return self.on_break(&link, resumes.generation);
         }
-        let link = self.connection(&hello, false);
-        if hello.link == LinkKind::Control {
-            self.open_control(&link, None, connection);
-            return;
-        }
+        connection.resumes = resumes;
         // Move the connection off the control thread, where reading calls would delay membership
         // traffic. `hello.worker` selects the new thread: either the worker that runs the called
         // birds, or the data thread.
         self.executors.clone().at(hello.worker).spawn(async move {
             connection.move_here();
-            self.open_incoming(&link, connection);
+            self.run(&link, connection);
             drop(arriving);
         });
+    }
+
+    /// Returns whether the welcome was sent, and still names this nest.
+    async fn welcome(
+        &self,
+        to: &NewConnection,
+        hello: &Hello,
+        stream: Option<StreamPosition>,
+    ) -> bool {
+        let welcome = Hello { stream, ..self.hello(hello.link, hello.nonce) };
+        let me = welcome.id;
+        to.outgoing.write_all(&HandshakeFrame::Welcome(welcome).encode()).await.is_ok()
+            && self.id() == me
     }
 
     async fn receive_hello(

@@ -74,7 +74,7 @@ impl Links {
             open.excluded.pop_first();
         }
         drop(open);
-        self.disconnect(peer);
+        self.close_links_to(peer);
     }
 
     /// Refuses an excluded peer, unless it has come up in this flock through other nests.

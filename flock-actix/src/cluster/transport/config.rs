@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::base::runtime::clock::Clock;
 use crate::cluster::directory::Directory;
+use crate::cluster::memory::messages::{self, MessageBudget};
 #[cfg(feature = "tls")]
 use crate::cluster::security::certificates::Tls;
 #[cfg(feature = "noise")]
@@ -28,11 +29,12 @@ pub(crate) struct LinkConfig {
     /// Maximum number of bytes buffered on a control link. If a frame doesn't fit, the link is
     /// closed.
     pub(crate) control_limit: usize,
-    /// Maximum number of bytes buffered on a data link. If a frame doesn't fit, it is rejected.
-    pub(crate) data_limit: usize,
-    /// A data link is closed if sent data stays unacknowledged for this long. The timeout is
-    /// generous (as long as the default call timeout), because healthy links can stall too. That
-    /// happens when a bird blocks the reading thread and the socket buffers fill up.
+    /// Limits the buffers of data links.
+    pub(crate) messages: Arc<MessageBudget>,
+    /// A data link ends if it has had no connection for this long, although its peer is still a member.
+    pub(crate) resume_within: Duration,
+    /// The connection of a data link is replaced if the peer's system acknowledges no data for this long. Healthy
+    /// connections stall too, when a bird blocks the reading thread and the socket's buffers fill up.
     pub(crate) acks_within: Duration,
     /// How often a keep-alive frame is sent over an idle data link, in whole seconds. Firewalls
     /// drop idle connections after a few minutes, so the interval must be shorter than that. It
@@ -66,7 +68,8 @@ impl Default for LinkConfig {
             loopback_only: true,
             handshake: Duration::from_secs(3),
             control_limit: 32 << 20,
-            data_limit: 8 << 20,
+            messages: MessageBudget::new(messages::default_mailbox()),
+            resume_within: Duration::from_secs(60),
             acks_within: Duration::from_secs(5),
             keep_alive: Duration::from_secs(15),
             half_open: 64,

@@ -5,21 +5,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{DialFailure, Event, Input, NestId, NestName, Peer};
-use tokio::sync::Semaphore;
+use flock_proto::{DialFailure, Event, Input, NestId, NestName};
+
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::base::runtime::backoff::Backoff;
 use crate::base::runtime::lock;
-use crate::base::runtime::sockets::{self, Stream};
-use crate::base::runtime::threads::{Lane, WorkerIndex};
+use crate::base::runtime::sockets;
+
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::transport::admission::ClockOffsets;
 use crate::cluster::transport::dial_failure::DialFailed;
 use crate::cluster::transport::handshake::NewConnection;
-use crate::cluster::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
-use crate::cluster::transport::link::Link;
-use crate::cluster::transport::link_table::LinkEnds;
+use crate::cluster::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal, Relay};
+
 use crate::cluster::transport::links::Links;
 
 /// The pauses before the seeds are redialled to look for a separate flock. The first is short, because
@@ -90,7 +90,8 @@ impl Links {
             return Ok(());
         }
         let me = self.id();
-        let (by, connection) = self.handshake_with(at, LinkKind::Control, None).await?;
+        let (by, connection) =
+            self.handshake_with(at, self.hello(LinkKind::Control, self.fresh_number())).await?;
         let link = self.connection(&by, true);
         if self.id() == me {
             self.open_control(&link, Some(address), connection);
@@ -103,7 +104,8 @@ impl Links {
     /// Identifying the peer takes a handshake. That handshake requests a data link, because a
     /// second control link would replace the existing one.
     pub(super) async fn linked_at(&self, at: SocketAddr) -> Result<Option<NestName>, DialFailed> {
-        let (by, _) = self.handshake_with(at, LinkKind::Data, None).await?;
+        let (by, _) =
+            self.handshake_with(at, self.hello(LinkKind::Data, self.fresh_number())).await?;
         Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
     }
 
@@ -139,37 +141,6 @@ impl Links {
         }
     }
 
-    /// Opens a data link in the background. Until the link is open, `link` buffers the frames.
-    ///
-    /// The handshake waits for one of the `dial_permits`, which limit the concurrent dials to the peer. It runs on
-    /// the data thread, so that a caller whose thread is blocked can't keep a permit.
-    pub(super) fn dial_data(&self, link: Arc<Link>, ends: LinkEnds, dial_permits: Arc<Semaphore>) {
-        let Some(links) = self.this.upgrade() else { return };
-        let dialled = link.clone();
-        let task = self.executors.at(None).spawn(async move {
-            let Ok(_permit) = dial_permits.acquire().await else { return links.on_end(&link) };
-            let Ok(connection) = links.handshake_with_peer(&link.peer, ends.there).await else {
-                // The dials that wait for a permit fail too, and the peer isn't redialled at once.
-                dial_permits.close();
-                lock(&links.open).failed.insert(link.peer.id, links.now());
-                return links.on_end(&link);
-            };
-            match ends.here {
-                Lane::Shared => links.run(&link, connection),
-                Lane::Runtime(_) | Lane::Router => links.run_for(ends.here, &link, connection),
-                Lane::Worker(index) => {
-                    let (worker, open) = (links.executors.at(Some(index)).clone(), link.clone());
-                    let task = worker.spawn(async move {
-                        connection.move_here();
-                        links.run(&open, connection);
-                    });
-                    link.own(task.abort_handle());
-                }
-            }
-        });
-        dialled.own(task.abort_handle());
-    }
-
     /// Performs a handshake for a data link with the nest at `address`, and closes the connection.
     /// For tests.
     #[cfg(feature = "testing")]
@@ -178,7 +149,8 @@ impl Links {
         let made = self.executors.at(None).spawn(async move {
             let found = links.find(&address).await.map_err(|e| e.to_string())?;
             let at = *found.first().ok_or("the name has no address")?;
-            let done = links.handshake_with(at, LinkKind::Data, None).await;
+            let done =
+                links.handshake_with(at, links.hello(LinkKind::Data, links.fresh_number())).await;
             done.map(drop).map_err(|failed| failed.to_string())
         });
         made.await.unwrap_or_else(|e| Err(e.to_string()))
@@ -242,19 +214,25 @@ impl Links {
         sockets::find(&self.executors.host, address, self.config.loopback_only, time_limit).await
     }
 
-    /// Opens a data connection to this peer. If its host name has several addresses, each is tried
+    /// Opens a connection to this peer. If its host name has several addresses, each is tried
     /// until the peer itself answers.
-    async fn handshake_with_peer(
+    pub(super) async fn handshake_with_peer(
         &self,
-        peer: &Peer,
-        worker: WorkerIndex,
-    ) -> Result<NewConnection, DialFailed> {
-        let mut last = other("a different nest answers at this address");
-        for at in self.find(&peer.address).await? {
-            match self.handshake_with(at, LinkKind::Data, worker).await {
-                Ok((by, connection)) if by.id == peer.id => return Ok(connection),
-                // A later incarnation of the peer, or a different nest, answered at this address.
+        peer: NestId,
+        address: &str,
+        hello: Hello,
+    ) -> Result<(Hello, NewConnection), DialFailed> {
+        let mut last = DialFailed::other_nest();
+        for at in self.find(address).await? {
+            match self.handshake_with(at, hello.clone()).await {
+                Ok((by, connection)) if by.id == peer => return Ok((by, connection)),
                 Ok(_) => {}
+                // Another nest at this address doesn't know the link either.
+                Err(DialFailed::Refused(Refusal { code: Reason::LINK_ENDED, above, .. }))
+                    if above != peer => {}
+                Err(failed @ DialFailed::Refused(Refusal { code: Reason::LINK_ENDED, .. })) => {
+                    return Err(failed);
+                }
                 Err(failed) => last = failed,
             }
         }
@@ -265,11 +243,8 @@ impl Links {
     async fn handshake_with(
         &self,
         at: SocketAddr,
-        kind: LinkKind,
-        worker: WorkerIndex,
+        hello: Hello,
     ) -> Result<(Hello, NewConnection), DialFailed> {
-        let mut hello = self.hello(kind, self.fresh_number());
-        hello.worker = worker;
         let ClockOffsets { ahead, system } = *lock(&self.clock);
         let done = self.connect(at, hello.clone(), ahead).await;
         match (&done, system) {
@@ -291,7 +266,17 @@ impl Links {
     ) -> Result<(Hello, NewConnection), DialFailed> {
         let time_limit = self.config.handshake;
         let stream = sockets::dial(&self.executors.host, at, time_limit).await?;
-        let done = tokio::time::timeout(time_limit, self.introduce(stream, hello, ahead)).await;
+        self.introduce(NewConnection::new(stream), hello, ahead).await
+    }
+
+    pub(super) async fn introduce(
+        &self,
+        connection: NewConnection,
+        hello: Hello,
+        ahead: i64,
+    ) -> Result<(Hello, NewConnection), DialFailed> {
+        let done =
+            timeout(self.config.handshake, self.exchange_hellos(connection, hello, ahead)).await;
         done.unwrap_or_else(|_| {
             Err(other(
                 "something accepts connections there, but doesn't answer as a nest: check the \
@@ -300,13 +285,12 @@ impl Links {
         })
     }
 
-    async fn introduce(
+    async fn exchange_hellos(
         &self,
-        stream: Stream,
+        mut connection: NewConnection,
         mut hello: Hello,
         ahead: i64,
     ) -> Result<(Hello, NewConnection), DialFailed> {
-        let mut connection = NewConnection::new(stream);
         self.secure(&mut connection, true).await?;
         hello.clock = self.stamp(ahead);
         let frame = HandshakeFrame::Hello(hello.clone()).encode();
@@ -321,7 +305,9 @@ impl Links {
                 connection.incoming.check_name(&by.nest).map_err(HandshakeError::Distrusted)?;
                 self.check_excluded(&by).map_err(DialFailed::PeerRejected)?;
                 self.check_store(&by).await.map_err(DialFailed::PeerRejected)?;
-                self.partition.healed(by.nest.as_str()).await;
+                if !matches!(hello.relay, Some(Relay::By(_))) {
+                    self.partition.healed(by.nest.as_str()).await;
+                }
                 // The welcome's own `link` field doesn't matter: this nest decided the link's kind
                 // when it dialled.
                 by.link = hello.link;

@@ -40,6 +40,11 @@ fn explain(Refusal { code, why, .. }: &Refusal) -> String {
 }
 
 impl DialFailed {
+    /// A later incarnation of the peer, or a different nest, has answered.
+    pub(super) fn other_nest() -> Self {
+        HandshakeError::Other("a different nest answers at this address".into()).into()
+    }
+
     pub(super) const fn is_other_version(&self) -> bool {
         matches!(self, Self::Refused(Refusal { code: Reason::VERSION | Reason::NOT_VERSION_1, .. }))
     }

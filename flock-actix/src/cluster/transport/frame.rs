@@ -8,9 +8,6 @@ pub(crate) use crate::cluster::security::{HANDSHAKE, MAX_HELLO, PREFIX};
 /// Maximum length of a frame: 16 MiB for a user's payload, and 64 KiB for the headers around it.
 pub(crate) const MAX_FRAME: usize = 16 * 1024 * 1024 + 64 * 1024;
 
-/// The frame that keeps an idle data link open. Its receiver ignores it.
-pub(super) const KEEP_ALIVE: &[u8] = &[WIRE, 199];
-
 /// How many bytes are read at a time. The read buffer grows for a longer frame, and is replaced by
 /// a small one after that frame.
 const CHUNK: usize = 64 * 1024;
@@ -61,16 +58,24 @@ impl FrameDecoder {
         Ok(Some(taken))
     }
 
-    /// Passes each complete frame to `take`, and returns their number.
+    /// Passes each complete frame to `take`, and returns the number of their bytes.
     #[inline]
     pub(crate) fn all(&mut self, mut take: impl FnMut(&[u8])) -> Result<usize, TooLong> {
-        let (mut rest, mut frames) = (&self.bytes[..], 0);
+        let mut rest = &self.bytes[..];
         while let Some(frame) = first(rest, self.limit)? {
             take(frame);
-            (rest, frames) = (&rest[PREFIX + frame.len()..], frames + 1);
+            rest = &rest[PREFIX + frame.len()..];
         }
-        self.discard(self.bytes.len() - rest.len());
-        Ok(frames)
+        let length = self.bytes.len() - rest.len();
+        self.discard(length);
+        Ok(length)
+    }
+
+    /// Drops up to this many bytes, and returns how many there were.
+    pub(super) fn skip(&mut self, most: u64) -> u64 {
+        let length = most.min(self.bytes.len() as u64);
+        self.bytes.advance(length as usize);
+        length
     }
 
     fn discard(&mut self, length: usize) {
@@ -79,6 +84,15 @@ impl FrameDecoder {
             self.bytes = BytesMut::from(&self.bytes[..]);
         }
     }
+}
+
+/// The complete frames at the start of these bytes, without their length prefixes.
+pub(crate) fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let frame = first(bytes, MAX_FRAME).ok()??;
+        bytes = &bytes[PREFIX + frame.len()..];
+        Some(frame)
+    })
 }
 
 /// The frame at the start of these bytes, if it is complete.
@@ -93,17 +107,6 @@ fn first(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, TooLong> {
 /// The length of the frame at the start of these bytes, if its prefix is complete.
 fn length(bytes: &[u8]) -> Option<usize> {
     bytes.first_chunk::<PREFIX>().map(|prefix| u32::from_le_bytes(*prefix) as usize)
-}
-
-/// Returns the first frame boundary at or after the offset `written`. `buffer` starts with the last
-/// `torn` bytes of a partly sent frame. Complete frames follow.
-pub(crate) fn boundary(buffer: &[u8], torn: usize, written: usize) -> usize {
-    let mut at = torn;
-    while at < written {
-        let Some(length) = buffer.get(at..).and_then(length) else { return buffer.len() };
-        at += PREFIX + length;
-    }
-    at.min(buffer.len())
 }
 
 #[cfg(test)]
@@ -151,17 +154,5 @@ mod tests {
         let mut decoder = FrameDecoder::new(MAX_HELLO);
         decoder.room().put_u32_le(1025);
         assert_eq!(decoder.next(|_| ()), Err(TooLong(1025)));
-    }
-
-    #[test]
-    fn the_boundary_skips_partly_written_frames() {
-        let mut wire = BytesMut::new();
-        put(&mut wire, b"abc");
-        put(&mut wire, b"defgh");
-        assert_eq!(boundary(&wire, 0, 0), 0);
-        assert_eq!(boundary(&wire, 0, 1), 7);
-        assert_eq!(boundary(&wire, 0, 7), 7);
-        assert_eq!(boundary(&wire, 0, 8), 16);
-        assert_eq!(boundary(&wire, 7, 3), 7);
     }
 }

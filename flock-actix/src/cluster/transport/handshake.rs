@@ -22,6 +22,17 @@ pub(super) struct NewConnection {
     pub(super) outgoing: Outgoing,
     /// Holds bytes that have been received but not yet read as a frame.
     pub(super) frames: FrameDecoder,
+    pub(super) resumes: Resumption,
+}
+
+/// Where a connection continues its link. The default is for a new link.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Resumption {
+    /// The number of the connection.
+    pub(super) generation: u64,
+    /// The positions of the first byte that the connection writes, and of the first that it reads.
+    pub(super) writes_from: u64,
+    pub(super) reads_from: u64,
 }
 
 impl Links {
@@ -67,9 +78,20 @@ impl NewConnection {
         self.incoming.socket().inspect(|socket| socket.move_here());
     }
 
+    /// Ends the encryption between this nest and a relay, so that a second handshake can pass through the relay.
+    pub(super) fn into_tunnel(mut self) -> Self {
+        (self.incoming.opener, self.outgoing.sealer) = (None, None);
+        self
+    }
+
     pub(super) fn new(stream: Stream) -> Self {
         let (incoming, outgoing) = secure_stream::plain(stream);
-        Self { incoming, outgoing, frames: FrameDecoder::new(MAX_HELLO) }
+        Self {
+            incoming,
+            outgoing,
+            frames: FrameDecoder::new(MAX_HELLO),
+            resumes: Resumption::default(),
+        }
     }
 
     pub(super) async fn read_frame<T>(

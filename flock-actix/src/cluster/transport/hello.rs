@@ -43,7 +43,7 @@ impl LinkKind {
 /// How a nest introduces itself: its identity, and its wire version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    magic: String,
+    pub(super) magic: String,
     pub(crate) flock: String,
     /// The range of the sender's wire versions. A nest speaks only one, so both ends are equal.
     pub(crate) min: u8,
@@ -66,6 +66,30 @@ pub(crate) struct Hello {
     pub(crate) store: Option<u64>,
     /// Whether the nests of the sender's store have accepted it.
     pub(crate) accepted: bool,
+    /// The data link that this connection belongs to. `None` if the connection is a control link, or only asks who
+    /// answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stream: Option<StreamPosition>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) relay: Option<Relay>,
+}
+
+/// Where a data link goes on over a new connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StreamPosition {
+    /// The link's number on the nest that has dialled it.
+    pub(crate) id: u64,
+    /// How many of the link's bytes the sender has received. `None` if the link has never been open.
+    pub(crate) seen: Option<u64>,
+}
+
+/// The part that a third nest has in a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Relay {
+    /// The receiver is to connect the sender to this member.
+    To(NestId),
+    /// This member has connected the sender to the receiver.
+    By(NestId),
 }
 
 /// The fields that a hello has in every wire version.
@@ -123,6 +147,10 @@ impl Reason {
     pub(crate) const EXCLUDED: Self = Self(13);
     /// The refusing nest can't tell yet whether the two share a store.
     pub(crate) const UNPROVEN: Self = Self(14);
+    /// The data link that the peer wants to resume has ended.
+    pub(crate) const LINK_ENDED: Self = Self(15);
+    /// The refusing nest can't connect the peer to the member that it has named.
+    pub(crate) const NO_TUNNEL: Self = Self(16);
 
     /// The reason as a label for metrics.
     pub(super) const fn label(self) -> &'static str {
@@ -145,7 +173,8 @@ impl Reason {
 pub(crate) struct Refusal {
     pub(crate) code: Reason,
     pub(crate) why: String,
-    /// For [`Reason::OUTDATED`]: the refused nest must choose an incarnation higher than this one.
+    /// For [`Reason::OUTDATED`]: the refused nest must choose an incarnation higher than this one. For
+    /// [`Reason::LINK_ENDED`]: the refusing nest.
     pub(crate) above: NestId,
     /// For [`Reason::NAME_TAKEN`]: the other nest of this name is leaving, or is still joining, so
     /// the name may be free soon.
@@ -278,6 +307,8 @@ impl Identity {
             worker: None,
             store: None,
             accepted: false,
+            stream: None,
+            relay: None,
         }
     }
 }

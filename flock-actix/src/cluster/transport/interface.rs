@@ -5,10 +5,10 @@
 //! these traits, so tests can connect two data planes without sockets.
 
 use std::fmt::Debug;
-use std::future::Future;
-use std::pin::Pin;
+
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use flock_proto::wire::TraceContext;
 use flock_proto::{Event, Input, NameRefusal, NestId, Peer, Time};
 use tokio::sync::oneshot;
@@ -30,7 +30,29 @@ pub(crate) enum LinkError {
     Closed,
 }
 
-/// A data link to a peer. Frames are delivered in the order in which they are appended.
+/// Counts one cast as unhandled, until it is dropped.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct UnhandledCast(Arc<()>);
+
+impl UnhandledCast {
+    /// How many clones of this value exist.
+    pub(super) fn clones(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+}
+
+/// The frames that a data link has left undelivered at its end, with their length prefixes.
+#[derive(Debug, Default)]
+pub(crate) struct Undelivered {
+    /// These were sent, and may have arrived.
+    pub(crate) unacknowledged: BytesMut,
+    /// These can't have arrived.
+    pub(crate) unsent: BytesMut,
+    /// How many casts had arrived, but weren't handled yet when the peer last said so.
+    pub(crate) unhandled_casts: u32,
+}
+
+/// A data link to a peer. Until it ends, each frame is delivered once, in the order in which they are appended.
 pub(crate) trait DataLink: Debug + Send + Sync {
     fn id(&self) -> LinkId;
 
@@ -79,22 +101,33 @@ pub(crate) trait DataLink: Debug + Send + Sync {
         None
     }
 
-    /// Whether the buffer is above its high-water mark. Senders should then wait for
-    /// [`drained`](Self::drained) (backpressure).
+    /// Whether the buffer is too full for further casts. It still takes calls and answers.
     fn is_over_high_water(&self) -> bool;
 
-    /// Resolves once the buffer is below its high-water mark, or the link is closed.
-    fn drained(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
+    /// How many bytes the peer has yet to acknowledge.
+    fn backlog(&self) -> usize {
+        0
+    }
+
+    /// Whether the link is open, and the peer has acknowledged all frames so far.
+    fn is_acknowledged(&self) -> bool {
+        false
+    }
+
+    /// Counts a cast that has arrived over this link as unhandled. If this nest dies, the peer reports that many casts
+    /// as lost.
+    fn note_cast(&self) -> Option<UnhandledCast> {
+        None
+    }
 }
 
 /// The data links of this nest.
 pub(crate) trait Links: Send + Sync {
     /// Returns the link for a call from the current thread to a peer. `bird` is the hash of the
-    /// called bird's name, or `None` for a message that the peer is to relay.
+    /// called bird's name, or `None` for a message to the nest itself.
     ///
-    /// At first use, a link is dialled in the background. It buffers frames until it is open, and
-    /// closes if the dial fails. `None` means that the peer's address isn't known, or that a dial
-    /// has just failed: try again in a moment.
+    /// At first use, a link is dialled in the background, and buffers frames until it is open. `None` means that
+    /// the peer is no member, or that too little is known about it yet: try again in a moment.
     fn data(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>>;
 
     /// The lane whose links [`data`](Self::data) returns to the current thread.
@@ -107,16 +140,13 @@ pub(crate) trait Links: Send + Sync {
         self.data(to, bird)
     }
 
-    /// Returns a link to the peer if this nest has dialled one before.
-    fn dialled_to(&self, to: NestId) -> Option<Arc<dyn DataLink>> {
-        self.data(to, None)
+    /// The lane of the thread on which this nest would run the bird with this hash.
+    fn lane_of(&self, _bird: u64) -> Lane {
+        Lane::Shared
     }
 
-    /// Returns the links that the peer dialled for its own calls. To make sure that a frame reaches
-    /// the peer before any of these links closes, send the frame over all of them.
-    fn dialled_by(&self, _peer: NestId) -> Vec<Arc<dyn DataLink>> {
-        Vec::new()
-    }
+    /// Returns the links that this nest has dialled to the peer: all, or those that messages to one bird take.
+    fn dialled_to(&self, to: NestId, bird: Option<u64>) -> Vec<Arc<dyn DataLink>>;
 }
 
 /// How the links report to the data plane.
@@ -139,16 +169,9 @@ pub(crate) trait DataSink: Send + Sync {
         self.on_frame(link, frame);
     }
 
-    /// Runs `close`, which removes and closes links that this nest has dialled to `peer`, or to all peers. No
-    /// message may take a new link until [`on_closed`](Self::on_closed) has had the unsent frames of the old one.
-    fn while_closing(&self, _peer: Option<NestId>, close: &mut dyn FnMut()) {
-        close();
-    }
-
-    /// Called when a link has closed. `unwritten` holds the unsent frames with their length
-    /// prefixes, but no frame that was partly sent. These frames are routed again. All other
-    /// unanswered calls over this link fail with `OutcomeUnknown`.
-    fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]);
+    /// Called when a link has ended. No link replaces it before this returns, so nothing overtakes the frames that are
+    /// routed again.
+    fn on_closed(&self, link: &Arc<dyn DataLink>, undelivered: &Undelivered);
 
     /// Called when the peer of this link has left the flock. The link accepts no more frames. The
     /// peer still answers or forwards every call that it has received. Replies to forwarded calls

@@ -1,4 +1,4 @@
-//! Keep-alive frames for idle data links.
+//! Keep-alive frames for idle data links. An acknowledgement serves as one.
 //!
 //! A firewall or NAT may forget an idle connection and then drop its packets, while both ends still
 //! consider it open. Keep-alive frames usually prevent this. They also detect a forgotten
@@ -14,10 +14,9 @@
 use std::time::Duration;
 
 use crate::base::runtime::lock;
-use crate::cluster::transport::frame::KEEP_ALIVE;
+
 use crate::cluster::transport::hello::LinkKind;
-use crate::cluster::transport::interface::DataLink;
-use crate::cluster::transport::link::Link;
+
 use crate::cluster::transport::links::Links;
 
 /// Interval between checks. Each check covers only some of the links, so that thousands of frames
@@ -32,6 +31,7 @@ impl Links {
             for tick in 0.. {
                 tokio::time::sleep(CHECK_INTERVAL).await;
                 links.probe_idle(tick);
+                links.end_abandoned();
             }
         });
     }
@@ -43,17 +43,14 @@ impl Links {
         let (outgoing, now) = (self.outgoing.load(), self.now());
         let open = lock(&self.open);
         let due = open.others.iter().chain(outgoing.all()).filter(|link| {
-            let is_due = link.id().0 % period == tick % period;
-            is_due && link.kind == LinkKind::Data && now.since(link.received_at()) >= CHECK_INTERVAL
+            let is_due = link.id.0 % period == tick % period;
+            is_due
+                && link.kind == LinkKind::Data
+                && link.buffer.is_connected()
+                && now.since(link.received_at()) >= CHECK_INTERVAL
         });
         let due: Vec<_> = due.cloned().collect();
         drop(open);
-        due.iter().for_each(|link| probe(link));
+        due.iter().for_each(|link| link.send_ack());
     }
-}
-
-fn probe(link: &Link) {
-    // Errors can be ignored: a full link already has data to send, and a closed link is about to be
-    // removed.
-    let _ = link.append_with_hint(1, KEEP_ALIVE, &[]);
 }

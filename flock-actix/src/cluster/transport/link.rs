@@ -1,19 +1,19 @@
-//! One connection between two nests: a control link or a data link. The code that sends frames is
-//! in `send_buffer`.
+//! One link between two nests: a control link or a data link. The code that sends frames is in `send_buffer`.
 
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
-use bytes::BytesMut;
-use flock_proto::{Peer, Time};
+use flock_proto::{NestName, Peer, Time};
 use tokio::task::AbortHandle;
 
 use crate::base::runtime::clock::Clock;
 use crate::base::runtime::lock;
+use crate::base::runtime::watched::Watched;
+use crate::cluster::transport::acks::Inflow;
 use crate::cluster::transport::hello::LinkKind;
-use crate::cluster::transport::interface::LinkId;
+use crate::cluster::transport::interface::{LinkId, Undelivered};
 use crate::cluster::transport::partition::Partition;
 use crate::cluster::transport::send_buffer::SendBuffer;
 
@@ -22,16 +22,17 @@ use crate::cluster::transport::send_buffer::SendBuffer;
 /// bytes.
 const MAX_FRAMES_PER_READ: usize = 256;
 
-/// One connection to a peer. Frames can be appended before the connection is open, but not after it
-/// is closed.
+/// Frames can be appended before the link is open, but not after it has ended.
 pub(crate) struct Link {
     pub(super) id: LinkId,
     pub(crate) peer: Peer,
     pub(crate) kind: LinkKind,
     /// Whether this nest dialled the connection.
     pub(crate) dialled: bool,
-    /// How many worker threads of the peer read data links.
-    pub(crate) workers: u8,
+    /// How many worker threads of the peer read data links. Empty until a handshake with the peer has told.
+    pub(super) workers: OnceLock<u8>,
+    /// For a data link that the peer has dialled: its number there, unless it can't be resumed.
+    pub(super) stream: Option<u64>,
     pub(crate) opened: Time,
     /// When data was last received from the peer, in microseconds.
     received_at: AtomicU64,
@@ -42,15 +43,27 @@ pub(crate) struct Link {
     clock: Clock,
     pub(super) buffer: SendBuffer,
     pub(super) partition: Arc<Partition>,
-    /// The reader and writer tasks. `None` once the connection has ended.
-    tasks: Mutex<Option<Vec<AbortHandle>>>,
+    pub(super) inflow: Inflow,
+    /// The peer, or the nest that relays the current connection.
+    next_hop: Mutex<NestName>,
+    /// When the last connection was given up.
+    pub(super) interrupted: Watched<Time>,
+    /// `None` once the link has ended.
+    tasks: Mutex<Option<Tasks>>,
+}
+
+#[derive(Default)]
+struct Tasks {
+    /// The task that dials the connections of a data link.
+    dialler: Option<AbortHandle>,
+    connection: Vec<AbortHandle>,
 }
 
 impl Link {
     pub(crate) fn new(
         id: LinkId,
         peer: Peer,
-        (kind, workers): (LinkKind, u8),
+        (kind, stream): (LinkKind, Option<u64>),
         dialled: bool,
         buffer: SendBuffer,
         partition: Arc<Partition>,
@@ -59,18 +72,22 @@ impl Link {
         let opened = clock.now();
         Arc::new(Self {
             id,
+            next_hop: Mutex::new(peer.name.clone()),
             peer,
             kind,
             dialled,
-            workers,
+            workers: OnceLock::new(),
+            stream,
             opened,
+            inflow: Inflow::default(),
+            interrupted: Watched::default(),
             received_at: AtomicU64::new(opened.as_micros()),
             alone: AtomicBool::new(false),
             frames_per_read: AtomicUsize::new(MAX_FRAMES_PER_READ),
             clock,
             buffer,
             partition,
-            tasks: Mutex::new(Some(Vec::new())),
+            tasks: Mutex::new(Some(Tasks::default())),
         })
     }
 
@@ -95,23 +112,63 @@ impl Link {
         }
     }
 
-    /// Aborts the task when the connection ends, or at once if it has already ended.
-    pub(crate) fn own(&self, task: AbortHandle) {
-        let mut tasks = lock(&self.tasks);
-        let Some(tasks) = &mut *tasks else { return task.abort() };
-        tasks.retain(|t| !t.is_finished());
-        tasks.push(task);
+    /// Aborts the task when the link ends, or at once if it has already ended.
+    pub(super) fn own_dialler(&self, task: AbortHandle) {
+        match &mut *lock(&self.tasks) {
+            Some(tasks) => tasks.dialler = Some(task),
+            None => task.abort(),
+        }
     }
 
-    /// Closes both directions at once. Returns the unsent frames with their length prefixes,
-    /// leaving out any frame that was partly sent. Returns `None` if the connection had already
-    /// ended.
-    pub(crate) fn end(&self) -> Option<BytesMut> {
-        let unwritten = self.buffer.close();
-        for task in lock(&self.tasks).take().into_iter().flatten() {
-            task.abort();
+    /// Aborts the task when the connection with this number ends, or at once if it has already ended.
+    pub(super) fn own(&self, generation: u64, task: AbortHandle) {
+        match &mut *lock(&self.tasks) {
+            Some(tasks) if self.buffer.generation() == generation => tasks.connection.push(task),
+            _ => task.abort(),
         }
-        unwritten
+    }
+
+    /// Closes the current connection, or only the one with the number `only`. Returns the number of the next
+    /// connection if it has closed one.
+    pub(super) fn interrupt(&self, only: Option<u64>) -> Option<u64> {
+        let mut guard = lock(&self.tasks);
+        let is_meant = only.is_none_or(|only| only == self.buffer.generation());
+        let tasks = guard.as_mut().filter(|_| is_meant)?;
+        let next = self.buffer.disconnect();
+        let ended = std::mem::take(&mut tasks.connection);
+        drop(guard);
+        ended.iter().for_each(AbortHandle::abort);
+        self.interrupted.set(self.clock.now());
+        Some(next)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        lock(&self.tasks).is_none()
+    }
+
+    pub(super) fn set_next_hop(&self, nest: NestName) {
+        *lock(&self.next_hop) = nest;
+    }
+
+    /// Whether a test has cut the way that the current connection takes.
+    #[inline]
+    pub(super) fn is_cut(&self) -> bool {
+        self.partition.is_on() && self.partition.is_cut(lock(&self.next_hop).as_str())
+    }
+
+    pub(super) async fn healed(&self) {
+        if self.is_cut() {
+            let next_hop = lock(&self.next_hop).clone();
+            self.partition.healed(next_hop.as_str()).await;
+        }
+    }
+
+    /// Closes both directions for good. Returns `None` if the link had already ended.
+    pub(super) fn end(&self) -> Option<Undelivered> {
+        let undelivered = self.buffer.close();
+        let Tasks { dialler, connection } = lock(&self.tasks).take().unwrap_or_default();
+        connection.iter().chain(&dialler).for_each(AbortHandle::abort);
+        undelivered
     }
 
     /// Logs the error if it is a timeout, which means that the network silently dropped the
@@ -147,15 +204,21 @@ mod tests {
             name: NestName::new("a").unwrap(),
             address: "127.0.0.1:1".into(),
         };
-        let (out, wall) = (SendBuffer::new(100, Arc::default()), Clock::new());
-        let link = Link::new(LinkId(1), peer, (LinkKind::Data, 0), true, out, Arc::default(), wall);
-        let before = tokio::spawn(std::future::pending::<()>());
-        link.own(before.abort_handle());
-        assert!(link.end().is_some());
-        let after = tokio::spawn(std::future::pending::<()>());
-        link.own(after.abort_handle());
+        let (buffer, kind) = (SendBuffer::for_control(100), (LinkKind::Data, None));
+        let link = Link::new(LinkId(1), peer, kind, true, buffer, Arc::default(), Clock::new());
+        let [first, late, second, last] =
+            [(); 4].map(|()| tokio::spawn(std::future::pending::<()>()));
+        link.own(0, first.abort_handle());
+        assert_eq!([Some(0), Some(0)].map(|only| link.interrupt(only)), [Some(1), None]);
+        link.own(0, late.abort_handle());
+        link.own(1, second.abort_handle());
+        for task in [first, late] {
+            assert!(task.await.is_err_and(|why| why.is_cancelled()));
+        }
+        assert!(!second.is_finished() && link.end().is_some());
+        link.own(1, last.abort_handle());
         assert!(link.end().is_none());
-        for task in [before, after] {
+        for task in [second, last] {
             assert!(task.await.is_err_and(|why| why.is_cancelled()));
         }
     }

@@ -14,7 +14,6 @@
 //! the data thread's links.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use flock_proto::{NestId, Peer};
 
@@ -25,9 +24,6 @@ use crate::cluster::transport::interface::{self, DataLink};
 use crate::cluster::transport::link::Link;
 use crate::cluster::transport::link_table::{LinkEnds, LinkTable};
 use crate::cluster::transport::links::Links;
-
-/// How long to wait before redialling a peer after a data link fails to connect.
-const REDIAL_DELAY: Duration = Duration::from_millis(50);
 
 /// Once this nest has dialled this many data links, it dials only one more to each peer. Otherwise
 /// a flock with many nests and workers would exceed the process's limit on open files.
@@ -60,14 +56,20 @@ fn allowed(table: &LinkTable, to: NestId, wanted: LinkEnds, workers: u8, peers: 
 }
 
 impl interface::Links for Links {
-    fn dialled_to(&self, to: NestId) -> Option<Arc<dyn DataLink>> {
-        let link = self.outgoing.load().to(to).last()?.clone();
-        Some(link)
+    fn dialled_to(&self, to: NestId, bird: Option<u64>) -> Vec<Arc<dyn DataLink>> {
+        let outgoing = self.outgoing.load();
+        let is_wanted = |link: &&Arc<Link>| bird.is_none_or(|bird| outgoing.leads_to(link, bird));
+        outgoing
+            .to(to)
+            .iter()
+            .filter(is_wanted)
+            .map(|link| link.clone() as Arc<dyn DataLink>)
+            .collect()
     }
 
-    fn dialled_by(&self, peer: NestId) -> Vec<Arc<dyn DataLink>> {
-        let open = lock(&self.open);
-        open.dialled_by(peer).map(|link| link.clone() as Arc<dyn DataLink>).collect()
+    fn lane_of(&self, bird: u64) -> Lane {
+        let worker = bird.checked_rem(self.executors.workers().into());
+        worker.map_or(Lane::Shared, |worker| Lane::Worker(worker as u8))
     }
 
     fn data(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
@@ -88,16 +90,17 @@ impl interface::Links for Links {
 
 impl Links {
     /// The data links that this nest has dialled, apart from those that a test has cut.
+    #[cfg(feature = "testing")]
     pub(crate) fn uncut_data_links(&self) -> Vec<Arc<dyn DataLink>> {
         let outgoing = self.outgoing.load();
-        let uncut = outgoing.all().filter(|link| !self.partition.is_cut(link.peer.name.as_str()));
+        let uncut = outgoing.all().filter(|link| !link.is_cut());
         uncut.map(|link| link.clone() as Arc<dyn DataLink>).collect()
     }
 
     /// Chooses the link for calls that have none yet, and dials it if it is new.
     #[cold]
     fn choose(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<Arc<Link>> {
-        let (mut open, now) = (lock(&self.open), self.now());
+        let open = lock(&self.open);
         // Loaded under the lock, so that the view is consistent with `open.departed`.
         let view = self.view.load();
         let member = view.member(to).filter(|_| to != view.me() && !open.departed.contains(&to))?;
@@ -106,21 +109,24 @@ impl Links {
         if let Some(link) = outgoing.pick(to, here, bird) {
             return Some(link.clone());
         }
-        open.failed.retain(|_, at| now.since(*at) < REDIAL_DELAY);
-        if open.closed || open.failed.contains_key(&to) {
+        if open.closed {
             return None;
         }
-        let known = open.control.get(&to).or(outgoing.to(to).last());
-        let workers = known.map_or(0, |link| link.workers);
-        let wanted = LinkEnds::of_call(workers, here, bird);
-        let ends = allowed(&outgoing, to, wanted, workers, view.members().len() - 1);
+        let mut known = open.control.get(&to).into_iter().chain(outgoing.to(to));
+        let workers = known.find_map(|link| link.workers.get().copied());
+        // The peer's number of workers decides a bird's link for good. The link between the data threads finds it out.
+        let is_chosen = workers.is_some() || bird.is_none();
+        let wanted =
+            workers.map(|workers| LinkEnds::of_call(workers, here, bird)).unwrap_or_default();
+        let ends = allowed(&outgoing, to, wanted, workers.unwrap_or(0), view.members().len() - 1);
         let mut more = LinkTable::clone(&outgoing);
         let (link, dial) = match outgoing.get(to, ends) {
             Some(link) => (link.clone(), None),
             None => {
                 let (name, address) = (member.name.clone(), member.address.to_string());
                 let peer = Peer { id: to, name, address };
-                let link = self.connection_to(peer, LinkKind::Data, true, workers);
+                let link = self.connection_to(peer, LinkKind::Data, true, None);
+                workers.inspect(|workers| _ = link.workers.set(*workers));
                 let dial_permits = more.add(ends, &link);
                 (link, Some(dial_permits))
             }
@@ -129,9 +135,9 @@ impl Links {
         self.outgoing.store(Arc::new(more));
         drop(open);
         if let Some(dial_permits) = dial {
-            self.dial_data(link.clone(), ends, dial_permits);
+            self.dial_data(&link, ends, dial_permits);
         }
-        Some(link)
+        is_chosen.then_some(link)
     }
 }
 
@@ -154,8 +160,9 @@ mod tests {
         if table.get(to, ends).is_none() {
             let name = NestName::new("robin").expect("a valid name");
             let peer = Peer { id: to, name, address: "127.0.0.1:1".into() };
-            let (buffer, kind) = (SendBuffer::new(100, Arc::default()), (LinkKind::Data, WORKERS));
+            let (buffer, kind) = (SendBuffer::for_control(100), (LinkKind::Data, None));
             let link = Link::new(LinkId(0), peer, kind, true, buffer, Arc::default(), Clock::new());
+            link.workers.get_or_init(|| WORKERS);
             table.add(ends, &link);
         }
         let link = table.get(to, ends).cloned().expect("the link is in the table");
@@ -176,7 +183,7 @@ mod tests {
         assert_eq!(LinkEnds::of_call(2, here, Some(6)), at(here, Some(0)));
         assert_eq!(LinkEnds::of_call(2, Lane::Shared, Some(7)), at(Lane::Shared, Some(1)));
         assert_eq!(LinkEnds::of_call(0, here, Some(7)), at(here, None));
-        // A message that the peer relays uses the data threads of both nests.
+        // A message to the nest itself uses the data threads of both nests.
         assert_eq!(LinkEnds::of_call(2, here, None), at(Lane::Shared, None));
     }
 
@@ -199,7 +206,11 @@ mod tests {
             "each call goes to its bird's thread"
         );
         assert_eq!(ends.last().map(|ends| ends.here), Some(Lane::Shared));
-        assert_eq!(table.all().count(), MAX_LINKS_EACH - 1, "one is left for relayed messages");
+        assert_eq!(
+            table.all().count(),
+            MAX_LINKS_EACH - 1,
+            "one is left for messages to the nest itself"
+        );
 
         let pick = |table: &LinkTable, here| table.pick(NestId(7), here, Some(3)).cloned();
         let shared = pick(&table, Lane::Runtime(31)).expect("a link");

@@ -22,10 +22,10 @@ pub(super) struct LinkEnds {
 
 impl LinkEnds {
     /// The ends for a call. `workers` is the peer's number of workers. `bird` is the hash of the
-    /// called bird's name, or `None` for a message that the peer is to relay.
+    /// called bird's name, or `None` for a message to the nest itself.
     #[inline]
     pub(super) fn of_call(workers: u8, here: Lane, bird: Option<u64>) -> Self {
-        // Relayed messages use the data threads, because birds can't block those.
+        // Those use the data threads, because birds can't block those.
         let Some(hash) = bird else { return Self::default() };
         Self { here, there: hash.checked_rem(workers.into()).map(|index| index as u8) }
     }
@@ -63,13 +63,20 @@ impl LinkTable {
     #[inline]
     pub(super) fn pick(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<&Arc<Link>> {
         let peer = self.0.get(&to)?;
-        // Take the peer's worker count from the newest link, because older links may lack it. A
-        // link has `workers == 0` if it was dialled before the control link opened.
-        peer.get(LinkEnds::of_call(peer.links.last()?.workers, here, bird))
+        let workers = if bird.is_some() { *peer.links.last()?.workers.get()? } else { 0 };
+        peer.get(LinkEnds::of_call(workers, here, bird))
     }
 
     pub(super) fn get(&self, to: NestId, ends: LinkEnds) -> Option<&Arc<Link>> {
         self.0.get(&to)?.get(ends)
+    }
+
+    /// Whether any lane takes this link to the bird with this hash.
+    pub(super) fn leads_to(&self, link: &Arc<Link>, bird: u64) -> bool {
+        let mut lanes = self.0.get(&link.peer.id).into_iter().flat_map(|peer| &peer.rows);
+        lanes.any(|(lane, _)| {
+            self.pick(link.peer.id, *lane, Some(bird)).is_some_and(|it| Arc::ptr_eq(it, link))
+        })
     }
 
     /// The links to this peer, the oldest first.
@@ -87,9 +94,7 @@ impl LinkTable {
         let new = || Arc::new(PeerLinks { links: Vec::new(), rows: Vec::new(), dials: dials() });
         let peer = Arc::make_mut(self.0.entry(link.peer.id).or_insert_with(new));
         peer.links.push(link.clone());
-        if peer.dials.is_closed() {
-            peer.dials = dials();
-        }
+
         let dials = peer.dials.clone();
         self.share(ends, link);
         dials

@@ -13,6 +13,7 @@ use crate::base::collections::{SortedMap, SortedSet};
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::Executors;
 use crate::cluster::transport::LinkCounts;
+use crate::cluster::transport::acks::DueAcks;
 use crate::cluster::transport::admission::ClockOffsets;
 use crate::cluster::transport::config::LinkConfig;
 use crate::cluster::transport::handshake::NewConnection;
@@ -44,6 +45,9 @@ pub(crate) struct Links {
     pub(super) open: Mutex<OpenLinks>,
     /// Counts the incoming links that were sent a welcome but aren't in `open` yet. Each holds a clone.
     pub(super) arriving: Arc<()>,
+    /// Counts the connections that this nest relays, in the same way.
+    pub(super) tunnels: Arc<()>,
+    pub(super) due_acks: DueAcks,
     pub(super) clock: Mutex<ClockOffsets>,
     pub(super) proofs: Mutex<StoreProofs>,
     pub(crate) counts: LinkCounts,
@@ -63,12 +67,10 @@ pub(super) struct OpenLinks {
     /// Incoming data links, and links that are flushing their last frames before closing.
     pub(super) others: Vec<Arc<Link>>,
     pub(super) dialling: BTreeSet<String>,
-    pub(super) failed: SortedMap<NestId, Time>,
     /// Peers that have left but are still in the published view. These peers must not be dialled. A
     /// new link would break when the peer exits, and its pending calls would fail even if the peer
     /// had already forwarded them to other nests.
     pub(super) departed: SortedSet<NestId>,
-    refuses_control: bool,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
     pub(super) refused_for_clock: BTreeSet<String>,
@@ -111,6 +113,8 @@ impl Links {
             outgoing: ArcSwap::default(),
             open: Mutex::default(),
             arriving: Arc::default(),
+            tunnels: Arc::default(),
+            due_acks: DueAcks::default(),
             clock: Mutex::default(),
             proofs: Mutex::default(),
             counts: LinkCounts::default(),
@@ -133,13 +137,22 @@ impl Links {
         }
     }
 
-    /// Closes all links to this peer. The protocol core requested this, so it receives no
-    /// `LinkClosed`.
+    /// Closes the control link to this peer. The protocol core requested this, so it receives no `LinkClosed`. The data
+    /// links of a member only get new connections.
     pub(crate) fn disconnect(&self, peer: NestId) {
-        self.data.while_closing(Some(peer), &mut || {
-            let removed = self.remove(&mut lock(&self.open), |link| link.peer.id == peer);
-            removed.iter().for_each(|link| self.close_link(link));
-        });
+        let is_member = self.view.load().member(peer).is_some();
+        for link in self.all(|link| link.peer.id == peer) {
+            if is_member && link.kind == LinkKind::Data {
+                link.interrupt(None);
+            } else {
+                self.close_link(&link);
+            }
+        }
+    }
+
+    /// Closes all links to this peer, without a `LinkClosed`.
+    pub(super) fn close_links_to(&self, peer: NestId) {
+        self.all(|link| link.peer.id == peer).iter().for_each(|link| _ = self.close_link(link));
     }
 
     /// Stops sending to a peer that has left, but keeps reading from the peer: it may still answer
@@ -147,11 +160,10 @@ impl Links {
     pub(crate) fn release(&self, peer: NestId) {
         let mut open = lock(&self.open);
         open.departed.insert(peer);
-        let mut released: Vec<_> = open.control.remove(&peer).into_iter().collect();
-        released.extend(self.remove_outgoing(|link| link.peer.id == peer));
-        open.others.extend(released.iter().cloned());
+        let control = open.control.remove(&peer);
+        open.others.extend(control.clone());
         drop(open);
-        for link in released {
+        for link in control.into_iter().chain(self.outgoing.load().to(peer).iter().cloned()) {
             // Tell the data plane before calling `drain`. Once draining starts, another thread may
             // close the link at any moment.
             if link.kind == LinkKind::Data {
@@ -166,23 +178,12 @@ impl Links {
     pub(crate) fn rename(&self, id: NestId) {
         lock(&self.me).id = id;
         let control = std::mem::take(&mut lock(&self.open).control);
-        self.data.while_closing(None, &mut || self.close_all(false));
+        self.close_all(false);
         // The last frames may say that this nest was up, which makes its peers keep its name for it.
         for link in control.into_values() {
             lock(&self.open).others.push(link.clone());
             self.drain(link);
         }
-    }
-
-    /// Closes the control links of a nest that has left, and opens no new one. A peer that has dialled it
-    /// again would miss the heartbeats, and close the data links, too.
-    pub(crate) fn keep_only_data_links(&self) {
-        let mut open = lock(&self.open);
-        open.refuses_control = true;
-        let control: Vec<_> = std::mem::take(&mut open.control).into_values().collect();
-        open.others.extend(control.iter().cloned());
-        drop(open);
-        control.into_iter().for_each(|link| self.drain(link));
     }
 
     /// Closes all links for good, and stops accepting connections.
@@ -212,18 +213,38 @@ impl Links {
         let open = lock(&self.open);
         // Wait for the peers to close their data links to this nest. Each peer does so when it
         // learns that this nest has left.
-        if !open.control.is_empty() || open.others.iter().any(|link| link.serves_calls()) {
+        let is_in_use = |link: &Arc<Link>| link.serves_calls() && link.buffer.is_connected();
+        if !open.control.is_empty() || open.others.iter().any(is_in_use) {
             return false;
         }
         let outgoing = self.outgoing.load();
-        open.others.iter().chain(outgoing.all()).all(|link| link.buffer.is_idle())
+        open.others
+            .iter()
+            .chain(outgoing.all())
+            .all(|link| link.serves_calls() || link.buffer.is_idle())
     }
 
-    /// Stores the membership view, from which data links learn the addresses of peers.
+    /// Stores the membership view, from which data links learn the addresses of peers, and the ways to them. Ends the
+    /// links to the nests that were declared dead.
     pub(crate) fn publish(&self, view: Arc<View>) {
         let mut open = lock(&self.open);
+        let before = self.view.swap(view.clone());
+        let is_dead = |id: &NestId| {
+            view.member(*id).is_none()
+                && !open.departed.contains(id)
+                && !open.control.contains_key(id)
+        };
+        let dead: Vec<_> =
+            before.members().iter().map(|member| member.id).filter(is_dead).collect();
         open.departed.retain(|peer| view.member(*peer).is_some());
-        self.view.store(view);
+        drop(open);
+        dead.into_iter().for_each(|peer| self.close_links_to(peer));
+        self.follow_ways(&before, &view);
+    }
+
+    /// Whether the peers have acknowledged all answers of this nest.
+    pub(crate) fn are_answers_acknowledged(&self) -> bool {
+        lock(&self.open).others.iter().all(|link| !link.serves_calls() || link.buffer.is_idle())
     }
 
     /// Counts the open links of one kind, and the bytes in their send buffers.
@@ -252,19 +273,27 @@ impl Links {
     /// Spawns a task on the control thread. The task is aborted when the links are closed.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let handle = self.executors.control.spawn(task).abort_handle();
+        self.own(handle.clone());
+        handle
+    }
+
+    /// Aborts the task when the links are closed.
+    pub(super) fn own(&self, task: AbortHandle) {
         let mut open = lock(&self.open);
         if open.closed {
-            handle.abort();
+            task.abort();
         }
         open.tasks.retain(|t| !t.is_finished());
-        open.tasks.push(handle.clone());
-        handle
+        open.tasks.push(task);
     }
 
     /// Builds the `Link` value for a peer whose handshake is complete.
     pub(super) fn connection(&self, hello: &Hello, dialled: bool) -> Arc<Link> {
         let peer = Peer { id: hello.id, name: hello.nest.clone(), address: hello.address.clone() };
-        self.connection_to(peer, hello.link, dialled, hello.workers)
+        let link =
+            self.connection_to(peer, hello.link, dialled, hello.stream.map(|stream| stream.id));
+        link.workers.get_or_init(|| hello.workers);
+        link
     }
 
     pub(super) fn connection_to(
@@ -272,15 +301,14 @@ impl Links {
         peer: Peer,
         kind: LinkKind,
         dialled: bool,
-        workers: u8,
+        stream: Option<u64>,
     ) -> Arc<Link> {
         let buffer = match kind {
-            LinkKind::Control => SendBuffer::new(self.config.control_limit, Arc::default()),
-            LinkKind::Data => SendBuffer::new(self.config.data_limit, self.written.clone()),
+            LinkKind::Control => SendBuffer::for_control(self.config.control_limit),
+            LinkKind::Data => SendBuffer::for_data(&self.config.messages, self.written.clone()),
         };
         let (id, partition) = (LinkId(self.fresh_number()), self.partition.clone());
-        let kind = (kind, workers);
-        Link::new(id, peer, kind, dialled, buffer, partition, self.config.clock)
+        Link::new(id, peer, (kind, stream), dialled, buffer, partition, self.config.clock)
     }
 
     /// Returns a number that this nest hasn't used before, for link ids and nonces.
@@ -314,7 +342,7 @@ impl Links {
                 && self.now().since(old.opened) < self.config.handshake
                 && old.dialled == (me < peer.id)
         });
-        if open.closed || open.refuses_control {
+        if open.closed {
             return;
         }
         if stays {
@@ -336,88 +364,68 @@ impl Links {
         }
     }
 
-    /// Opens a data link that a peer dialled, on the runtime of the calling thread. If the peer has
-    /// too many data links, its oldest one is closed.
-    pub(super) fn open_incoming(self: Arc<Self>, link: &Arc<Link>, connection: NewConnection) {
+    /// Adds a data link that a peer has dialled. If the peer has too many, its oldest one is closed.
+    pub(super) fn open_incoming(&self, link: Arc<Link>) -> Arc<Link> {
         let mut open = lock(&self.open);
-        if open.closed {
-            return;
-        }
         let is_full = open.dialled_by(link.peer.id).count() >= self.config.data_links_each;
-        let oldest = open.dialled_by(link.peer.id).next().filter(|_| is_full).cloned();
+        let oldest = open.dialled_by(link.peer.id).next().filter(|_| is_full);
+        let ends = if open.closed { Some(link.clone()) } else { oldest.cloned() };
         open.others.push(link.clone());
         drop(open);
-        if let Some(oldest) = oldest {
-            self.on_end(&oldest);
-        }
-        self.run(link, connection);
+        ends.inspect(|link| self.on_end(link));
+        link
     }
 
-    /// Removes a link that failed or must be closed, and reports its end to the protocol core and
-    /// the data plane.
+    /// Ends a link that has failed, and reports that to the protocol core or the data plane.
     pub(super) fn on_end(&self, link: &Arc<Link>) {
-        if link.kind == LinkKind::Data && link.dialled {
-            self.data.while_closing(Some(link.peer.id), &mut || self.end_link(link));
-        } else {
-            self.end_link(link);
+        if self.close_link(link) {
+            self.control.submit(Input::LinkClosed { peer: link.peer.id });
         }
     }
 
-    fn end_link(&self, link: &Arc<Link>) {
-        let (mut open, peer) = (lock(&self.open), link.peer.id);
-        let is_control = open.control.get(&peer).is_some_and(|open| Arc::ptr_eq(open, link));
-        self.remove(&mut open, |other| Arc::ptr_eq(other, link));
-        drop(open);
-        self.close_link(link);
-        if is_control {
-            self.control.submit(Input::LinkClosed { peer });
-        }
-    }
-
-    /// Closes a link that has already been removed from the tables. The data plane receives the
-    /// unsent frames of a data link.
-    fn close_link(&self, link: &Arc<Link>) {
-        let Some(unwritten) = link.end() else { return };
+    /// Ends a link, and returns whether it was the control link to its peer. The data plane gets the undelivered frames
+    /// of a data link while that is still in the table.
+    fn close_link(&self, link: &Arc<Link>) -> bool {
+        let Some(undelivered) = link.end() else { return false };
         if link.kind == LinkKind::Data {
-            self.data.on_closed(&(link.clone() as Arc<dyn DataLink>), &unwritten);
+            self.data.on_closed(&(link.clone() as Arc<dyn DataLink>), &undelivered);
         }
+        let is_it = |other: &Arc<Link>| Arc::ptr_eq(other, link);
+        // The lock also makes sure that only one thread replaces the table of outgoing links.
+        let mut open = lock(&self.open);
+        open.others.retain(|other| !is_it(other));
+        if link.kind == LinkKind::Data && link.dialled {
+            let mut left = LinkTable::clone(&self.outgoing.load());
+            left.remove(is_it);
+            self.outgoing.store(Arc::new(left));
+        }
+        open.control.get(&link.peer.id).is_some_and(is_it)
+            && open.control.remove(&link.peer.id).is_some()
     }
 
     fn close_all(&self, for_ever: bool) {
         let mut open = lock(&self.open);
         open.closed |= for_ever;
         open.dialling.clear();
-        let removed = self.remove(&mut open, |_| true);
         let tasks = if for_ever { std::mem::take(&mut open.tasks) } else { Vec::new() };
         drop(open);
         tasks.iter().for_each(AbortHandle::abort);
-        removed.iter().for_each(|link| self.close_link(link));
+        self.all(|_| true).iter().for_each(|link| _ = self.close_link(link));
     }
 
-    fn remove(&self, open: &mut OpenLinks, which: impl Fn(&Arc<Link>) -> bool) -> Vec<Arc<Link>> {
-        let control = open.control.remove_if(|_, link| which(link));
-        let mut removed: Vec<_> = control.map(|(_, link)| link).collect();
-        removed.extend(open.others.extract_if(.., |link| which(link)));
-        removed.extend(self.remove_outgoing(which));
-        removed
-    }
-
-    /// Removes and returns data links that this nest dialled. The caller must hold the lock of
-    /// `open`, so that only one thread replaces the table.
-    fn remove_outgoing(&self, which: impl Fn(&Arc<Link>) -> bool) -> Vec<Arc<Link>> {
-        let outgoing = self.outgoing.load();
-        if !outgoing.all().any(&which) {
-            return Vec::new();
-        }
-        let mut left = LinkTable::clone(&outgoing);
-        let removed = left.remove(which);
-        self.outgoing.store(Arc::new(left));
-        removed
+    fn all(&self, which: impl Fn(&Link) -> bool) -> Vec<Arc<Link>> {
+        let (open, outgoing) = (lock(&self.open), self.outgoing.load());
+        let all = open.control.values().chain(&open.others).chain(outgoing.all());
+        all.filter(|link| which(link)).cloned().collect()
     }
 
     /// Closes a link gracefully: its buffered frames are still sent, and incoming frames are still
     /// read for a grace period. The grace period is as long as the handshake timeout.
     fn drain(&self, link: Arc<Link>) {
+        let is_waiting = link.kind == LinkKind::Data && !link.buffer.is_connected();
+        if is_waiting {
+            return self.on_end(&link);
+        }
         link.buffer.finish();
         let Some(links) = self.this.upgrade() else { return };
         self.spawn(async move {

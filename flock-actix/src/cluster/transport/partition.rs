@@ -33,13 +33,16 @@ impl Partition {
         self.cut.set(BTreeSet::new());
     }
 
-    /// Whether this nest is cut off from the nest with this name or address. Builds without the
-    /// feature `testing` skip the check.
+    /// Whether any nest is cut off. Builds without the feature `testing` skip the check.
+    #[inline]
+    pub(super) fn is_on(&self) -> bool {
+        cfg!(any(test, feature = "testing")) && self.is_on.load(Ordering::Acquire)
+    }
+
+    /// Whether this nest is cut off from the nest with this name or address.
     #[inline]
     pub(crate) fn is_cut(&self, nest: &str) -> bool {
-        cfg!(any(test, feature = "testing"))
-            && self.is_on.load(Ordering::Acquire)
-            && self.cut.borrow().contains(nest)
+        self.is_on() && self.cut.borrow().contains(nest)
     }
 
     pub(crate) async fn healed(&self, nest: &str) {

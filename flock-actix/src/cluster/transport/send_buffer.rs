@@ -11,10 +11,12 @@
 //! A single call or reply is flushed at once. Always waiting for a full batch would be slow,
 //! because even 64 concurrent calls don't fill one. They would all travel together, and each nest
 //! would sit idle while the other works.
+//!
+//! A data link keeps its written bytes until the peer has acknowledged them, so that it can write them again to its next
+//! connection. A *position* counts the bytes of a link from its first frame on.
 
 use std::io;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::{Buf, BufMut, BytesMut};
@@ -24,9 +26,12 @@ use tokio::sync::Notify;
 
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::TaskQueue;
+use crate::cluster::memory::messages::{MessageBudget, QueueCharge};
 use crate::cluster::security::secure_stream::Outgoing;
-use crate::cluster::transport::frame::{MAX_FRAME, PREFIX, boundary};
-use crate::cluster::transport::interface::{DataLink, LinkError, LinkId};
+use crate::cluster::transport::frame::{MAX_FRAME, PREFIX, frames};
+use crate::cluster::transport::interface::{
+    DataLink, LinkError, LinkId, Undelivered, UnhandledCast,
+};
 use crate::cluster::transport::link::Link;
 
 /// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
@@ -35,6 +40,9 @@ const MAX_BATCH: usize = 12 * 1024;
 /// The smallest batch that `append` flushes while more frames are expected, in bytes. Smaller
 /// batches don't pay off, because a socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
+
+/// A data link may always buffer this much, however full the nest's other queues are.
+const RESERVED: usize = 1 << 20;
 
 impl DataLink for Link {
     fn id(&self) -> LinkId {
@@ -57,7 +65,7 @@ impl DataLink for Link {
         }
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
         let flush_at = || match calls_in_flight {
-            _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
+            _ if self.is_cut() => usize::MAX,
             // This link carries replies. Flush once two thirds of a typical batch of calls are
             // answered: if reads average 30 calls, flush after 20 replies. The peer can then send
             // new calls while this nest computes the remaining replies.
@@ -73,7 +81,7 @@ impl DataLink for Link {
         };
         let is_due =
             |buffered| (calls_in_flight == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
-        self.buffer.append(head, body, is_due)
+        self.buffer.append(None, head, body, is_due)
     }
 
     fn append_traced(
@@ -84,9 +92,7 @@ impl DataLink for Link {
         body: &[u8],
     ) -> Result<(), LinkError> {
         match context.filter(|_| head.len() + body.len() <= MAX_FRAME) {
-            Some(context) => {
-                self.buffer.append_after(Some(&context.encode()), head, body, |_| false)
-            }
+            Some(context) => self.buffer.append(Some(&context.encode()), head, body, |_| false),
             None => self.append_with_hint(calls_in_flight, head, body),
         }
     }
@@ -100,11 +106,20 @@ impl DataLink for Link {
     }
 
     fn is_over_high_water(&self) -> bool {
-        self.buffer.is_high()
+        self.buffer.is_large.load(Ordering::Relaxed) && !lock(&self.buffer.state).has_room(true)
     }
 
-    fn drained(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(self.buffer.drained())
+    fn backlog(&self) -> usize {
+        self.buffer.level()
+    }
+
+    fn is_acknowledged(&self) -> bool {
+        let state = lock(&self.buffer.state);
+        state.phase != BufferPhase::Closed && state.is_idle()
+    }
+
+    fn note_cast(&self) -> Option<UnhandledCast> {
+        Some(self.inflow.unhandled_casts.clone())
     }
 }
 
@@ -122,25 +137,37 @@ impl WriteCounts {
 
 pub(crate) struct SendBuffer {
     state: Mutex<State>,
-    limit: usize,
+    /// Up to this size, no limit needs to be checked.
+    reserved: usize,
+    /// Whether the buffer is larger than that. Each cast checks this first, to avoid the lock.
+    is_large: AtomicBool,
     written: Arc<WriteCounts>,
-    /// The number of buffered bytes, or 0 if the link accepts no more frames. Updated when the lock
-    /// is released, so that callers can read it without the lock.
-    level: AtomicUsize,
     wake: Notify,
-    drained: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    /// Frames with their length prefixes. The first `torn` bytes are the rest of a frame that was
-    /// partly sent.
+    /// Frames with their length prefixes.
     buffer: BytesMut,
-    torn: usize,
+    /// The position of the buffer's first byte.
+    start: u64,
+    /// How many of its bytes were written to the current connection.
+    cursor: usize,
+    /// The highest position that was written to any connection.
+    reached: u64,
+    acknowledged: u64,
+    /// The positions of the last run of this nest's own acknowledgements, which the peer needn't acknowledge.
+    own_acks: std::ops::Range<u64>,
+    /// What the peer's last acknowledgement has said.
+    unhandled_casts: u32,
+    /// `None` for a control link, which keeps no written bytes.
+    charge: Option<QueueCharge>,
     phase: BufferPhase,
-    /// The sending half of the connection, set when the link opens. After `finish`, it is dropped
-    /// as soon as all frames are sent, so that the peer sees EOF.
+    /// The sending half of the connection. After `finish`, it is dropped as soon as all frames are sent, so that the
+    /// peer sees EOF.
     stream: Option<Arc<Outgoing>>,
+    /// Counts the link's connections, so that the tasks of an old one can't affect the next.
+    generation: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -153,32 +180,23 @@ enum BufferPhase {
 }
 
 impl SendBuffer {
-    pub(crate) fn new(limit: usize, written: Arc<WriteCounts>) -> Self {
-        Self {
-            state: Mutex::default(),
-            limit,
-            written,
-            level: AtomicUsize::new(0),
-            wake: Notify::new(),
-            drained: Notify::new(),
-        }
+    pub(crate) fn for_control(limit: usize) -> Self {
+        Self::new(limit, None, Arc::default())
     }
 
-    /// Appends one frame, given in two pieces. If the number of buffered bytes `is_due`, the calling
-    /// thread also writes them to the socket.
+    pub(crate) fn for_data(budget: &Arc<MessageBudget>, written: Arc<WriteCounts>) -> Self {
+        Self::new(RESERVED.min(budget.link), Some(QueueCharge::new(budget)), written)
+    }
+
+    fn new(reserved: usize, charge: Option<QueueCharge>, written: Arc<WriteCounts>) -> Self {
+        let state = Mutex::new(State { charge, ..State::default() });
+        Self { state, reserved, is_large: AtomicBool::new(false), written, wake: Notify::new() }
+    }
+
+    /// Appends one frame, given in two pieces, and the short frame `first` directly before it. If the number of
+    /// unwritten bytes `is_due`, the calling thread also writes them to the socket.
     #[inline(always)]
     fn append(
-        &self,
-        head: &[u8],
-        body: &[u8],
-        is_due: impl FnOnce(usize) -> bool,
-    ) -> Result<(), LinkError> {
-        self.append_after(None, head, body, is_due)
-    }
-
-    /// Like `append`, but puts the short frame `first` directly before the other frame.
-    #[inline(always)]
-    fn append_after(
         &self,
         first: Option<&[u8]>,
         head: &[u8],
@@ -189,26 +207,27 @@ impl SendBuffer {
         if state.phase != BufferPhase::Open {
             return Err(LinkError::Closed);
         }
-        let (waiting, len) = (state.buffer.len(), head.len() + body.len());
-        // An empty buffer accepts a frame of any size. Otherwise the largest frames could never be
-        // sent, because they exceed a data link's buffer limit.
-        if waiting > 0 && waiting + PREFIX + len > self.limit {
+        let length = head.len() + body.len();
+        let is_large = state.buffer.len() + length > self.reserved;
+        if is_large && !state.has_room(false) {
             return Err(LinkError::Full);
         }
+        let was_written = state.unwritten() == 0;
         if let Some(first) = first {
             state.buffer.put_u32_le(first.len() as u32);
             state.buffer.put_slice(first);
         }
-        let prefix = u32::try_from(len).map_err(|_| LinkError::Full)?.to_le_bytes();
-        state.buffer.extend_from_slice(&prefix);
+        state.buffer.extend_from_slice(&(length as u32).to_le_bytes());
         state.buffer.extend_from_slice(head);
         state.buffer.extend_from_slice(body);
-        if is_due(state.buffer.len()) {
+        if is_large {
+            self.note_size(&mut state);
+        }
+        if is_due(state.unwritten()) {
             // Errors can be ignored here, because the writer task will hit them too.
             let _ = state.write(&self.written);
         }
-        let wake = waiting == 0 && !state.buffer.is_empty();
-        self.note_level(&state);
+        let wake = was_written && state.unwritten() > 0;
         drop(state);
         if wake {
             self.wake.notify_one();
@@ -216,21 +235,57 @@ impl SendBuffer {
         Ok(())
     }
 
-    /// Whether the buffer has reached its high-water mark, which is a quarter of its limit.
-    pub(crate) fn is_high(&self) -> bool {
-        self.level.load(Ordering::Relaxed) >= self.limit.div_ceil(4)
+    /// Appends an acknowledgement, even if the buffer is full.
+    pub(super) fn append_ack(&self, frame: &[u8]) {
+        let mut state = lock(&self.state);
+        if state.phase == BufferPhase::Open {
+            let before = state.end();
+            state.buffer.put_u32_le(frame.len() as u32);
+            state.buffer.put_slice(frame);
+            let first = if state.own_acks.end == before { state.own_acks.start } else { before };
+            state.own_acks = first..state.end();
+            drop(state);
+            self.wake.notify_one();
+        }
     }
 
-    /// How many bytes wait to be sent.
-    #[cfg(feature = "metrics")]
-    pub(crate) fn level(&self) -> usize {
-        self.level.load(Ordering::Relaxed)
+    /// Drops the bytes before `position`, which the peer has received. Returns `false` if these were never sent.
+    pub(super) fn acknowledge(&self, position: u64, unhandled_casts: u32) -> bool {
+        let mut state = lock(&self.state);
+        if position > state.reached {
+            return false;
+        }
+        if position >= state.acknowledged && state.phase != BufferPhase::Closed {
+            (state.acknowledged, state.unhandled_casts) = (position, unhandled_casts);
+            state.drop_acknowledged();
+            self.note_size(&mut state);
+        }
+        true
     }
 
-    /// Whether all frames have been written.
-    pub(crate) fn is_idle(&self) -> bool {
+    /// Whether a peer that has received this many bytes can get all the others.
+    pub(super) fn can_resume_at(&self, position: u64) -> bool {
         let state = lock(&self.state);
-        state.phase == BufferPhase::Closed || state.buffer.is_empty()
+        (state.acknowledged..=state.reached).contains(&position)
+    }
+
+    /// How many bytes are buffered.
+    pub(crate) fn level(&self) -> usize {
+        let state = lock(&self.state);
+        if state.is_idle() { 0 } else { state.buffer.len() }
+    }
+
+    /// Whether all frames have been written, and on a data link also acknowledged.
+    pub(crate) fn is_idle(&self) -> bool {
+        lock(&self.state).is_idle()
+    }
+
+    pub(super) fn is_written(&self) -> bool {
+        lock(&self.state).unwritten() == 0
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        lock(&self.state).stream.is_some()
     }
 
     /// Whether [`finish`](Self::finish) was called, and the link isn't closed yet.
@@ -238,67 +293,73 @@ impl SendBuffer {
         lock(&self.state).phase == BufferPhase::Finishing
     }
 
-    pub(crate) async fn drained(&self) {
-        loop {
-            let drained = self.drained.notified();
-            tokio::pin!(drained);
-            // Registers before checking, so that no notification is missed in between.
-            drained.as_mut().enable();
-            if !self.is_high() {
-                return;
-            }
-            drained.await;
-        }
-    }
-
     /// Rejects new frames. The writer task returns once the buffered frames are sent.
     pub(crate) fn finish(&self) {
         let mut state = lock(&self.state);
         if state.phase == BufferPhase::Open {
             state.phase = BufferPhase::Finishing;
-            self.note_level(&state);
         }
         drop(state);
         self.wake.notify_one();
-        self.drained.notify_waiters();
     }
 
-    /// Rejects new frames and stops writing. Returns the completely unsent frames, with their
-    /// length prefixes, or `None` if the link was already closed.
-    pub(crate) fn close(&self) -> Option<BytesMut> {
+    /// Rejects new frames and stops writing. Returns `None` if the link was already closed.
+    pub(crate) fn close(&self) -> Option<Undelivered> {
         let mut state = lock(&self.state);
-        if state.phase == BufferPhase::Closed {
+        if std::mem::replace(&mut state.phase, BufferPhase::Closed) == BufferPhase::Closed {
             return None;
         }
-        state.phase = BufferPhase::Closed;
-        state.stream = None;
-        let torn = state.torn.min(state.buffer.len());
-        state.buffer.advance(torn);
-        state.torn = 0;
-        let unwritten = std::mem::take(&mut state.buffer);
-        self.note_level(&state);
-        drop(state);
-        self.wake.notify_one();
-        self.drained.notify_waiters();
-        Some(unwritten)
+        (state.stream, state.cursor) = (None, 0);
+        let mut unsent = std::mem::take(&mut state.buffer);
+        self.note_size(&mut state);
+        if state.charge.is_none() {
+            return Some(Undelivered::default());
+        }
+        unsent.advance((state.acknowledged - state.start) as usize);
+        let sent = sent_frames(&unsent, (state.reached - state.acknowledged) as usize);
+        let unacknowledged = unsent.split_to(sent);
+        Some(Undelivered { unacknowledged, unsent, unhandled_casts: state.unhandled_casts })
     }
 
-    /// Sends frames until the link is finished or fails. Awaits `before_write` before each write, which
+    pub(super) fn generation(&self) -> u64 {
+        lock(&self.state).generation
+    }
+
+    /// Gives up the current connection. Returns the number of the next one.
+    pub(super) fn disconnect(&self) -> u64 {
+        let mut state = lock(&self.state);
+        state.stream = None;
+        state.generation += 1;
+        state.generation
+    }
+
+    /// Writes to `stream` from now on, beginning at `position`. Returns `false` if the connection is out of date.
+    pub(super) fn connect(&self, generation: u64, stream: &Arc<Outgoing>, position: u64) -> bool {
+        let mut state = lock(&self.state);
+        let is_valid = state.generation == generation
+            && state.phase != BufferPhase::Closed
+            && (state.acknowledged..=state.reached).contains(&position);
+        if is_valid {
+            (state.acknowledged, state.cursor) = (position, (position - state.start) as usize);
+            state.drop_acknowledged();
+            self.note_size(&mut state);
+            state.stream = Some(stream.clone());
+        }
+        is_valid
+    }
+
+    /// Sends frames until the link is finished or its connection ends. Awaits `before_write` before each write, which
     /// lets tests hold up the link.
-    pub(crate) async fn write_all<F: Future<Output = ()>>(
+    pub(super) async fn write_all<F: Future<Output = ()>>(
         &self,
+        generation: u64,
         stream: Arc<Outgoing>,
         queue: TaskQueue,
         before_write: impl Fn() -> F,
     ) -> io::Result<()> {
-        lock(&self.state).stream = Some(stream.clone());
         loop {
             before_write().await;
-            let flushed = self.flush();
-            if !self.is_high() {
-                self.drained.notify_waiters();
-            }
-            match flushed {
+            match self.flush(generation) {
                 Ok(None) => {}
                 Ok(Some(BufferPhase::Open)) => {
                     self.wake.notified().await;
@@ -316,19 +377,17 @@ impl SendBuffer {
         }
     }
 
-    /// Writes some of the buffered bytes. Returns `None` if bytes remain, and otherwise the link's
-    /// `BufferPhase` (open, finishing or closed).
-    fn flush(&self) -> io::Result<Option<BufferPhase>> {
+    /// Writes some of the buffered bytes. Returns `None` if bytes remain, and otherwise the link's phase.
+    fn flush(&self, generation: u64) -> io::Result<Option<BufferPhase>> {
         let mut state = lock(&self.state);
-        let written = state.write(&self.written);
-        self.note_level(&state);
-        written?;
-        if !state.buffer.is_empty() {
-            return Ok(None);
+        if state.generation != generation {
+            // The next connection's writer may have been meant.
+            self.wake.notify_one();
+            return Ok(Some(BufferPhase::Closed));
         }
-        if state.buffer.try_reclaim(1 << 20) {
-            // Frees the memory of a buffer that has become large.
-            state.buffer = BytesMut::new();
+        state.write(&self.written)?;
+        if state.unwritten() > 0 {
+            return Ok(None);
         }
         if state.phase != BufferPhase::Open {
             state.stream = None;
@@ -336,36 +395,72 @@ impl SendBuffer {
         Ok(Some(state.phase))
     }
 
-    fn note_level(&self, state: &State) {
-        // Report 0 if the link accepts no more frames, so that senders don't wait for it to drain.
-        let level = if state.phase == BufferPhase::Open { state.buffer.len() } else { 0 };
-        self.level.store(level, Ordering::Relaxed);
+    fn note_size(&self, state: &mut State) {
+        let size = state.buffer.len();
+        state.charge.iter_mut().for_each(|charge| charge.set(size.saturating_sub(self.reserved)));
+        self.is_large.store(size > self.reserved, Ordering::Relaxed);
     }
 }
 
 impl State {
+    #[inline(always)]
+    fn unwritten(&self) -> usize {
+        self.buffer.len() - self.cursor
+    }
+
+    fn end(&self) -> u64 {
+        self.start + self.buffer.len() as u64
+    }
+
+    fn is_idle(&self) -> bool {
+        let end = self.end();
+        let needed = if self.own_acks.end == end { self.own_acks.start } else { end };
+        self.phase == BufferPhase::Closed || self.acknowledged >= needed
+    }
+
+    /// Whether a large buffer takes a further frame. Calls and answers get twice the room of casts.
+    #[cold]
+    fn has_room(&self, is_cast: bool) -> bool {
+        let size = self.buffer.len();
+        let Some(QueueCharge { budget, .. }) = &self.charge else { return size == 0 };
+        let limit = if is_cast { budget.link } else { budget.link.saturating_mul(2) };
+        size < limit && (size < RESERVED || budget.has_room(is_cast))
+    }
+
     /// Writes some of the buffered bytes, without waiting.
     fn write(&mut self, written: &WriteCounts) -> io::Result<()> {
-        if let Some(stream) = self.stream.as_ref().filter(|_| !self.buffer.is_empty()) {
-            let n = stream.try_write(&self.buffer)?;
+        if let Some(stream) = self.stream.as_ref().filter(|_| self.unwritten() > 0) {
+            let length = stream.try_write(&self.buffer[self.cursor..])?;
             written.writes.fetch_add(1, Ordering::Relaxed);
-            written.bytes.fetch_add(n as u64, Ordering::Relaxed);
-            self.torn = step(&mut self.buffer, self.torn, n);
+            written.bytes.fetch_add(length as u64, Ordering::Relaxed);
+            self.cursor += length;
+            self.reached = self.reached.max(self.start + self.cursor as u64);
+            if self.charge.is_none() {
+                self.acknowledged = self.reached;
+                self.drop_acknowledged();
+            }
         }
         Ok(())
     }
+
+    /// A late acknowledgement can cover bytes that the current connection hasn't had yet. These are still written,
+    /// because the peer counts the bytes of a connection to learn their positions.
+    fn drop_acknowledged(&mut self) {
+        let length = self.cursor.min((self.acknowledged - self.start) as usize);
+        self.buffer.advance(length);
+        self.start += length as u64;
+        self.cursor -= length;
+        if self.buffer.len() < MIN_BATCH && self.buffer.try_reclaim(RESERVED) {
+            // Frees the memory of a buffer that has become large.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+    }
 }
 
-/// Drops the first `n` bytes, which have been written. Returns how many of the remaining bytes
-/// belong to a frame that was partly sent.
-fn step(buffer: &mut BytesMut, torn: usize, n: usize) -> usize {
-    if n >= buffer.len() {
-        buffer.clear();
-        return 0;
-    }
-    let next = boundary(buffer, torn, n);
-    buffer.advance(n);
-    next - n
+/// The length of the frames that lie wholly within the first `written` bytes. The peer can't have read any other.
+fn sent_frames(buffer: &[u8], written: usize) -> usize {
+    let lengths = frames(&buffer[..written]).map(|frame| PREFIX + frame.len());
+    lengths.sum()
 }
 
 #[cfg(test)]
@@ -373,15 +468,24 @@ mod tests {
     use crate::base::runtime::sockets::tcp;
     use crate::cluster::transport::send_buffer::*;
 
+    fn data_buffer() -> SendBuffer {
+        SendBuffer::for_data(&MessageBudget::with_limits(usize::MAX, 0, 100), Arc::default())
+    }
+
+    fn append(buffer: &SendBuffer, frame: &[u8]) -> Result<(), LinkError> {
+        buffer.append(None, frame, &[], |_| false)
+    }
+
     #[test]
     fn a_full_buffer_rejects_frames_and_keeps_its_content() {
-        let out = SendBuffer::new(100, Arc::default());
-        assert_eq!(out.append(b"head", &[0; 60], |_| false), Ok(()));
-        assert_eq!(out.append(b"head", &[0; 60], |_| false), Err(LinkError::Full));
-        assert!(out.is_high());
-        assert_eq!(out.close().map(|b| b.len()), Some(68));
-        assert_eq!(out.append(b"", b"", |_| false), Err(LinkError::Closed));
-        assert_eq!(out.close(), None);
+        let out = data_buffer();
+        assert_eq!(
+            [(); 3].map(|()| append(&out, &[0; 120])),
+            [Ok(()), Ok(()), Err(LinkError::Full)]
+        );
+        assert_eq!(out.close().map(|rest| rest.unsent.len()), Some(248));
+        assert_eq!(append(&out, b""), Err(LinkError::Closed));
+        assert!(out.close().is_none());
     }
 
     /// The buffer must drop its stream after the last frame. Otherwise the peer wouldn't see EOF
@@ -391,32 +495,33 @@ mod tests {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_, outgoing) = crate::cluster::security::secure_stream::plain(tcp::split(stream));
-        let (out, outgoing) = (SendBuffer::new(100, Arc::default()), Arc::new(outgoing));
-        out.append(b"head", b"body", |_| false).unwrap();
+        let (out, outgoing) = (SendBuffer::for_control(100), Arc::new(outgoing));
+        append(&out, b"headbody").unwrap();
         out.finish();
+        assert!(out.connect(0, &outgoing, 0));
         let before_write = || std::future::ready(());
-        out.write_all(outgoing.clone(), TaskQueue::Others, before_write).await.unwrap();
+        out.write_all(0, outgoing.clone(), TaskQueue::Others, before_write).await.unwrap();
         assert!(out.is_idle() && out.written.read() == [1, 12]);
         assert_eq!(Arc::strong_count(&outgoing), 1);
     }
 
     #[test]
     fn an_empty_buffer_accepts_a_frame_of_any_size() {
-        let out = SendBuffer::new(100, Arc::default());
-        assert_eq!(out.append(&[], &[0; 5000], |_| false), Ok(()));
+        for out in [data_buffer(), SendBuffer::for_control(100)] {
+            assert_eq!(append(&out, &[0; 5000]), Ok(()));
+        }
     }
 
     #[test]
-    fn a_partly_sent_frame_is_not_returned() {
-        let mut buffer = BytesMut::new();
-        for frame in [&b"abc"[..], b"defgh"] {
-            buffer.put_u32_le(frame.len() as u32);
-            buffer.put_slice(frame);
-        }
-        let torn = step(&mut buffer, 0, 5);
-        assert_eq!(torn, 2);
-        let out = SendBuffer::new(100, Arc::default());
-        *lock(&out.state) = State { buffer, torn, ..State::default() };
-        assert_eq!(out.close().as_deref(), Some(&b"\x05\0\0\0defgh"[..]));
+    fn a_closed_buffer_tells_the_frames_that_may_have_arrived_from_those_that_cannot() {
+        let out = data_buffer();
+        [&b"a"[..], b"bc", b"def"].iter().for_each(|frame| append(&out, frame).unwrap());
+        let mut state = lock(&out.state);
+        (state.cursor, state.reached) = (17, 17);
+        drop(state);
+        assert!(out.acknowledge(5, 1) && !out.acknowledge(18, 0));
+        let Undelivered { unacknowledged, unsent, unhandled_casts } = out.close().unwrap();
+        assert_eq!(&unacknowledged[..], b"\x02\0\0\0bc");
+        assert_eq!((&unsent[..], unhandled_casts), (&b"\x03\0\0\0def"[..], 1));
     }
 }

@@ -7,6 +7,7 @@ mod handshakes;
 mod keep_alive;
 #[cfg(feature = "noise")]
 mod keys;
+mod resuming;
 #[cfg(feature = "tls")]
 mod tls;
 mod unauthenticated;

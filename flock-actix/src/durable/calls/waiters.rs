@@ -166,7 +166,8 @@ impl Waiters {
                 reply.send(Ok(answer));
                 continue;
             };
-            let call = EncodedCall { info: method.info, body, held: None, reply, parent: None };
+            let call =
+                EncodedCall { info: method.info, body, unhandled: None, reply, parent: None };
             self.run_method(method, BoxedCall::new(|| call), actor);
         }
     }

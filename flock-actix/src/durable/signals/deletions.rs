@@ -4,19 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::base::codec;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::boxed_call::BoxedCall;
-use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::call_info::{CallInfo, DELETING};
 use crate::durable::format::time::micros;
 use crate::durable::signals::wake::NIL;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
-
-pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
 
 /// The id of the deletion, and its deadline in two forms, of which the earlier counts:
 ///

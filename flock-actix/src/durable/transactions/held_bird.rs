@@ -203,7 +203,7 @@ impl HeldBird {
         let _exemption = in_flight.crash_exemptions.begin();
         let info = CallInfo::new(steps.coordinator, handlers.id, message);
         let body = call.payload[..].into();
-        let call = EncodedCall { info, body, held: None, reply, parent: None };
+        let call = EncodedCall { info, body, unhandled: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
         METHOD_BEGAN.sync_scope(entry.home.now(), || turn.deferred.collect(method));
     }

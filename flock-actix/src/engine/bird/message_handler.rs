@@ -511,10 +511,6 @@ impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
         &self.info
     }
 
-    fn info_mut(&mut self) -> &mut CallInfo {
-        &mut self.info
-    }
-
     fn is_cancelled(&self) -> bool {
         matches!(&self.caller.0, Some(completion) if !completion.is_waiting())
     }

@@ -2,15 +2,11 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::send::Target;
-
-/// A cast gets this much more time, so that it outlasts the wait for its verdict.
-pub(crate) const EXTRA_TIME: Duration = Duration::from_secs(30);
 
 tokio::task_local! {
     static CURRENT: DeferredCasts;

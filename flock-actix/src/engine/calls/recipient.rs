@@ -132,8 +132,7 @@ impl<M: Wire> BirdRecipient<M> {
         RecipientRequest { call: Deferred::Unsent(Some((self.clone(), message))), deadline: None }
     }
 
-    /// Sends a message without waiting for an answer, as [`BirdRef::do_send`] does. The message may
-    /// be lost silently.
+    /// Sends a message without waiting for an answer, as [`BirdRef::do_send`] does.
     pub fn do_send(&self, message: M) {
         self.0.cast(message);
     }

@@ -74,15 +74,12 @@ impl<B> BirdRef<B> {
 
     /// Sends a message without waiting for an answer (a *cast*), as `Addr::do_send` does.
     ///
-    /// The message may be lost: if the bird doesn't exist, if its mailbox or a buffer on the
-    /// way is full, or if no link to its nest opens within 5 s. The nest that drops it logs a warning with
-    /// the bird and the cause, and counts it in its [counters](crate::Flock::counters). A cast that was on
-    /// the wire when a connection broke is lost without a warning.
+    /// While no nest is declared dead, the bird handles it exactly once, after the sender's earlier messages. It waits
+    /// through a burst, a broken connection, a move and a failed hatch.
     ///
-    /// In the bird's mailbox, a cast waits for up to an hour. It follows the bird through 15 moves.
-    ///
-    /// One sender's casts keep their order when a connection breaks: a cast that would arrive after a later one
-    /// is dropped. That needs version 0.1.8 on all nests, and a direct link between the two at some time before.
+    /// It is lost if the bird doesn't exist or has ended, after an hour, and if the waiting messages have used up
+    /// [their memory](crate::Builder::inbox_bytes). Each loss is [counted](crate::Flock::counters), logged, and a
+    /// [problem](crate::watching::Problem::MessagesLost) in health.
     pub fn do_send<M: Wire>(&self, message: M)
     where
         B: Hears<M>,
@@ -155,8 +152,8 @@ impl<B, M: Wire> Outgoing<B, M> {
         self
     }
 
-    /// Waits for space if a local bird's mailbox or a send buffer is full, instead of failing with
-    /// [`CallError::Overloaded`]. The call still fails if a remote bird's mailbox is full.
+    /// Waits for room if the messages that wait on this nest have used up [their memory](crate::Builder::inbox_bytes),
+    /// instead of failing with [`CallError::Overloaded`]. The call still fails if that is so on the bird's nest.
     ///
     /// Such a call is never [shed](crate::Builder::shed_after), so use this for bulk work.
     pub fn wait_when_full(mut self) -> Self {

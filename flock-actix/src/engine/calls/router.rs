@@ -125,7 +125,7 @@ pub struct Call<B, M> {
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        let Cast { to, message, span, deferred } = Cast::new(to, message);
+        let Cast { to, message, span, deferred } = Cast::of(to, message);
         Self { to, message, span, deferred, origin: CallOrigin::current(), deadline: None }
     }
 
@@ -153,6 +153,12 @@ pub struct Cast<B, M> {
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
     /// Creates a message to this bird that needs no answer.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
+        to.to.home().inspect(|plane| plane.casts.note_sent());
+        Self::of(to, message)
+    }
+
+    #[inline]
+    fn of(to: &BirdRef<B>, message: M) -> Self {
         mailbox::note_new_message();
         // A message to a durable bird is dropped within a transaction. The refusal ends that transaction.
         let is_refused = B::DURABLE && restriction::refuse_plain_call(to.name()).is_err();

@@ -29,11 +29,11 @@ impl<B> TrySend<B> {
     /// Like [`do_send`](crate::BirdRef::do_send), but returns the message if this nest can't take it, as
     /// `Addr::try_send` does.
     ///
-    /// `Ok` doesn't mean that the bird exists, or that its mailbox on another nest has room. That nest drops the cast
-    /// then, with a warning. To slow a sender down from anywhere, await [`send`](crate::BirdRef::send).
+    /// `Ok` doesn't mean that the bird exists.
     ///
     /// # Errors
-    /// - `Full`: the bird's mailbox on this nest is full, or the buffer of the link to its nest.
+    /// - `Full`: the messages that wait for the bird have used up [their memory](crate::Builder::inbox_bytes). For a bird
+    ///   on another nest, three quarters are enough, or a sixteenth that is still on its way.
     /// - `Closed`: this nest has ended, the reference is unbound, or the message can't be encoded.
     pub fn try_send<M: Wire>(&self, message: M) -> Result<(), SendError<M>>
     where
@@ -47,16 +47,17 @@ impl<B> TrySend<B> {
         };
         let mut unsent = TypedUnsentMessage::<B, M>::cast(message);
         let callee = &const { Callee::of::<B, M>() };
-        let error = match underway::try_cast(plane, &self.to, callee, plane.hlc(), &mut unsent) {
-            Sent::Accepted => return Ok(()),
-            Sent::NoRoom(no_room) => {
-                if let Envelope::Typed(typed) = no_room.envelope {
-                    typed.give_back(&mut unsent.message);
+        let error =
+            match underway::try_cast::<true>(plane, &self.to, callee, plane.hlc(), &mut unsent) {
+                Sent::Accepted => return Ok(()),
+                Sent::NoRoom(envelope) => {
+                    if let Envelope::Typed(typed) = envelope {
+                        typed.give_back(&mut unsent.message);
+                    }
+                    CallError::Overloaded
                 }
-                CallError::Overloaded
-            }
-            Sent::Failed(error) => error,
-        };
+                Sent::Failed(error) => error,
+            };
         match unsent.message {
             Some(message) if error == CallError::Overloaded => Err(SendError::Full(message)),
             message => {

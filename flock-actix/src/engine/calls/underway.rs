@@ -1,24 +1,22 @@
 //! Sends calls and casts, and follows a call to its outcome, without the types of message and answer.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
 use flock_proto::{BirdName, CallId, Hlc, Timeout};
-use tokio::time::timeout;
 
 use crate::base::codec::{ValueSlot, filled};
 use crate::base::error::CallError;
 use crate::base::runtime::tasks::BoxFuture;
 use crate::base::spans::{self, Parent};
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::call_info::{CallInfo, WRAPPED_CALL};
+use crate::cluster::delivery::call_info::{CAST_LIFETIME, CallInfo, WRAPPED_CALL};
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::missing_labels::Need;
 use crate::cluster::delivery::pending_calls::PendingCaller;
-use crate::cluster::delivery::send::{DeliveryPath, Full, NoRoom, Sent, Target};
+use crate::cluster::delivery::send::{DeliveryPath, Sent, Target};
 use crate::cluster::delivery::stats::{CallKind, CallRoute};
 use crate::cluster::overload::shedder::CallPermit;
 use crate::engine::calls::callee::{Callee, why_not_started};
@@ -132,7 +130,11 @@ impl Underway {
         } else {
             to.delivery_path(plane, info.species)
         };
-        if plane.pending_calls().insert(&mut info, within.into(), path.link(), caller).is_none() {
+        if plane
+            .pending_calls()
+            .insert(&mut info, within.into(), path.link().map(|link| link.id()), caller)
+            .is_none()
+        {
             measurement::rejected(&to, &callee.kind);
             return Err(CallError::Overloaded);
         }
@@ -184,15 +186,13 @@ impl Underway {
         let measurement = (span.is_some() || info.weight > 0)
             .then(|| Measurement::begin(plane, info.weight, span.clone()));
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
-        let envelope = envelope
-            .map(|envelope| span.map(Parent::Local).into_iter().fold(envelope, Envelope::traced));
-        let no_room = envelope.and_then(|envelope| {
-            if callee.is_durable && deferred_casts::applies() {
-                deferred_casts::keep(to, envelope);
-                return None;
-            }
+        let envelope = span.map(Parent::Local).into_iter().fold(envelope, Envelope::traced);
+        let no_room = if callee.is_durable && deferred_casts::applies() {
+            deferred_casts::keep(to, envelope);
+            None
+        } else {
             to.dispatch(plane, &DeliveryPath::Unknown, envelope).err()
-        });
+        };
         let room = no_room.and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
         let extras = (room.is_some() || measurement.is_some())
             .then(|| Box::new(Extras { room, _permit: None, measurement }));
@@ -297,15 +297,16 @@ pub(super) fn cast(
     made: Hlc,
     unsent: &mut dyn UnsentMessage,
 ) {
-    match try_cast(plane, to, callee, made, unsent) {
+    match try_cast::<false>(plane, to, callee, made, unsent) {
         Sent::Accepted => {}
-        Sent::NoRoom(no_room) => plane.losses.lose(to.name().as_str(), no_room.envelope),
+        Sent::NoRoom(envelope) => plane.losses.lose(to.name().as_str(), envelope),
         Sent::Failed(error) => plane.losses.fail_cast(to.name().as_str(), &error),
     }
 }
 
+/// With `REFUSES_EARLY`, it also fails if the cast might be dropped on another nest.
 #[inline(always)]
-pub(super) fn try_cast(
+pub(super) fn try_cast<const REFUSES_EARLY: bool>(
     plane: &Arc<DataPlane>,
     to: &Target,
     callee: &Callee,
@@ -313,24 +314,21 @@ pub(super) fn try_cast(
     unsent: &mut dyn UnsentMessage,
 ) -> Sent {
     let mut info = callee.info(plane, made);
-    let mut within = plane.settings.call_deadline;
+    plane.casts.note_sent();
     let parent = spans::are_on()
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
         .flatten();
     let path = match parent {
-        _ if callee.is_durable && deferred_casts::applies() => {
-            within = within.saturating_add(deferred_casts::EXTRA_TIME);
-            DeliveryPath::AfterCommit
-        }
+        _ if callee.is_durable && deferred_casts::applies() => DeliveryPath::AfterCommit,
         Some(_) => DeliveryPath::Unknown,
         None => to.delivery_path(plane, info.species),
     };
-    if let DeliveryPath::Link(route) = &path {
-        plane.add_path(&mut info, route);
+    if REFUSES_EARLY && plane.is_congested(to.hash(), &path) {
+        return Sent::Failed(CallError::Overloaded);
     }
     let sender = MessageSender { plane, to, path: &path, callee };
-    sender.over_link(unsent, &info, within).unwrap_or_else(|| {
-        info.deadline = plane.now() + within;
+    sender.over_link(unsent, &info, CAST_LIFETIME).unwrap_or_else(|| {
+        info.deadline = plane.now() + CAST_LIFETIME;
         sender.in_envelope(unsent, &info, parent)
     })
 }
@@ -411,36 +409,30 @@ fn recode(
 /// Handles a call that a full queue rejected. Returns the future that retries it if the caller wants
 /// to `wait`, and otherwise fails the call.
 #[cold]
-fn wait_or_lose(plane: &Arc<DataPlane>, to: &Target, no_room: NoRoom, wait: bool) -> Option<Room> {
+fn wait_or_lose(
+    plane: &Arc<DataPlane>,
+    to: &Target,
+    envelope: Envelope,
+    wait: bool,
+) -> Option<Room> {
     if !wait {
-        plane.losses.lose(to.name().as_str(), no_room.envelope);
+        plane.losses.lose(to.name().as_str(), envelope);
         return None;
     }
-    Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)))
+    Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), envelope)))
 }
 
 /// Retries a message that a full queue rejected, until it is sent or its call ends.
-async fn wait_for_room(plane: Arc<DataPlane>, name: BirdName, mut no_room: NoRoom) {
-    // The longest pause between two attempts. The task can miss the notification that a queue has
-    // room, so without this limit it could wait forever.
+async fn wait_for_room(plane: Arc<DataPlane>, name: BirdName, mut envelope: Envelope) {
     const LOOK_AGAIN: Duration = Duration::from_millis(20);
-    let hash = name.hash64();
     loop {
-        let NoRoom { envelope, full } = no_room;
-        let room = async {
-            match full {
-                Full::Inbox(entry) => entry.room().notified().await,
-                Full::Link(link) => link.drained().await,
-                Full::Queues => pending().await,
-            }
-        };
-        let _ = timeout(LOOK_AGAIN, room).await;
+        plane.side.pause(LOOK_AGAIN).await;
         if envelope.is_over(plane.now()) {
             return envelope.fail(CallError::TimedOut);
         }
-        match plane.dispatch(name.as_str(), hash, envelope) {
+        match plane.dispatch(name.as_str(), name.hash64(), envelope) {
             Ok(()) => return,
-            Err(again) => no_room = again,
+            Err(back) => envelope = back,
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::codec::Value;
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::call_info::{CAST_LIFETIME, CallInfo};
 use crate::cluster::delivery::payloads::DecodeAs;
 use crate::cluster::delivery::pending_calls::DecodeAnswer;
 use crate::cluster::delivery::send::Target;
@@ -102,14 +102,13 @@ impl UntypedBird {
     }
 
     pub(crate) fn cast_encoded(&self, plane: &Arc<DataPlane>, body: &[u8]) {
-        let name = self.to.name();
-        let awaits_commit = self.callee.is_durable && deferred_casts::applies();
-        let extra = if awaits_commit { deferred_casts::EXTRA_TIME } else { Duration::ZERO };
-        let within = plane.settings.call_deadline.saturating_add(extra);
-        match plane.own_envelope(name.as_str(), &self.info(plane), body, within) {
-            Some(envelope) if awaits_commit => deferred_casts::keep(&self.to, envelope),
-            Some(envelope) => plane.dispatch_or_fail(name.as_str(), envelope),
-            None => {}
+        let name = self.to.name().as_str();
+        let envelope = plane.own_envelope(name, &self.info(plane), body, CAST_LIFETIME);
+        plane.casts.note_sent();
+        if self.callee.is_durable && deferred_casts::applies() {
+            deferred_casts::keep(&self.to, envelope);
+        } else {
+            plane.dispatch_or_fail(name, envelope);
         }
     }
 

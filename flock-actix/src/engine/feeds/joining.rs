@@ -84,11 +84,6 @@ pub(crate) fn on_follow(
                 (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
                 (outcome, _) => outcome,
             };
-        // Wait while the link is congested, because many large snapshots at once would fill the buffer that other
-        // answers need.
-        while let Some(link) = reply.link.as_ref().filter(|link| link.is_over_high_water()) {
-            link.drained().await;
-        }
         answer(reply, outcome);
     });
 }
@@ -118,7 +113,7 @@ fn inner_call(
     let mut info = CallInfo::new(plane.me(), outer.species, MessageId(follow.message));
     let undecoded: DecodeAnswer<Bytes> = |_, answer| Ok(Bytes::copy_from_slice(answer));
     let snapshot = plane.pending_calls().add(&mut info, undecoded, within, None, None)?;
-    match plane.own_envelope(follow.bird.as_str(), &info, &follow.body, within)? {
+    match plane.own_envelope(follow.bird.as_str(), &info, &follow.body, within) {
         Envelope::Encoded(call) => Some((call, snapshot)),
         Envelope::Typed(_) => None,
     }

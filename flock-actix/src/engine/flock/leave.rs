@@ -3,13 +3,13 @@
 //! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
 //! running even if that caller stops waiting, and all callers get the same outcome.
 //!
-//! Birds that are unused, and awake only because of `stay_awake`, go to sleep first. Then:
+//! Birds that are unused, and awake only because of `stay_awake`, go to sleep first. The last nest of a flock ends its
+//! birds. Then:
 //!
 //! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
-//! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
+//! 2. The core waits until the others have all that they need, including all messages, or until `leave_timeout`. The
 //!    remaining birds then get up to a second to end.
-//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can still forward the
-//!    calls that reach it late, and the remaining messages of mailboxes that `set_mailbox_capacity` has enlarged.
+//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading.
 //! 4. It stops its threads once all peers have closed their connections, or after a second.
 
 use std::sync::{Arc, OnceLock};
@@ -20,9 +20,12 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::error::RequestError;
+use crate::base::runtime::log_interest::warn_of_loss;
+use crate::cluster::delivery::shutdown::LeaveDelay;
 use crate::cluster::memory::NOT_WORTH_A_MOVE;
 use crate::engine::durability::CutOffAttempt;
 use crate::engine::flock::parts::NestParts;
+use crate::engine::flock::router::Flush;
 
 /// The deadline for the request that tells the core to leave the flock. It is effectively infinite,
 /// because `Builder::leave_timeout` expires much earlier.
@@ -102,10 +105,11 @@ impl NestParts {
         tracing::info!("this nest is leaving the flock");
         let began = Instant::now();
         let lost_before = self.plane.losses.lost_casts();
-        let backlogs_before = self.plane.backlogs.finished();
+
         self.plane
             .shutdown
             .limit_work(began + self.plane.settings.leave_timeout.min(ANSWER_DEADLINE) / 2);
+        self.flush_router(CLOSING_TIMEOUT).await;
         self.put_unused_birds_to_sleep().await;
         if let Some(storage) = &self.storage {
             // The rest of the time is for the birds' calls, their last commits and their moves.
@@ -113,9 +117,11 @@ impl NestParts {
             storage.store_job_rates(&self.plane).await;
         }
         self.plane.recipients.member_calls.drain(&self.plane).await;
-        self.plane.recipients.peers.flush(&self.plane).await;
-        let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
-        let Answer::Left { left_behind } = answer else { return Err(RequestError::Leaving) };
+        let left_behind = if self.plane.is_last_nest() {
+            self.end_as_last_nest(began).await?
+        } else {
+            self.leave_to_others().await?
+        };
         self.plane.shutdown.note_left();
         if let Some(storage) = &self.storage {
             // An attempt may have been on the way to its thread when the leave began.
@@ -125,11 +131,6 @@ impl NestParts {
             // Not on the control thread, because a store may be a user's code.
             let _ = self.threads.executors.at(None).spawn(storage.note_clean_leave()).await;
         }
-        let rest = self.plane.settings.leave_timeout.saturating_sub(began.elapsed());
-        let sent = self.hand_over_backlogs(backlogs_before);
-        if tokio::time::timeout(rest.max(CLOSING_TIMEOUT), sent).await != Ok(true) {
-            tracing::warn!("the messages in a raised mailbox may not all have followed their bird");
-        }
         if let Some(links) = self.links.upgrade() {
             let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
@@ -138,7 +139,7 @@ impl NestParts {
         self.withdraw().await;
         let lost = self.plane.losses.lost_casts() - lost_before;
         if lost > 0 {
-            tracing::warn!("at least {lost} casts were dropped while this nest left");
+            warn_of_loss!("at least {lost} casts were dropped while this nest left");
         }
         let cut_off =
             self.storage.as_ref().map(|storage| storage.cut_off_attempts()).unwrap_or_default();
@@ -151,27 +152,71 @@ impl NestParts {
         Ok(Departure { left_behind, cut_off })
     }
 
-    /// Waits until the peers have read the messages that this leave has forwarded from enlarged mailboxes, and
-    /// returns whether they have. That can take seconds, and closing a link discards what its buffers hold.
-    async fn hand_over_backlogs(&self, finished_before: usize) -> bool {
+    /// Waits until the router has sent its messages on, if there may be casts among them.
+    pub(crate) async fn flush_router(&self, within: Duration) {
+        if self.plane.casts.has_anyone_sent() {
+            tokio::select! {
+                biased;
+                _ = self.router.send(Flush) => {}
+                () = self.plane.side.pause(within) => {}
+            }
+        }
+    }
+
+    /// Returns the birds that no nest has taken over.
+    async fn ask_core_to_leave(&self) -> Result<Vec<BirdName>, RequestError> {
+        match self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await? {
+            Answer::Left { left_behind } => Ok(left_behind),
+            _ => Err(RequestError::Leaving),
+        }
+    }
+
+    async fn leave_to_others(&self) -> Result<Vec<BirdName>, RequestError> {
+        let delay = LeaveDelay::new(&self.plane);
+        let messages = async {
+            self.plane.hand_over_messages().await;
+            // Peers acknowledge soon. Only those that keep calling this nest itself never have all answers.
+            let until = Instant::now() + CLOSING_TIMEOUT / 4;
+            while Instant::now() < until
+                && self.links.upgrade().is_some_and(|links| !links.are_answers_acknowledged())
+            {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+            drop(delay);
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            left = self.ask_core_to_leave() => left,
+            never = messages => never,
+        }
+    }
+
+    /// Ends the birds while they can still send to each other, and then leaves.
+    async fn end_as_last_nest(&self, began: Instant) -> Result<Vec<BirdName>, RequestError> {
         let plane = &self.plane;
-        let Some(links) = self.links.upgrade() else { return true };
-        let has_any = || !plane.backlogs.is_empty() || plane.backlogs.finished() > finished_before;
-        while plane.side.is_busy() && !has_any() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+        plane.shutdown.set_ending_birds(true);
+        // Not on the control thread, because it looks at every bird again and again.
+        let mut ended = self.threads.executors.at(None).spawn(plane.clone().end_last_birds());
+        tokio::select! {
+            biased;
+            _ = &mut ended => {}
+            () = plane.shutdown.no_time_for_work() => ended.abort(),
         }
-        if !has_any() {
-            return true;
+        let late = async {
+            // Only now, or the core would hatch the birds again.
+            plane.shutdown.set_ending_birds(false);
+            // The core's time has begun later.
+            tokio::time::sleep_until(began + plane.settings.leave_timeout.min(ANSWER_DEADLINE))
+                .await;
+            plane.shutdown.hurry();
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            left = self.ask_core_to_leave() => left,
+            never = late => never,
         }
-        links.keep_only_data_links();
-        while plane.side.is_busy() || !plane.backlogs.is_empty() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        let mut is_confirmed = true;
-        for link in links.uncut_data_links() {
-            is_confirmed &= plane.confirm(link).await;
-        }
-        is_confirmed
     }
 
     /// Puts the unused birds to sleep before the others move. Otherwise calls to the busy birds would wait until the

@@ -1,6 +1,6 @@
 //! The actor [`Router`], of which each nest has one. Its handlers and its mailbox are in `calls`.
 
-use actix::{Actor, Context};
+use actix::{Actor, Context, Handler, Message};
 
 /// Calls birds for other actors, which send it [`Call`](crate::Call) and [`Cast`](crate::Cast)
 /// messages. Get its address from [`Flock::router`](crate::Flock::router).
@@ -24,4 +24,15 @@ impl Actor for Router {
     fn started(&mut self, ctx: &mut Context<Self>) {
         ctx.set_mailbox_capacity(CAPACITY);
     }
+}
+
+/// Its answer shows that the router has sent its earlier messages on.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct Flush;
+
+impl Handler<Flush> for Router {
+    type Result = ();
+
+    fn handle(&mut self, _: Flush, _: &mut Context<Self>) {}
 }

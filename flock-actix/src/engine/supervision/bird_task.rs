@@ -270,6 +270,17 @@ impl Restarter {
     /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so the hatch is
     /// first polled in place. It is moved into a boxed future only if it has to wait.
     fn first_hatch(mut self, cx: &mut Context<'_>) -> BirdTask {
+        if self.entry().is_gated() {
+            // Even a command to end must wait, or the next nest would get this mailbox without its beginning.
+            return BirdTask::Waiting(Box::pin(async move {
+                self.entry().gate_opened().await;
+                let instance = match poll_fn(|cx| Poll::Ready(self.poll_commands(cx))).await {
+                    Poll::Ready(end) => Err(end),
+                    Poll::Pending => self.hatch().await,
+                };
+                self.next_instance(instance).await
+            }));
+        }
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
         }
@@ -455,7 +466,7 @@ impl Restarter {
         if tasks.had_tasks() {
             self.rare().tasks = Some(tasks);
         }
-        instance.raise_mailbox(self.entry());
+
         match polled {
             Poll::Ready(Err(Fault::Panic(why))) if instance.has_unstorable_state() => {
                 Err(InstanceEnd::NotHatched(why))
@@ -507,7 +518,7 @@ impl Restarter {
             return Poll::Ready(InstanceEnd::Outdated);
         }
         let polled = instance.poll(cx);
-        instance.raise_mailbox(self.entry());
+
         if polled.is_pending() && instance.restarts_in_order() {
             return Poll::Ready(InstanceEnd::Outdated);
         }

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
+use actix::dev::ContextFut;
 use actix::dev::channel::{AddressSender, channel};
-use actix::dev::{AsyncContextParts, ContextFut};
 use actix::{
     ActorContext as _, ActorFuture, ActorFutureExt, ActorState, AsyncContext, Context,
     ResponseFuture, SpawnHandle, WrapFuture, fut,
@@ -49,8 +49,6 @@ pub(super) trait ActorContext {
     fn is_paused(&self) -> bool {
         false
     }
-    /// The capacity of actix's mailbox.
-    fn capacity(&mut self) -> usize;
     fn progress(&mut self) -> Progress;
     /// See [`MailboxProbe::is_empty`].
     fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool;
@@ -92,10 +90,6 @@ impl<B: Bird> ActorContext for Typed<B> {
 
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
         self.0.ctx().wait(Scripted { script, shared });
-    }
-
-    fn capacity(&mut self) -> usize {
-        self.0.ctx().parts().capacity()
     }
 
     fn progress(&mut self) -> Progress {

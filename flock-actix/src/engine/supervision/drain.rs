@@ -100,6 +100,14 @@ impl<'a> Drain<'a> {
         }
     }
 
+    /// Shortens the wait, if `time_limit` is less than the drain timeout.
+    pub(super) fn within(mut self, time_limit: Duration) -> Self {
+        if time_limit < self.entry().home.settings.drain_timeout {
+            self.limit = Instant::now() + time_limit;
+        }
+        self
+    }
+
     /// Waits for the calls in progress, and interrupts those that take too long. Returns the deadline
     /// of the last round, or how the instance has ended meanwhile.
     pub(super) async fn run(mut self, why: Ending) -> Result<Instant, Ended> {
@@ -127,7 +135,7 @@ impl<'a> Drain<'a> {
     }
 
     async fn finish_work(&mut self, why: Ending) -> Result<(), Ended> {
-        let until = Instant::now() + self.entry().home.settings.drain_timeout;
+        let until = self.limit.min(Instant::now() + self.entry().home.settings.drain_timeout);
         let may_answer = self.may_answer;
         self.run_rounds().await?;
         if self.entry().home.is_closed() || self.in_flight.calls() > 0 {

@@ -149,7 +149,16 @@ impl IdleTimer {
             && self.save_permit.is_none()
             && let Some(species) = entry.species()
         {
-            self.save_permit = Some(Box::pin(species.save_limit.permit(Ending::Idle)));
+            let permit = species.save_limit.permit(Ending::Idle);
+            // The budget of memory can't wait for a link.
+            let sender =
+                (entry.home.casts.has_bird_sent() && !self.is_asked()).then(|| entry.home.clone());
+            self.save_permit = Some(Box::pin(async move {
+                if let Some(plane) = sender {
+                    Box::pin(plane.await_own_casts()).await;
+                }
+                permit.await
+            }));
         }
     }
 

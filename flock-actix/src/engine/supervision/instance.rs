@@ -9,7 +9,7 @@ use actix::SpawnHandle;
 use crate::base::runtime::activity::{self, RunningBird};
 use crate::base::runtime::panics::{caught, explained};
 use crate::base::runtime::task_set::TaskSet;
-use crate::cluster::delivery::bird_entry::BirdEntry;
+
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::orders::InstanceEnd;
 use crate::engine::bird::any_actor::{Polled, Script};
@@ -132,14 +132,6 @@ impl Instance {
     pub(super) fn run_alone(&mut self, script: Script) {
         if let Some(context) = &mut self.actor.context {
             context.run_alone(script, self.shared.clone());
-        }
-    }
-
-    /// Passes on what the actor has set with `set_mailbox_capacity`.
-    #[inline]
-    pub(super) fn raise_mailbox(&mut self, entry: &BirdEntry) {
-        if let Some(context) = &mut self.actor.context {
-            entry.raise_mailbox(context.capacity());
         }
     }
 

@@ -5,7 +5,7 @@
 //! mailbox. The bird hatches again on this nest, and keeps its fencing token. The core isn't
 //! involved unless the bird is grounded.
 //!
-//! An orderly end has these steps:
+//! A bird that ends for good first handles its waiting casts (`backlog`). An orderly end then has these steps:
 //!
 //! 1. `will_end` runs (`last_turn`).
 //! 2. The calls in progress finish, then the actor's own messages, and then the work of a `scoped` bird (`drain`).
@@ -25,7 +25,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Event, Profile, Suspension};
+use flock_proto::{EndWhy, Event, Profile, Suspension, Why};
 use tokio::time::sleep;
 
 use crate::base::error::amounts::check_size;
@@ -38,6 +38,7 @@ use crate::cluster::delivery::species::Restart;
 use crate::cluster::memory::NOT_WORTH_A_MOVE;
 use crate::engine::durability::{Engine, StoredBird};
 use crate::engine::feeds::Feeds;
+use crate::engine::supervision::backlog;
 use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::drain::Drain;
 use crate::engine::supervision::failures::Failures;
@@ -52,6 +53,9 @@ use crate::engine::supervision::rivals::last_state;
 /// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;
 
+/// The time for the calls in progress of a bird whose backlog has used up the drain timeout.
+const AFTER_BACKLOG: Duration = Duration::from_secs(1);
+
 impl Restarter {
     /// Handles the end of an instance, or a failed hatch. If the bird won't hatch again on this
     /// nest, reports that to the nest's core and returns `true`.
@@ -64,6 +68,15 @@ impl Restarter {
             warnings::watch_tasks(self.entry().clone(), tasks);
         }
         Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
+        if let InstanceEnd::Departed(Suspension::LastNest, state) = &end
+            && self.entry().linger().await
+        {
+            self.rare().snapshot = state.clone();
+            self.rare().restarts_for = Some(Loss::Move);
+            (self.why, self.attempt) = (Why::Move, 1);
+            self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
+            return false;
+        }
         let retried = match end {
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>
@@ -261,6 +274,12 @@ impl Restarter {
         if matches!(end, InstanceEnd::Departed(..)) {
             self.plane().recipients.peers.flush(self.plane()).await;
         }
+        if matches!(end, InstanceEnd::Departed(Suspension::Move, _))
+            && self.plane().casts.has_bird_sent()
+        {
+            self.flock.parts().flush_router(self.plane().settings.drain_timeout).await;
+            self.plane().await_own_casts().await;
+        }
         let why = self.ending(&instance, &end);
         let latest = self.latest_ending(&instance, why).await;
         let state = if self.outdates_snapshot(why) || self.outdates_snapshot(latest) {
@@ -327,10 +346,27 @@ impl Restarter {
             end,
             InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
         );
+        let mut drain_within = self.plane().settings.drain_timeout;
+        let is_for_good = matches!(
+            end,
+            InstanceEnd::Stopped(EndWhy::Stopped, _)
+                | InstanceEnd::Departed(Suspension::Stopped | Suspension::LastNest, _)
+        );
+        if is_for_good {
+            match backlog::work_off(instance, &self.commands).await {
+                Ok(true) => {}
+                Ok(false) => drain_within = drain_within.min(AFTER_BACKLOG),
+                Err(ended) => return (Some(ended), None),
+            }
+        }
         let why = self.latest_ending(instance, why).await;
         let continues = continues && !self.outdates_snapshot(why);
         let turn = LastTurn::announce(instance, self.entry().clone(), why);
-        let ended = match Drain::new(instance, &self.commands, suspension).run(why).await {
+        let ended = match Drain::new(instance, &self.commands, suspension)
+            .within(drain_within)
+            .run(why)
+            .await
+        {
             Ok(_) if self.plane().is_closed() => return (None, None),
             Ok(deadline) => {
                 let why = self.latest_ending(instance, why).await;

@@ -27,7 +27,7 @@ pub(super) fn may_take(entry: &Arc<BirdEntry>, call: &EncodedCall) -> bool {
         .home
         .species(call.info.species)
         .is_some_and(|called| entry.species().is_some_and(|own| own.name == called.name));
-    if !is_own_species || call.info.has_expired_in_mailbox(entry.home.now()) {
+    if !is_own_species || call.info.deadline <= entry.home.now() {
         return true;
     }
     let key = CallKey::of(entry.hash, &call.info);

@@ -118,7 +118,11 @@ pub(super) fn report_busy(entry: &BirdEntry) {
 pub(super) fn report_rest(instance: &mut Instance, entry: &BirdEntry) {
     let count = if entry.home.is_closed() { 0 } else { instance.count_own_messages() };
     if count > 0 {
-        entry.home.losses.count_lost_casts(count);
+        let why = "they were sent to the `Addr` of an instance that has ended";
+        entry
+            .home
+            .losses
+            .lose_casts(count, format_args!("dropped {count} messages to {}: {why}", entry.name));
         report(entry, format!("{count} × a message to its `Addr`"));
     }
 }

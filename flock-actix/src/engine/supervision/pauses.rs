@@ -32,9 +32,7 @@ impl Pauses {
         let settings = &entry.home.settings;
         let now = entry.home.now();
         // An actor that stops itself after each start never reads its mailbox, so expired messages are failed here.
-        let overdue = entry.with(|state| {
-            state.withdraw(|inbox| inbox.take_if(|envelope| envelope.is_over_in_mailbox(now)))
-        });
+        let overdue = entry.with(|state| state.withdraw(|inbox| inbox.take_overdue(now)));
         entry.fail_all(overdue, &CallError::TimedOut);
         let stops = self.stops.get_or_insert_with(|| {
             CrashLog::new(u32::MAX, settings.restart_window, now, &[], entry.hash)

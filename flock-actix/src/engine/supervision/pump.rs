@@ -197,7 +197,7 @@ impl Pump {
                 size.on_message();
             }
             if may_have_waited
-                && envelope.is_over_in_mailbox(*now.get_or_insert_with(|| self.entry.home.now()))
+                && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))
             {
                 self.entry.fail_all([envelope], &CallError::TimedOut);
             } else {

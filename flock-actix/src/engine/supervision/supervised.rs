@@ -136,10 +136,6 @@ impl<B: Bird> ActorContext for Supervised<B> {
         self.pauses.is_on()
     }
 
-    fn capacity(&mut self) -> usize {
-        self.actor.capacity()
-    }
-
     fn progress(&mut self) -> Progress {
         if self.is_paused() { Progress::Stopped } else { self.actor.progress() }
     }

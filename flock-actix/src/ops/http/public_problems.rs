@@ -16,6 +16,12 @@ pub(super) fn without_names(problem: &Problem) -> String {
         Problem::CommitsHeldUp { birds, .. } => {
             format!("birds whose commits are held up: {birds}; see the log\n")
         }
+        Problem::MessagesLost { messages, .. } => {
+            format!("messages that were lately lost: {messages}; see the log\n")
+        }
+        Problem::StateLost { states, .. } => {
+            format!("states that were lately lost: {states}; see the log\n")
+        }
         Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")
         }

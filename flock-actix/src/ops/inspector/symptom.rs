@@ -76,6 +76,8 @@ fn topic(problem: &Problem, text: String) -> Topic {
         Problem::JobsWait { species, .. } => Kind::JobsWait.about(*species),
         Problem::LeftToOtherBuild { species, .. } => Kind::LeftToOtherBuild.about(*species),
         Problem::MessageNotRead { .. } => Kind::MessageNotRead.about(text),
+        Problem::MessagesLost { .. } => Kind::Other.about("lost messages"),
+        Problem::StateLost { .. } => Kind::Other.about("lost states"),
         Problem::NoEligibleNest { .. } => Kind::NoEligibleNest.about(""),
         Problem::NotHatched { species, .. } => Kind::NotHatched.about(*species),
         Problem::OutboxStalled { parked: 0, .. } => Kind::OutboxStalled.about(""),

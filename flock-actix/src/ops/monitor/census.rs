@@ -73,9 +73,11 @@ pub(crate) const fn label(phase: &BirdPhase) -> &'static str {
         BirdPhase::Running => "running",
         BirdPhase::Ending => "ending",
         BirdPhase::Grounded(_) => "grounded",
-        BirdPhase::Waiting(_) | BirdPhase::Departed | BirdPhase::Moved(_) | BirdPhase::Gone => {
-            "pending"
-        }
+        BirdPhase::Waiting(_)
+        | BirdPhase::BackingOff(_)
+        | BirdPhase::Departed
+        | BirdPhase::Moved(_)
+        | BirdPhase::Gone => "pending",
     }
 }
 

@@ -110,6 +110,23 @@ pub enum Problem {
         /// How many birds can't hatch.
         birds: usize,
     },
+    /// This nest has lost casts or answers. The problem ends ten minutes after the last loss.
+    #[non_exhaustive]
+    MessagesLost {
+        /// How many were lost since the problem began. After the death of a nest, some may have been handled.
+        messages: u64,
+        /// The last loss, with its bird and its cause.
+        last: String,
+    },
+    /// Birds on this nest have lost their state, or have ended without saving it. The problem ends ten minutes after the
+    /// last loss.
+    #[non_exhaustive]
+    StateLost {
+        /// How often that has happened since the problem began.
+        states: u64,
+        /// The last loss, with its bird and its cause.
+        last: String,
+    },
     /// The store fails or doesn't answer. Calls to durable birds wait or fail, and the nest keeps
     /// trying.
     StoreFails {
@@ -477,6 +494,16 @@ impl Flock {
             status.lacks_quorum.then_some(Problem::NoQuorum),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
+            plane
+                .losses
+                .recent
+                .get(plane.now())
+                .map(|(messages, last)| Problem::MessagesLost { messages, last }),
+            self.core()
+                .events
+                .recently_lost_states
+                .get(plane.now())
+                .map(|(states, last)| Problem::StateLost { states, last }),
             storage
                 .and_then(|storage| storage.client.problem())
                 .map(|why| Problem::StoreFails { why }),

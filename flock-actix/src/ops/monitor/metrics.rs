@@ -79,6 +79,8 @@ impl Collector for NestCollector {
         health(out, flock)?;
         process(out, plane)?;
         calls(out, plane)?;
+        let lost_states = flock.core().events.lost_states.load(Relaxed);
+        out.counter("lost_states", "States that birds have lost, or haven't saved.", lost_states)?;
         handlers(out, plane)?;
         feeds(out, Feeds::of(plane))?;
         memory(out, &plane.memory)?;
@@ -178,7 +180,7 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     let overloaded = plane.losses.overloaded.load(Relaxed);
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;
     let rows = [(["cast"], plane.losses.lost_casts()), (["answer"], plane.losses.lost_answers())];
-    out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
+    out.counters("lost_messages", "Lost casts and answers.", ["kind"], rows)
 }
 
 fn handlers(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {

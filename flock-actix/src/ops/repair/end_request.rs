@@ -90,6 +90,12 @@ impl EndRequest {
     async fn stop_and_write(&self, goal: Goal, end: &mut RowEnd<'_>) -> Result<bool, RequestError> {
         let mut was_running = false;
         let mut announce_within = RETRY_WINDOW;
+        if let Goal::Erase(_) = goal {
+            self.flock
+                .plane()
+                .drop_waiting_casts(&self.name, RETRY_WINDOW.min(self.time_left()? / 4))
+                .await;
+        }
         loop {
             if let Goal::Erase(request) = goal
                 && let Some(species) = self.registered().await?

@@ -54,6 +54,8 @@ async fn a_transfer_between_free_birds_sends_each_of_them_four_messages() {
     let ids = [1, 2].map(|nest| ids_on::<1>(flock.nest(nest))[0]);
     let [from, to] = purses(flock.nest(0), ids);
     pay("first", &from, &to, 1).await.unwrap().unwrap();
+    // The links acknowledge their frames a little later.
+    sleep(100 * MILLISECOND).await;
     let before = writes_between_nests(&flock).await;
     assert_eq!(pay("second", &from, &to, 1).await, Ok(Ok(-2)));
     // Each message has an answer.

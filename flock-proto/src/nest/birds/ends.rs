@@ -6,7 +6,7 @@ use crate::nest::fencing::EndedInstance;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::wire::{Ended, Frame, InstanceKey, Listed, Snapshot};
-use crate::{BirdName, Dot, Fence, NestId};
+use crate::{BirdName, Dot, Effect, Fence, NestId};
 
 impl Birds {
     /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
@@ -95,6 +95,9 @@ impl Birds {
 
     /// Records that nest `from` no longer runs this bird, which has ended or was handed over.
     pub(super) fn unlist(&mut self, io: &mut Io, name: &BirdName, from: NestId) {
+        if from != io.id() && io.view().member(from).is_some() {
+            io.emit(Effect::Vacated { name: name.clone(), by: from });
+        }
         if let Some(listed) = self.elsewhere.remove_listed(name, from) {
             self.fences.on_ended_elsewhere(io, &mut self.instances, name, from, listed.fence);
         }

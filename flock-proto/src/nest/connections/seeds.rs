@@ -188,12 +188,14 @@ impl Seeds {
         }
     }
 
-    /// Reports [`Event::Alone`] if this nest has no open link and dialling a seed has failed. In
+    /// Reports [`Event::Alone`] if this nest has no peer and dialling a seed has failed. In
     /// the first seconds after startup, the event is held back until all seeds have failed.
     pub(crate) fn report_if_alone(&mut self, io: &mut Io) {
         let (at, pause) = self.alone.unwrap_or((io.now(), FIRST_ALONE_PAUSE));
         let early = io.now() < self.since() + io.config.form_after.min(GRACE);
-        if !io.peers().links.is_empty() || early || io.now() < at {
+        // After a short pause, a nest has lost its links, but not its members.
+        let has_peers = !io.peers().links.is_empty() || io.view().members().len() > 1;
+        if has_peers || early || io.now() < at {
             return;
         }
         let mut others = io.me.seeds.iter().filter(|&seed| *seed != io.me.address);

@@ -16,8 +16,9 @@ use flock_proto::wire::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
 };
 use flock_proto::{
-    BirdName, CallHead, CallId, CallKind, Cause, Compared, Dot, Fence, Fingerprint, Hlc, MessageId,
-    NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status, Vector,
+    BirdName, CallHead, CallId, CallKind, Cause, Compared, Course, Dot, Fence, Fingerprint, Hlc,
+    MessageId, NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status,
+    Vector,
 };
 
 /// The id of the species [`CounterBird`](crate::counter_bird::CounterBird).
@@ -269,12 +270,10 @@ pub fn control_frames() -> Vec<Frame> {
 
 /// Data frames of each kind, from `origin` to `dest`, about this bird.
 pub fn data_frames(dest: NestId, origin: NestId, bird: &str) -> Vec<Vec<u8>> {
-    let retries = [CallKind::Retry { call: true }, CallKind::Retry { call: false }];
     let head = |kind| CallHead {
         kind,
-        redirected: false,
+        course: Course::ToOwner,
         hop: 0,
-        fingerprint: Fingerprint(7),
         hlc: Hlc(4096),
         id: NO_CALL,
         origin,
@@ -284,14 +283,13 @@ pub fn data_frames(dest: NestId, origin: NestId, bird: &str) -> Vec<Vec<u8>> {
         message: ONE,
         name: bird,
     };
-    let calls = [CallKind::Call, CallKind::Cast].into_iter().chain(retries).map(|kind| {
+    let calls = [CallKind::Call, CallKind::Cast].into_iter().map(|kind| {
         let mut frame = Vec::new();
         head(kind).write(&mut frame);
         frame.extend_from_slice(ONE_BODY);
         frame
     });
-    let reply =
-        |code| ReplyHead { redirected: false, hop: 0, code, hlc: Hlc(4096), id: NO_CALL, dest };
+    let reply = |code| ReplyHead { hop: 0, code, hlc: Hlc(4096), id: NO_CALL, dest };
     let replies = [(0, ONE_BODY), (4, b"the panic, in words")].map(|(code, body)| {
         let mut frame = Vec::new();
         reply(code).write(&mut frame);

@@ -12,6 +12,7 @@ use tracing::Level;
 
 use crate::base::runtime::backoff::Backoff;
 use crate::base::runtime::lock;
+use crate::base::runtime::log_interest::warn_of_loss;
 
 /// How many events of one kind are logged individually. Further events are only counted.
 const MAX_LINES: u32 = 8;
@@ -97,9 +98,14 @@ impl EventLog {
 fn write(event: &Event, more: &str) {
     match level(event) {
         Level::DEBUG => tracing::debug!("{event}{more}"),
+        Level::WARN if is_lost_state(event) => warn_of_loss!("{event}{more}"),
         Level::WARN => tracing::warn!("{event}{more}"),
         _ => tracing::info!("{event}{more}"),
     }
+}
+
+pub(super) const fn is_lost_state(event: &Event) -> bool {
+    matches!(event, Event::StateLost { .. } | Event::EndedUnsaved { .. })
 }
 
 pub(super) const fn level(event: &Event) -> Level {

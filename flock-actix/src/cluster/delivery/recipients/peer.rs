@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use flock_proto::{NestId, Time};
@@ -11,12 +12,7 @@ use crate::cluster::delivery::recipients::GIVE_UP_AFTER;
 use crate::cluster::delivery::recipients::batch::Batch;
 use crate::cluster::delivery::recipients::endpoints::Caller;
 use crate::cluster::delivery::recipients::wire::{Id, Item, MAX_ITEMS, Question};
-
-/// A queue of this size takes no further message or answer. Sizes are estimates from `Item::size`.
-const MAX_QUEUE_BYTES: usize = 64 << 20;
-
-/// A peer is given up if the small items, which are never refused, fill its queue to this size.
-const GIVE_UP_AT_BYTES: usize = 4 * MAX_QUEUE_BYTES;
+use crate::cluster::memory::messages::{MessageBudget, QueueCharge};
 
 /// Only a batch with a single item is larger.
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -55,7 +51,9 @@ pub(super) struct Peer {
     task: Waker,
     pub(super) calls: SortedMap<Id, Box<dyn Caller>>,
     queue: VecDeque<Item>,
+    /// An estimate from `Item::size`.
     size: usize,
+    charge: QueueCharge,
     /// How many items were ever queued, how many were taken for a batch, and how many were acknowledged.
     pub(super) queued: u64,
     taken: u64,
@@ -72,7 +70,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn new(id: Id, now: Time) -> Self {
+    pub(super) fn new(id: Id, now: Time, budget: &Arc<MessageBudget>) -> Self {
         Self {
             id,
             turn: Turn::Task,
@@ -80,6 +78,7 @@ impl Peer {
             calls: SortedMap::new(),
             queue: VecDeque::new(),
             size: 0,
+            charge: QueueCharge::new(budget),
             queued: 0,
             taken: 0,
             acknowledged: 0,
@@ -133,13 +132,18 @@ impl Peer {
     }
 
     pub(super) fn enqueue(&mut self, item: Item) -> Result<(), Full> {
-        if self.size >= MAX_QUEUE_BYTES && item.payload().is_some() {
+        let (budget, is_cast) =
+            (&self.charge.budget, matches!(item, Item::Cast(..) | Item::Broadcast(_)));
+        let is_full =
+            self.size >= budget.link || (self.size >= MAX_BATCH_BYTES && !budget.has_room(is_cast));
+        if is_full && item.payload().is_some() {
             return Err(Full);
         }
         if let Item::Watch(actor) = item {
             self.note_process(actor);
         }
         self.size += item.size();
+        self.charge.set(self.size);
         self.queued += 1;
         self.casts += usize::from(matches!(item, Item::Cast(..)));
         self.broadcasts += usize::from(matches!(item, Item::Broadcast(_)));
@@ -170,6 +174,7 @@ impl Peer {
             }
         }
         self.size -= size;
+        self.charge.set(self.size);
         if self.queue.is_empty() {
             self.queue.shrink_to(MAX_ITEMS);
         }
@@ -201,7 +206,8 @@ impl Peer {
     }
 
     pub(super) fn is_unresponsive(&self, now: Time) -> bool {
-        now >= self.last_ack + GIVE_UP_AFTER || self.size >= GIVE_UP_AT_BYTES
+        // The small items are never refused, and so could fill the queue without a limit.
+        now >= self.last_ack + GIVE_UP_AFTER || self.size / 2 >= self.charge.budget.link
     }
 }
 
@@ -233,7 +239,7 @@ mod tests {
     #[test]
     fn while_a_thread_has_its_turn_nobody_else_sends() {
         let now = Time::default();
-        let mut peer = Peer::new(Id(NestId(1), 0), now);
+        let mut peer = Peer::new(Id(NestId(1), 0), now, &MessageBudget::new(1 << 20));
         assert!(poll(&mut peer, false).is_pending());
         let first = turn_for(&mut peer, 1, now).expect("no batch is in flight");
         assert!(turn_for(&mut peer, 2, now).is_none());
@@ -247,7 +253,7 @@ mod tests {
     #[test]
     fn only_the_task_sends_after_a_long_freeze() {
         let now = Time::default();
-        let mut peer = Peer::new(Id(NestId(1), 0), now);
+        let mut peer = Peer::new(Id(NestId(1), 0), now, &MessageBudget::new(1 << 20));
         assert!(poll(&mut peer, false).is_pending());
         assert!(turn_for(&mut peer, 1, now + GIVE_UP_AFTER).is_none());
         assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(1)]));

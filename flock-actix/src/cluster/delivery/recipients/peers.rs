@@ -22,8 +22,8 @@ use crate::cluster::delivery::recipients::{new_id, warn};
 /// Far more than a flock has nests. The names come from received values.
 const MAX_PEERS: usize = 4096;
 
-/// How long a move or a leave waits for a nest that doesn't acknowledge.
-const FLUSH_WITHIN: Duration = Duration::from_secs(1);
+/// How long a move waits for a nest that doesn't acknowledge. That outlasts a pause after which the nest is still a member.
+const FLUSH_WITHIN: Duration = Duration::from_secs(5);
 
 const PRUNE_CALLS_EVERY: Duration = Duration::from_secs(1);
 
@@ -48,7 +48,7 @@ impl Peers {
     pub(super) fn answer(&self, plane: &Arc<DataPlane>, to: &NestName, call: Id, outcome: Outcome) {
         let turn = self.with(to, |peer| {
             if peer.enqueue(Item::Answer(call, outcome)).is_err() {
-                plane.losses.count_lost_answer();
+                plane.losses.lose_answer(to);
                 let _ = peer.enqueue(Item::Answer(call, Err(CallError::OutcomeUnknown.into())));
             }
             peer.take_turn(|| plane.now())
@@ -135,7 +135,11 @@ impl Peers {
         if plane.is_closed() || peers.len() >= MAX_PEERS {
             return Err(Full);
         }
-        let peer = peers.entry(nest.clone()).or_insert(Peer::new(new_id(plane), plane.now()));
+        let peer = peers.entry(nest.clone()).or_insert(Peer::new(
+            new_id(plane),
+            plane.now(),
+            &plane.settings.messages,
+        ));
         plane.spawn(Sender::new(plane.clone(), nest.clone(), peer).run());
         Ok(then(peer))
     }
@@ -158,6 +162,11 @@ impl Peers {
     /// Waits until the members have all that is queued for them now. A bird does so before it moves, so that the
     /// messages from its next nest don't overtake these.
     pub(crate) async fn flush(&self, plane: &DataPlane) {
+        self.flush_within(plane, FLUSH_WITHIN).await;
+    }
+
+    /// Returns `false` if the time is up.
+    pub(crate) async fn flush_within(&self, plane: &DataPlane, within: Duration) -> bool {
         let view = plane.view();
         let is_member = |nest: &NestName| view.members().iter().any(|member| member.name == *nest);
         let behind: Vec<_> = lock(&self.by_name)
@@ -165,9 +174,8 @@ impl Peers {
             .filter(|(nest, peer)| peer.acknowledged < peer.queued && is_member(nest))
             .map(|(nest, peer)| (nest.clone(), peer.queued))
             .collect();
-        if !behind.is_empty() {
-            let _ = Box::pin(tokio::time::timeout(FLUSH_WITHIN, self.acknowledged(behind))).await;
-        }
+        behind.is_empty()
+            || Box::pin(tokio::time::timeout(within, self.acknowledged(behind))).await.is_ok()
     }
 
     async fn acknowledged(&self, counts: Vec<(NestName, u64)>) {
@@ -211,8 +219,15 @@ impl Peers {
             caller.finish(plane, Err(Failure::Gone));
         }
         for (nest, casts, is_unresponsive) in ended {
+            self.has_ack.notify_waiters();
             plane.recipients.registry.give_up(&nest);
-            plane.losses.count_lost_casts(casts);
+            let why = "that nest has ended before it had acknowledged them";
+            plane.losses.lose_casts(
+                casts,
+                format_args!(
+                    "up to {casts} messages to recipients or groups on {nest} are lost: {why}"
+                ),
+            );
             if is_unresponsive {
                 let effect = "its recipients are disconnected";
                 warn(
@@ -228,7 +243,9 @@ impl Peers {
         lock(&self.by_name).values().map(|peer| peer.calls.len()).sum()
     }
 
-    pub(super) fn close(&self) {
-        lock(&self.by_name).clear();
+    /// Returns how many casts and broadcasts may not have arrived.
+    pub(super) fn close(&self) -> usize {
+        let peers = std::mem::take(&mut *lock(&self.by_name));
+        peers.values().map(|peer| peer.casts + peer.broadcasts).sum()
     }
 }

@@ -2,6 +2,7 @@
 //! ends.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::{Hlc, Input, NestId};
 use tokio::io::AsyncWriteExt;
@@ -14,8 +15,8 @@ use crate::cluster::transport::LinkConfig;
 use crate::cluster::transport::hello::{HandshakeFrame, LinkKind};
 use crate::cluster::transport::interface::{DataLink, LinkError, Links};
 use crate::cluster::transport::tests::fixture::{
-    data, identity, nest, nest_of, nest_on, nest_with, no_frame_is_both_delivered_and_returned,
-    until,
+    TestNest, append, data, identity, nest, nest_of, nest_on, nest_with,
+    no_frame_is_both_delivered_and_returned, until,
 };
 
 #[tokio::test]
@@ -25,9 +26,7 @@ async fn frames_keep_their_order_even_before_the_link_is_open() {
     let frames: Vec<_> = (0..2000).map(|n| data(&n.to_string())).collect();
     for frame in &frames {
         let (head, body) = frame.split_at(2);
-        while link.append(head, body) == Err(LinkError::Full) {
-            link.drained().await;
-        }
+        append(&link, head, body).await;
     }
     until(|| lock(&b.recorded.frames).len() == frames.len()).await;
     assert_eq!(*lock(&b.recorded.frames), frames);
@@ -78,9 +77,7 @@ async fn frames_from_16_kib_to_16_mib_are_delivered() {
     let link = a.data_link(&b);
     for len in [16 * 1024, 16 * 1024 + 1, 1 << 20, (1 << 20) + 7, 16 << 20] {
         let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
-        while link.append(&data("")[..], &body) == Err(LinkError::Full) {
-            link.drained().await;
-        }
+        append(&link, &data(""), &body).await;
         until(|| lock(&b.recorded.frames).last().is_some_and(|f| f[2..] == body)).await;
     }
     let beyond = vec![0; crate::cluster::transport::frame::MAX_FRAME];
@@ -167,14 +164,13 @@ async fn a_full_buffer_rejects_frames_until_it_drains() {
     assert_eq!(link.append(&data(""), &[7; 1000]), Err(LinkError::Full));
     assert!(link.is_over_high_water());
     a.links.partition.heal();
-    link.drained().await;
-    assert!(!link.is_over_high_water());
+    until(|| !link.is_over_high_water()).await;
     until(|| lock(&b.recorded.frames).len() == taken).await;
 }
 
 #[tokio::test]
-async fn a_failed_dial_returns_every_frame() {
-    let (a, b) = (nest("a", 1).await, nest_of("sparrows", "b", 2).await);
+async fn a_link_that_finds_no_connection_in_time_returns_every_frame() {
+    let (a, b) = (impatient("a", 1).await, nest_of("sparrows", "b", 2).await);
     let link = a.data_link(&b);
     link.append(&data("one"), &[]).unwrap();
     link.append(&data("two"), &[]).unwrap();
@@ -182,19 +178,18 @@ async fn a_failed_dial_returns_every_frame() {
     let unwritten = lock(&a.recorded.closed)[0].clone();
     assert_eq!(unwritten, [&[5, 0, 0, 0], &data("one")[..], &[5, 0, 0, 0], &data("two")].concat());
     assert_eq!(link.append(&data("three"), &[]), Err(LinkError::Closed));
-    // After a short pause, a new link is dialled.
-    let mut next = None;
-    until(|| {
-        next = a.links.data(b.id, None);
-        next.is_some()
-    })
-    .await;
-    assert_ne!(next.map(|l| l.id()), Some(link.id()));
+    assert!(a.links.data(b.id, None).is_some_and(|next| next.id() != link.id()));
+}
+
+/// A nest that soon gives up a link without a connection.
+async fn impatient(name: &str, id: u64) -> TestNest {
+    let resume_within = Duration::from_millis(100);
+    nest_with("canaries", name, id, LinkConfig { resume_within, ..LinkConfig::default() }).await
 }
 
 #[tokio::test]
 async fn another_incarnation_at_the_address_receives_no_frame() {
-    let (a, mut b) = (nest("a", 1).await, nest("b", 2).await);
+    let (a, mut b) = (impatient("a", 1).await, nest("b", 2).await);
     b.id = NestId(9);
     a.knows(&[&a, &b]);
     a.links.data(NestId(9), None).unwrap().append(&data("x"), &[]).unwrap();
@@ -203,16 +198,14 @@ async fn another_incarnation_at_the_address_receives_no_frame() {
 }
 
 #[tokio::test]
-async fn closing_a_peers_links_covers_both_directions() {
+async fn the_links_to_a_dead_peer_end_in_both_directions() {
     let (a, b) = (nest("a", 1).await, nest("b", 2).await);
-    a.knows(&[&a, &b]);
-    b.knows(&[&a, &b]);
-    a.links.data(b.id, None).unwrap().append(&data("x"), &[]).unwrap();
-    b.links.data(a.id, None).unwrap().append(&data("y"), &[]).unwrap();
+    a.data_link(&b).append(&data("x"), &[]).unwrap();
+    b.data_link(&a).append(&data("y"), &[]).unwrap();
     until(|| lock(&a.recorded.frames).len() == 1 && lock(&b.recorded.frames).len() == 1).await;
-    a.links.disconnect(b.id);
-    until(|| lock(&b.recorded.closed).len() == 2).await;
+    a.knows(&[&a]);
     assert_eq!(lock(&a.recorded.closed).len(), 2);
+    until(|| !lock(&b.recorded.closed).is_empty()).await;
 }
 
 #[tokio::test]

@@ -14,10 +14,11 @@ use crate::base::runtime::host::Host;
 use crate::base::runtime::lock;
 use crate::base::runtime::sockets::Listener;
 use crate::base::runtime::threads::Executors;
+use crate::cluster::memory::messages::MessageBudget;
 use crate::cluster::transport::frame::WIRE;
 use crate::cluster::transport::hello::{Hello, LinkKind};
 use crate::cluster::transport::interface::{
-    ControlSink, DataLink, DataSink, Links as _, NestHandle,
+    ControlSink, DataLink, DataSink, LinkError, Links as _, NestHandle, Undelivered,
 };
 use crate::cluster::transport::{Identity, LinkConfig, Links};
 
@@ -72,8 +73,8 @@ impl DataSink for Recorder {
         lock(&self.links).push(link.clone());
     }
 
-    fn on_closed(&self, _: &Arc<dyn DataLink>, unwritten: &[u8]) {
-        lock(&self.closed).push(unwritten.to_vec());
+    fn on_closed(&self, _: &Arc<dyn DataLink>, undelivered: &Undelivered) {
+        lock(&self.closed).push(undelivered.unsent.to_vec());
     }
 }
 
@@ -91,6 +92,16 @@ impl Drop for TestNest {
     }
 }
 
+/// A link takes casts up to 32 KiB, and other frames up to 64 KiB.
+pub(super) fn small_links() -> Arc<MessageBudget> {
+    MessageBudget::with_limits(usize::MAX / 2, 0, 32 * 1024)
+}
+
+/// Appends a frame as soon as the link has room.
+pub(super) async fn append(link: &Arc<dyn DataLink>, head: &[u8], body: &[u8]) {
+    until(|| link.append(head, body) != Err(LinkError::Full)).await;
+}
+
 pub(super) async fn nest(name: &str, id: u64) -> TestNest {
     nest_of("canaries", name, id).await
 }
@@ -98,7 +109,7 @@ pub(super) async fn nest(name: &str, id: u64) -> TestNest {
 pub(super) async fn nest_of(flock: &str, name: &str, id: u64) -> TestNest {
     let config = LinkConfig {
         handshake: Duration::from_secs(2),
-        data_limit: 64 * 1024,
+        messages: small_links(),
         ..LinkConfig::default()
     };
     nest_with(flock, name, id, config).await
@@ -172,6 +183,10 @@ impl TestNest {
 
     /// Publishes a view with these nests, so that they can be dialled for data links.
     pub(super) fn knows(&self, others: &[&TestNest]) {
+        self.knows_ways(others, |_| Via::Link);
+    }
+
+    pub(super) fn knows_ways(&self, others: &[&TestNest], via: impl Fn(NestId) -> Via) {
         let member = |of: &&TestNest| Member {
             id: of.id,
             name: of.name.clone(),
@@ -180,7 +195,7 @@ impl TestNest {
             weight: 1,
             due: 0,
             profile: Default::default(),
-            via: Via::Link,
+            via: via(of.id),
         };
         let view = View::new(self.id, others.iter().map(member).collect());
         self.links.publish(Arc::new(view));
@@ -225,11 +240,7 @@ pub(super) async fn pass_frames_of_all_sizes(a: &TestNest, b: &TestNest, record:
     let link = a.data_link(b);
     for len in [1, 1000, 16 * 1024 + 1, record - 6, record - 5, 1 << 20, 16 << 20] {
         let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
-        while link.append(&data("")[..], &body)
-            == Err(crate::cluster::transport::interface::LinkError::Full)
-        {
-            link.drained().await;
-        }
+        append(&link, &data(""), &body).await;
         until(|| lock(&b.recorded.frames).last().is_some_and(|f| f[2..] == body)).await;
     }
     let back = lock(&b.recorded.links)[0].clone();
@@ -351,6 +362,10 @@ pub(super) async fn no_frame_is_both_delivered_and_returned(a: TestNest, b: Test
     b.links.partition.cut([a.name.to_string()]);
     let (mut sent, mut rejected) = (0_u32, 0);
     while rejected < 20 {
+        if sent == 10 {
+            until(|| a.links.written.read()[1] > 30_000).await;
+            a.links.partition.cut([b.name.to_string()]);
+        }
         let body = [&sent.to_le_bytes()[..], &[0; 3000]].concat();
         if link.append(&data(""), &body).is_ok() {
             (sent, rejected) = (sent + 1, 0);
@@ -359,7 +374,7 @@ pub(super) async fn no_frame_is_both_delivered_and_returned(a: TestNest, b: Test
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
-    a.links.disconnect(b.id);
+    a.knows(&[&a]);
     b.links.partition.heal();
     until(|| lock(&b.recorded.closed).len() == 1).await;
     let number = |bytes: &[u8]| u32::from_le_bytes(*bytes.first_chunk().unwrap());

@@ -14,10 +14,11 @@ use crate::cluster::security::secure_stream::Session;
 use crate::cluster::transport::LinkConfig;
 use crate::cluster::transport::frame::MAX_HELLO;
 use crate::cluster::transport::hello::{HandshakeFrame, LinkKind, Reason, Refusal};
-use crate::cluster::transport::interface::LinkError;
+
 use crate::cluster::transport::tests::fixture::{
-    FOREIGN, TestNest, answered, assert_traffic_is_protected, control, data, nest, nest_with,
-    no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
+    FOREIGN, TestNest, answered, append, assert_traffic_is_protected, control, data, nest,
+    nest_with, no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, small_links,
+    until,
 };
 use crate::cluster::transport::tests::versions::assert_refuses_0_1_8;
 
@@ -25,7 +26,7 @@ async fn keyed_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> TestNest {
     let config = LinkConfig {
         keys: Some(ring(keys)),
         handshake: Duration::from_secs(3),
-        data_limit: 64 * 1024,
+        messages: small_links(),
         ..LinkConfig::default()
     };
     nest_with(flock, name, id, config).await
@@ -93,9 +94,7 @@ async fn frames_keep_their_order_whichever_thread_writes() {
     let link = a.data_link(&b);
     let frames: Vec<_> = (0..2000).map(|n| data(&n.to_string().repeat(n % 90))).collect();
     for frame in &frames {
-        while link.append(frame, &[]) == Err(LinkError::Full) {
-            link.drained().await;
-        }
+        append(&link, frame, &[]).await;
     }
     until(|| lock(&b.recorded.frames).len() == frames.len()).await;
     assert_eq!(*lock(&b.recorded.frames), frames);

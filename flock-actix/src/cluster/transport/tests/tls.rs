@@ -21,7 +21,7 @@ use crate::cluster::transport::LinkConfig;
 use crate::cluster::transport::hello::HandshakeFrame;
 use crate::cluster::transport::tests::fixture::{
     self, FOREIGN, TestNest, answered, assert_traffic_is_protected, nest, nest_with,
-    no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, until,
+    no_frame_is_both_delivered_and_returned, pass_frames_of_all_sizes, small_links, until,
 };
 use crate::cluster::transport::tests::versions::assert_refuses_0_1_8;
 
@@ -33,7 +33,7 @@ async fn certified_of(flock: &str, name: &str, id: u64, tls: Tls) -> TestNest {
     let config = LinkConfig {
         tls: Some(tls),
         handshake: Duration::from_secs(3),
-        data_limit: 64 * 1024,
+        messages: small_links(),
         ..LinkConfig::default()
     };
     nest_with(flock, name, id, config).await

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::pending_wakes::PendingWakes;
-use crate::base::runtime::threads::{Executors, Threads};
+use crate::base::runtime::threads::{self, Executors, Threads};
 use crate::base::runtime::{lock, persistent_actor, tasks};
 use crate::engine::calls::router::spare_context::SpareContext;
 use crate::engine::calls::{deferred_casts, restriction};
@@ -135,7 +135,7 @@ impl Mailbox {
     fn handle_some(&self, mut handle: impl FnMut(Envelope<Router>) -> bool) -> bool {
         let mut receiver = lock(&self.receiver);
         let cx = &mut task::Context::from_waker(&self.waker);
-        self.executors.as_router(|| {
+        threads::in_router_lane(|| {
             for _ in 0..MESSAGES_AT_ONCE {
                 let seen = self.wakes.seen();
                 if let Poll::Ready(Some(envelope)) = Pin::new(&mut *receiver).poll_next(cx) {

@@ -121,6 +121,18 @@ impl Problem {
                      bird NAME`"
                 ),
             ),
+            Self::MessagesLost { messages, last } => Wording::counted(
+                "birds or callers have lately missed ",
+                Count(*messages, "message"),
+                ". Remove the cause, and send again what is still needed.",
+            )
+            .quoting(last),
+            Self::StateLost { states, last } => Wording::counted(
+                "birds have lately lost or not saved ",
+                Count(*states, "state"),
+                ". Check those birds, which the log names, and remove the cause.",
+            )
+            .quoting(last),
             Self::StoreFails { why } => Wording::plain(
                 "the store fails, so calls to durable birds wait or fail. Check the database and \
                  the way to it. The nest needs no restart.",

@@ -6,9 +6,7 @@
 
 use flock_actix::testing::decoders::payload;
 use flock_proto::wire::{Frame, Header, Ops, WIRE_VERSION, check_payload};
-use flock_proto::{
-    BirdName, CallKind, DataFrame, Hlc, Joined, NestId, Registry, RegistryConfig, Rng, Time,
-};
+use flock_proto::{BirdName, DataFrame, Hlc, Joined, NestId, Registry, RegistryConfig, Rng, Time};
 use flock_tests::counter_bird::One;
 use flock_tests::samples::{ONE, ONE_BODY, TALLY, control_frames, data_frames};
 
@@ -16,8 +14,7 @@ use super::peer::{
     BARRED, FLOCK, HANDSHAKE, HELLO, Hello, Key, LOCK, REFUSE, UNLOCK, WELCOME, framed, lock,
 };
 
-/// The frame that keeps an idle data link open.
-const KEEP_ALIVE: &[u8] = &[WIRE_VERSION, 199];
+const ACK: &[u8] = &[WIRE_VERSION, 199];
 
 /// The maximum length of a frame, as `docs/internals/wire.md` specifies it.
 const MAX_FRAME: u32 = 16 * 1024 * 1024 + 64 * 1024;
@@ -146,9 +143,9 @@ pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec
         let head = frame.len() - ONE_BODY.len();
         let head = frame.get(..head).unwrap_or_default();
         frames.extend(bombs().iter().map(|bomb| [head, bomb].concat()));
-        // The bird's name follows 64 bytes of fixed fields and a length byte.
+        // The bird's name follows 56 bytes of fixed fields and a length byte.
         for name in nasty_names() {
-            let fixed = head.get(..64).unwrap_or_default();
+            let fixed = head.get(..56).unwrap_or_default();
             let length = u8::try_from(name.len()).unwrap_or(u8::MAX);
             frames.push([fixed, &[length], &name, ONE_BODY].concat());
         }
@@ -156,19 +153,16 @@ pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec
     frames.extend((0..=255).map(|kind| vec![WIRE_VERSION, kind]));
     frames.push(Vec::new());
     frames.extend(noise(seed, 2000));
-    frames.retain(|frame| is_bad_data(frame, victim));
+    frames.retain(|frame| is_bad_data(frame));
     frames
 }
 
-fn is_bad_data(frame: &[u8], victim: NestId) -> bool {
-    if frame == KEEP_ALIVE {
+fn is_bad_data(frame: &[u8]) -> bool {
+    // An acknowledgement of bytes that were never sent would end the link.
+    if frame.starts_with(ACK) {
         return false;
     }
     let Ok(DataFrame::Call(head, body)) = DataFrame::read(frame) else { return true };
-    let is_retry = matches!(head.kind, CallKind::Retry { .. });
-    if head.dest != victim && is_retry {
-        return true;
-    }
     let is_call = head.species == TALLY && head.message == ONE && BirdName::new(head.name).is_ok();
     !is_call || payload::<One>(body).is_none()
 }
@@ -307,10 +301,8 @@ mod tests {
             assert!(bad.iter().filter(|bad| bad.get(1) == good.get(1)).count() > 100);
         }
         let bad = data(ME, VICTIM, "robin", 1);
-        assert!(
-            data_frames(VICTIM, ME, "robin").iter().take(2).all(|good| !is_bad_data(good, VICTIM))
-        );
-        for kind in 100..=106 {
+        assert!(data_frames(VICTIM, ME, "robin").iter().take(2).all(|good| !is_bad_data(good)));
+        for kind in [100, 101, 102, 105, 106] {
             assert!(bad.iter().filter(|bad| bad.get(1) == Some(&kind)).count() > 100);
         }
     }

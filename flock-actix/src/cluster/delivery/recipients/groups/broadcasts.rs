@@ -38,7 +38,7 @@ pub(crate) fn send(
         let item = || Item::Broadcast(broadcast.clone());
         *nest != plane.name && recipients.peers.send(plane, nest, item()).is_err()
     });
-    let receivers = recipients.memberships.accept(&broadcast, plane.now());
+    let receivers = recipients.memberships.accept(&broadcast, plane);
     drop(order);
     for nest in full {
         lose_cast(plane, &format_args!("the queue for the nest {nest} is full"));
@@ -47,7 +47,7 @@ pub(crate) fn send(
 }
 
 pub(crate) fn receive(plane: &Arc<DataPlane>, broadcast: &Arc<Broadcast>) {
-    deliver(plane, broadcast, plane.recipients.memberships.accept(broadcast, plane.now()));
+    deliver(plane, broadcast, plane.recipients.memberships.accept(broadcast, plane));
 }
 
 fn deliver(plane: &Arc<DataPlane>, broadcast: &Broadcast, receivers: Option<Vec<Receiver>>) {

@@ -8,7 +8,7 @@ use flock_proto::{BirdName, MessageId, SpeciesId};
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::call_info::{CHIRP, CallInfo};
+use crate::cluster::delivery::call_info::{CAST_LIFETIME, CHIRP, CallInfo};
 use crate::cluster::delivery::recipients::groups::wire::BirdMethod;
 
 /// MessagePack's nil.
@@ -16,10 +16,8 @@ const EMPTY_MESSAGE: &[u8] = b"\xc0";
 
 impl BirdMethod {
     pub(crate) fn cast(self, plane: &Arc<DataPlane>, bird: &BirdName, message: &[u8]) {
-        let within = plane.settings.call_deadline;
-        if let Some(cast) = plane.own_envelope(bird.as_str(), &self.info(plane), message, within) {
-            plane.dispatch_or_fail(bird.as_str(), cast);
-        }
+        let cast = plane.own_envelope(bird.as_str(), &self.info(plane), message, CAST_LIFETIME);
+        plane.dispatch_or_fail(bird.as_str(), cast);
     }
 
     /// Sends the call at once.

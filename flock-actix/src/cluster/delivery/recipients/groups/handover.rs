@@ -24,7 +24,7 @@
 //!
 //! If the old nest dies, the new one delivers all that it holds.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Input};
@@ -32,7 +32,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use crate::base::error::{CallError, GroupError};
-use crate::base::runtime::lock;
+use crate::cluster::delivery::shutdown::LeaveDelay;
+
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients::groups::memberships::{BirdState, Membership};
 use crate::cluster::delivery::recipients::groups::questions::Asked;
@@ -46,10 +47,6 @@ use crate::cluster::delivery::recipients::wire::{Id, encode};
 const STEP_WITHIN: Duration = Duration::from_secs(60);
 
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-
-/// The number of memberships that this nest is handing over. A leave waits for them.
-#[derive(Default)]
-pub(crate) struct Handovers(Mutex<usize>);
 
 struct Handover {
     plane: Arc<DataPlane>,
@@ -79,23 +76,12 @@ pub(crate) fn join(plane: &Arc<DataPlane>, new: Membership) -> Result<(), GroupE
 /// Begins to hand over the memberships of a bird that moves. Call this before the core learns of the departure.
 pub(crate) fn begin(plane: &Arc<DataPlane>, bird: &BirdName) {
     for (id, membership, method) in plane.recipients.memberships.depart(bird) {
-        plane.recipients.handovers.count(plane, 1);
+        let delay = LeaveDelay::new(plane);
         let handover = Handover { plane: plane.clone(), id, membership, method };
         plane.spawn(async move {
             handover.hand_over().await;
-            handover.plane.recipients.handovers.count(&handover.plane, -1);
+            drop(delay);
         });
-    }
-}
-
-impl Handovers {
-    fn count(&self, plane: &DataPlane, change: isize) {
-        let mut count = lock(&self.0);
-        let was_any = *count > 0;
-        *count = count.saturating_add_signed(change);
-        if was_any != (*count > 0) {
-            plane.nest.submit(Input::DelayLeave(!was_any));
-        }
     }
 }
 
@@ -106,7 +92,7 @@ impl Handover {
         while recipients.memberships.with_bird(self.id, |bird| bird.follows_another)? {
             sleep(LOOK_AGAIN).await;
         }
-        let mut reached = self.reach_bird().await;
+        let reached = self.reach_bird().await;
         let has_rival = self.flush().await;
         let (bird, last) = recipients.memberships.end_departed(self.id)?;
         let BirdState { held, successors, .. } = *bird;
@@ -122,11 +108,12 @@ impl Handover {
             );
         }
         let mut held = held.filter(|_| !has_ended && !has_rival).unwrap_or_default();
-        while held.len() > 0 {
-            self.cast(&held.take(self.burst()));
-            if reached.is_ok() {
-                reached = self.reach_bird().await;
-            }
+        if held.len() > 0 {
+            self.cast(&held.take());
+            // The broadcasts that the new nest holds must come after these.
+            self.plane
+                .await_casts(std::slice::from_ref(&self.membership.bird), self.time_for_step())
+                .await;
         }
         let last = encode(&last);
         successors.into_iter().for_each(|caller| caller.finish(&self.plane, Ok(last.clone())));
@@ -148,7 +135,7 @@ impl Handover {
         });
         // If the bird has moved on, its next handover delivers the rest.
         let next_burst = |bird: &mut BirdState| {
-            let burst = bird.held.as_mut().filter(|_| !bird.has_departed)?.take(self.burst());
+            let burst = bird.held.as_mut().filter(|_| !bird.has_departed)?.take();
             if burst.is_empty() {
                 bird.held = None;
             }
@@ -156,9 +143,7 @@ impl Handover {
         };
         while let Some(burst) = memberships.with_bird(self.id, next_burst).flatten() {
             self.cast(&burst);
-            if burst.len() == self.burst() {
-                let _ = self.reach_bird().await;
-            }
+            tokio::task::yield_now().await;
         }
     }
 
@@ -204,11 +189,6 @@ impl Handover {
         } else {
             STEP_WITHIN
         }
-    }
-
-    /// How many broadcasts are cast at once. They must fit into the bird's mailbox, beside its other messages.
-    fn burst(&self) -> usize {
-        self.plane.settings.inbox.messages.div_ceil(4).max(1)
     }
 
     fn cast(&self, broadcasts: &[Arc<Broadcast>]) {

@@ -6,9 +6,6 @@ use std::sync::Arc;
 use crate::cluster::delivery::recipients::groups::wire::Broadcast;
 use crate::cluster::delivery::recipients::wire::{Id, OVERHEAD};
 
-/// A member with this many bytes takes no further broadcast. Each counts with its size plus `OVERHEAD`.
-const MAX_BYTES: usize = 16 << 20;
-
 #[derive(Default)]
 pub(super) struct Held {
     queue: VecDeque<Arc<Broadcast>>,
@@ -16,9 +13,9 @@ pub(super) struct Held {
 }
 
 impl Held {
-    /// Returns whether there was room.
-    pub(super) fn push(&mut self, broadcast: &Arc<Broadcast>) -> bool {
-        let has_room = self.size < MAX_BYTES;
+    /// Returns whether there was room: `limit` is in bytes, and each broadcast counts with its size plus `OVERHEAD`.
+    pub(super) fn push(&mut self, broadcast: &Arc<Broadcast>, limit: usize) -> bool {
+        let has_room = self.size < limit;
         if has_room {
             self.size += size(broadcast);
             self.queue.push_back(broadcast.clone());
@@ -26,10 +23,8 @@ impl Held {
         has_room
     }
 
-    pub(super) fn take(&mut self, count: usize) -> Vec<Arc<Broadcast>> {
-        let taken: Vec<_> = self.queue.drain(..count.min(self.queue.len())).collect();
-        self.size -= taken.iter().map(|broadcast| size(broadcast)).sum::<usize>();
-        taken
+    pub(super) fn take(&mut self) -> Vec<Arc<Broadcast>> {
+        std::mem::take(self).queue.into()
     }
 
     /// Drops these broadcasts, and the earlier ones of the same processes.

@@ -237,7 +237,12 @@ impl Memberships {
 
     /// Holds a broadcast for the members that are in a handover, and returns the others of its type. `None` if the
     /// group has members here, but none for this type.
-    pub(super) fn accept(&self, broadcast: &Arc<Broadcast>, now: Time) -> Option<Vec<Receiver>> {
+    pub(super) fn accept(
+        &self,
+        broadcast: &Arc<Broadcast>,
+        plane: &DataPlane,
+    ) -> Option<Vec<Receiver>> {
+        let (now, limit) = (plane.now(), plane.settings.messages.mailbox / 2);
         let Table { by_id, by_group, last_broadcasts, .. } = &mut *lock(&self.0);
         let Id(process, number) = broadcast.id;
         if last_broadcasts.len() < MAX_SENDERS || last_broadcasts.contains_key(&process) {
@@ -252,7 +257,7 @@ impl Memberships {
             }
             match member.bird.as_deref_mut() {
                 Some(BirdState { held: Some(held), .. }) => {
-                    (!held.push(broadcast)).then_some(Receiver::Full)
+                    (!held.push(broadcast, limit)).then_some(Receiver::Full)
                 }
                 _ if member.actor.is_connected() => Some(Receiver::Actor(member.actor.clone())),
                 bird => bird.map(|bird| Receiver::Restarting(bird.name.clone(), bird.method)),

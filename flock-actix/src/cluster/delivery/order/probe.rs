@@ -1,0 +1,192 @@
+//! A call that follows the other messages to a bird, and that the bird's nest answers in its place. The answer shows that
+//! those messages are in the mailbox, even if the bird has a long backlog.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Course, MessageId, NestId, SpeciesId};
+use tokio::time::sleep;
+
+use crate::base::error::CallError;
+use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
+use crate::cluster::delivery::call_info::CallInfo;
+use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::LOOK_AGAIN;
+use crate::cluster::delivery::send::{Routed, Source};
+
+pub(crate) const PROBE: MessageId = MessageId::of("flock.probe");
+
+/// The payload of a probe that also waits for the hatch of a bird with casts.
+const AWAITS_HATCH: &[u8] = &[1];
+
+/// The payload of a probe that drops the casts which wait for a hatch. Other probes have none.
+const DROPS_CASTS: &[u8] = &[2];
+
+/// MessagePack's nil.
+const ANSWER: &[u8] = b"\xc0";
+
+impl DataPlane {
+    /// Waits until this nest's earlier casts to these birds can be handled, but at most for `within`.
+    pub(crate) async fn await_casts(self: &Arc<Self>, birds: &[BirdName], within: Duration) {
+        self.follow_casts(birds, AWAITS_HATCH, within).await;
+    }
+
+    /// Drops the casts that wait for this bird to hatch, because they would create it again after its deletion.
+    pub(crate) async fn drop_waiting_casts(self: &Arc<Self>, bird: &BirdName, within: Duration) {
+        self.follow_casts(std::slice::from_ref(bird), DROPS_CASTS, within).await;
+    }
+
+    async fn follow_casts(self: &Arc<Self>, birds: &[BirdName], payload: &[u8], within: Duration) {
+        let (view, until) = (self.view(), self.now() + within);
+        // The senders' links differ from that of the probes. With labels, any nest may be a bird's first.
+        let owners = birds.iter().filter_map(|bird| view.owner(bird.hash64()));
+        let all = view.members().iter().map(|member| member.id);
+        let mut nests: Vec<_> = if view.is_uniform() { owners.collect() } else { all.collect() };
+        nests.sort();
+        nests.dedup();
+        // A thread that runs none of these birds may be blocked.
+        let only = if let [bird] = birds { Some(bird.hash64()) } else { None };
+        self.confirm(
+            nests.into_iter().flat_map(|nest| self.links_to(nest, only)).collect(),
+            within,
+        )
+        .await;
+        let probe = |bird: &BirdName| {
+            self.call_encoded::<()>(
+                bird.as_str(),
+                self.probe_info(),
+                payload,
+                until.since(self.now()),
+            )
+        };
+        for probe in birds.iter().map(probe).collect::<Vec<_>>() {
+            // After an error, there is no bird to wait for.
+            let _ = probe.await;
+        }
+    }
+
+    /// Waits until the messages to this bird that are on `nest`, or on their way there, have reached its mailbox.
+    pub(super) async fn probe_through(
+        self: &Arc<Self>,
+        bird: &BirdName,
+        (nest, course): (NestId, Course),
+        within: Duration,
+    ) {
+        let until = self.now() + within;
+        self.confirm(self.links_to(nest, Some(bird.hash64())), within).await;
+        let (mut info, within) = (self.probe_info(), until.since(self.now()));
+        let Some(answer) = self.pending.add::<()>(&mut info, Self::decode_own, within, None, None)
+        else {
+            return;
+        };
+        let mut probe = self.own_envelope(bird.as_str(), &info, &[], within);
+        loop {
+            if self.view().member(nest).is_none() || self.is_closed() || !answer.is_waiting() {
+                return probe.fail(CallError::Interrupted);
+            }
+            match self.forward(
+                bird.as_str(),
+                bird.hash64(),
+                Source::PassingQueue(None),
+                probe,
+                (nest, course),
+            ) {
+                Routed::Taken(_) => break,
+                Routed::Behind(back)
+                | Routed::Misrouted(back)
+                | Routed::NoRoute(back)
+                | Routed::NoRoom(back) => probe = back,
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        // An error means that the bird is gone.
+        self.while_member(nest, poll_fn(|cx| answer.poll(cx))).await;
+    }
+
+    fn probe_info(&self) -> CallInfo {
+        CallInfo::new(self.me(), SpeciesId(0), PROBE)
+    }
+}
+
+impl State {
+    /// Whether this is the end of a probe's way.
+    fn answers_probe(&self, awaits_hatch: bool) -> bool {
+        let has_casts = || self.inbox.iter().any(|message| !message.info().is_call);
+        match self.phase {
+            BirdPhase::Running | BirdPhase::Ending | BirdPhase::BackingOff(_) => true,
+            BirdPhase::Hatching | BirdPhase::Retrying(_) => {
+                !awaits_hatch || !(self.is_gated() || has_casts())
+            }
+            _ => false,
+        }
+    }
+
+    fn take_casts_before_hatch(&mut self) -> Vec<Envelope> {
+        if matches!(self.phase, BirdPhase::Running | BirdPhase::Ending) {
+            return Vec::new();
+        }
+        self.withdraw(|inbox| inbox.take_if(Envelope::counts_if_lost))
+    }
+
+    fn take_probes(&mut self) -> Vec<Envelope> {
+        if !self.rare.as_ref().is_some_and(|rare| rare.has_probes) {
+            return Vec::new();
+        }
+        let answered = [false, true].map(|awaits_hatch| self.answers_probe(awaits_hatch));
+        self.rare().has_probes = answered != [true; 2];
+        let is_answered = |message: &Envelope| match message {
+            Envelope::Encoded(call) if call.info.message == PROBE => {
+                answered[usize::from(!call.body.is_empty())]
+            }
+            _ => false,
+        };
+        self.withdraw(|inbox| inbox.take_if(is_answered))
+    }
+}
+
+impl BirdEntry {
+    /// Answers a probe, or else queues it. It then follows the other messages if they go elsewhere.
+    #[inline(never)]
+    pub(in crate::cluster::delivery) fn on_probe(
+        &self,
+        probe: Envelope,
+    ) -> Result<(), (Envelope, BirdPhase)> {
+        let awaits_hatch = matches!(&probe, Envelope::Encoded(call) if !call.body.is_empty());
+        if matches!(&probe, Envelope::Encoded(call) if call.body[..] == *DROPS_CASTS) {
+            self.fail_all(self.with(State::take_casts_before_hatch), &CallError::NoSuchBird);
+        }
+        let has_returned = !awaits_hatch && self.home.members.is_me(probe.info().origin);
+        let probe = self.with(|state| match state.phase {
+            BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone => {
+                Err((probe, state.phase.clone()))
+            }
+            _ if has_returned || state.answers_probe(awaits_hatch) => Ok(Some(probe)),
+            _ => {
+                state.rare().has_probes = true;
+                state.inbox.push_anyway(probe, &self.home.settings.messages);
+                Ok(None)
+            }
+        });
+        probe.map(answer_all)
+    }
+
+    /// Like [`Self::with`], for a change after which this entry may answer probes. No bird ever gets one.
+    pub(in crate::cluster::delivery) fn with_probes<R>(
+        &self,
+        change: impl FnOnce(&mut State) -> R,
+    ) -> R {
+        let (result, probes) = self.with(|state| (change(state), state.take_probes()));
+        answer_all(probes);
+        result
+    }
+}
+
+fn answer_all(probes: impl IntoIterator<Item = Envelope>) {
+    for probe in probes {
+        if let Envelope::Encoded(call) = probe {
+            call.into_reply().send_slice(ANSWER);
+        }
+    }
+}
