@@ -1,10 +1,10 @@
-//! A TCP proxy that delays all data to and from a nest. It can also simulate a network partition.
+//! A TCP proxy that delays all data to and from a nest. It can also simulate a network partition, and break connections.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,7 @@ pub struct LatencyProxy {
     carried: Arc<AtomicU64>,
     closed: Arc<AtomicBool>,
     cut: Arc<AtomicBool>,
+    connections: Arc<Mutex<Vec<Weak<TcpStream>>>>,
 }
 
 impl LatencyProxy {
@@ -30,8 +31,8 @@ impl LatencyProxy {
     pub fn of(delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("no port is free");
         let address = listener.local_addr().expect("the socket has no address").to_string();
-        let (carried, closed, cut) = Default::default();
-        Self { address, listener, delay, carried, closed, cut }
+        let (carried, closed, cut, connections) = Default::default();
+        Self { address, listener, delay, carried, closed, cut, connections }
     }
 
     /// The proxy's address, as `host:port`.
@@ -55,6 +56,15 @@ impl LatencyProxy {
         self.cut.store(false, Ordering::Relaxed);
     }
 
+    /// Closes all connections, and drops the data that they hold.
+    pub fn break_connections(&self) {
+        let streams = std::mem::take(&mut *self.connections.lock().expect("no panic"));
+        streams
+            .iter()
+            .filter_map(Weak::upgrade)
+            .for_each(|stream| _ = stream.shutdown(Shutdown::Both));
+    }
+
     /// Forwards connections to this address.
     ///
     /// # Panics
@@ -64,7 +74,7 @@ impl LatencyProxy {
         let listener = self.listener.try_clone().expect("cannot clone the socket");
         let (target, delay) = (target.to_owned(), self.delay);
         let (carried, closed) = (Arc::clone(&self.carried), Arc::clone(&self.closed));
-        let cut = Arc::clone(&self.cut);
+        let (cut, connections) = (Arc::clone(&self.cut), Arc::clone(&self.connections));
         thread::spawn(move || {
             for caller in listener.incoming().map_while(Result::ok) {
                 if closed.load(Ordering::Relaxed) {
@@ -73,7 +83,9 @@ impl LatencyProxy {
                 // If the target refuses the connection, close the client's connection by dropping
                 // it.
                 if let Ok(nest) = TcpStream::connect(&target) {
-                    let _ = join(&caller, &nest, delay, &carried, &cut);
+                    let ends = [caller, nest].map(Arc::new);
+                    connections.lock().expect("no panic").extend(ends.iter().map(Arc::downgrade));
+                    let _ = join(&ends[0], &ends[1], delay, &carried, &cut);
                 }
             }
         });
@@ -93,25 +105,25 @@ impl Drop for LatencyProxy {
 type Piece = (Instant, Vec<u8>);
 
 fn join(
-    one: &TcpStream,
-    other: &TcpStream,
+    one: &Arc<TcpStream>,
+    other: &Arc<TcpStream>,
     delay: Duration,
     carried: &Arc<AtomicU64>,
     cut: &Arc<AtomicBool>,
 ) -> io::Result<()> {
     for (from, to) in [(one, other), (other, one)] {
         to.set_nodelay(true)?;
-        let (from, to, carried) = (from.try_clone()?, to.try_clone()?, Arc::clone(carried));
+        let (from, to, carried) = (Arc::clone(from), Arc::clone(to), Arc::clone(carried));
         let cut = Arc::clone(cut);
         let (enter, leave) = channel();
-        thread::spawn(move || read_data(from, delay, &enter));
-        thread::spawn(move || deliver(to, &leave, &carried, &cut));
+        thread::spawn(move || read_data(&from, delay, &enter));
+        thread::spawn(move || deliver(&to, &leave, &carried, &cut));
     }
     Ok(())
 }
 
 /// Reads from one end until it is closed, and queues the data for delivery after `delay`.
-fn read_data(mut from: TcpStream, delay: Duration, lane: &Sender<Piece>) {
+fn read_data(mut from: &TcpStream, delay: Duration, lane: &Sender<Piece>) {
     let mut bytes = vec![0; 64 * 1024];
     loop {
         // Treat an error as EOF, which is queued as an empty chunk.
@@ -124,7 +136,7 @@ fn read_data(mut from: TcpStream, delay: Duration, lane: &Sender<Piece>) {
 }
 
 /// Writes each queued chunk once its delivery time has come.
-fn deliver(mut to: TcpStream, lane: &Receiver<Piece>, carried: &AtomicU64, cut: &AtomicBool) {
+fn deliver(mut to: &TcpStream, lane: &Receiver<Piece>, carried: &AtomicU64, cut: &AtomicBool) {
     for (at, bytes) in lane {
         thread::sleep(at.saturating_duration_since(Instant::now()));
         while cut.load(Ordering::Relaxed) {

@@ -12,6 +12,7 @@
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
 //!   invariants.
 //! - `deployment`: a rolling deployment under load.
+//! - `fleet`: nests on default settings, and a tally of all their messages.
 //! - `cargo`: builds programs of other packages on demand.
 //! - `network`: isolated networks that can lose packets. `latency_proxy`: a proxy that delays all
 //!   data.
@@ -29,6 +30,7 @@ pub mod checkpointing_bird;
 pub mod counter_bird;
 pub mod counter_commands;
 mod deployment;
+pub mod fleet;
 pub mod heap;
 pub mod journal_bird;
 mod journal_jobs;
