@@ -150,6 +150,10 @@ impl Faults {
         self.active.iter().any(|active| active.fault == Fault::Cut)
     }
 
+    pub(super) fn is_any(&self) -> bool {
+        !self.active.is_empty()
+    }
+
     /// Whether there is a fault that may split the flock.
     pub(super) fn is_rough(&self) -> bool {
         self.active.iter().any(|active| active.rough)

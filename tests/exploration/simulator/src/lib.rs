@@ -30,7 +30,7 @@
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
 //!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth. `columns`: the ninth.
-//!   `recipients`: the tenth. `additions`: the eleventh.
+//!   `recipients`: the tenth. `additions`: the eleventh. `delivery`: the twelfth.
 //! - `rollout`: replaces nests under faults, for `columns` and `additions`.
 #![cfg(feature = "turmoil")]
 
@@ -42,6 +42,7 @@ mod absences;
 mod additions;
 mod birds;
 mod columns;
+mod delivery;
 mod deploys;
 mod expected_state;
 mod faults;
@@ -76,6 +77,7 @@ use serde::Serialize;
 pub use absences::{AbsenceTally, run_absence_scenario};
 pub use additions::{AdditionTally, run_addition_scenario};
 pub use columns::{ColumnTally, run_column_scenario};
+pub use delivery::{DeliveryTally, run_delivery_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use heals::{HealTally, run_heal_scenario};

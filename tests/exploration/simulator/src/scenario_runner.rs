@@ -394,7 +394,7 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Makes more calls than a bird's inbox can hold, while the bird is busy with another call.
+    /// Makes over a thousand calls, while the bird is busy with another call.
     fn flood(&mut self, user: usize) {
         let bird = self.some_bird();
         self.call_of(user, &bird, Message::BlockingCall(500), 2_000);

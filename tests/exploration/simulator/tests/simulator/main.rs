@@ -4,6 +4,7 @@
 mod absences;
 mod additions;
 mod columns;
+mod delivery;
 mod deploys;
 mod heals;
 mod invariants;

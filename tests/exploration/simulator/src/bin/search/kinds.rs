@@ -35,6 +35,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "heals", group: "nests", options: &["--heals"] },
     Kind { name: "absences", group: "nests", options: &["--absences"] },
     Kind { name: "recipients", group: "nests", options: &["--recipients"] },
+    Kind { name: "delivery", group: "nests", options: &["--delivery"] },
     Kind { name: "rush", group: "nests", options: &["--rush"] },
     Kind { name: "transactions", group: "nests", options: &["--transactions"] },
 ];

@@ -8,14 +8,14 @@ use std::process::ExitCode;
 
 use flock_simulator::{
     BUGS, Counts, ScenarioResult, run_absence_scenario, run_addition_scenario, run_column_scenario,
-    run_deploy_scenario, run_heal_scenario, run_ledger_scenario, run_recipient_scenario,
-    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
-    run_with_lingering_birds, run_work_scenario,
+    run_delivery_scenario, run_deploy_scenario, run_heal_scenario, run_ledger_scenario,
+    run_recipient_scenario, run_rush_scenario, run_scenario, run_tenant_scenario,
+    run_transaction_scenario, run_with_key, run_with_lingering_birds, run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --additions | --tenants | --ledgers | --heals | --absences | --recipients | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --additions | --tenants | --ledgers | --heals | --absences | --recipients | --delivery | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --awake    durable birds stay awake, through a restore, lost commits and rivals
@@ -30,6 +30,7 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
   --absences a scenario with tables that expect players
   --recipients
              a scenario with recipients and groups
+  --delivery a scenario in which each cast must arrive once and in order
   --rush     a scenario with more calls than the store can take
   --transactions
              a scenario with transactions across birds
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--heals"]) => tell(&run_heal_scenario(seed), in_json),
         (Some(seed), ["--absences"]) => tell(&run_absence_scenario(seed, None), in_json),
         (Some(seed), ["--recipients"]) => tell(&run_recipient_scenario(seed), in_json),
+        (Some(seed), ["--delivery"]) => tell(&run_delivery_scenario(seed), in_json),
         (Some(seed), ["--rush"]) => tell(&run_rush_scenario(seed, None), in_json),
         (Some(seed), ["--transactions"]) => tell(&run_transaction_scenario(seed, None), in_json),
         (Some(seed), ["--work"]) => tell(&run_work_scenario(seed, None), in_json),
