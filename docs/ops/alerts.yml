@@ -72,6 +72,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rejects messages because queues are full. `flockctl status` names the busiest birds. Slow their callers down, or add nests."
+      - alert: FlockMessagesLost
+        expr: increase(flock_lost_messages_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has lost messages. `flockctl status` names the last one and its cause. Remove the cause, and send again what is still needed."
+      - alert: FlockStateLost
+        expr: increase(flock_lost_states_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Birds of {{ $labels.instance }} have lost their state, or have ended without saving it. Its log names them and the cause."
       - alert: FlockSheds
         expr: sum by (job) (rate(flock_calls_total{outcome="busy"}[2m])) > 0
         for: 5m

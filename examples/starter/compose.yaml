@@ -8,8 +8,7 @@ x-environment: &environment
   # Jobs that run in a deploy get two thirds of this. For longer ones, raise it together with
   # `stop_grace_period`: attempts of two minutes need 180s and 190s.
   FLOCK_LEAVE_TIMEOUT: 30s
-  # Half of `mem_limit` is the budget for awake birds. All inboxes together may take 16 times this size.
-  FLOCK_INBOX_BYTES: 4 MiB
+  # Half of `mem_limit` is the budget for awake birds. A quarter is for waiting messages.
   FLOCK_STANDBY_BYTES: 32 MiB
 
 x-nest: &nest
@@ -19,7 +18,7 @@ x-nest: &nest
   depends_on:
     postgres: { condition: service_healthy }
   restart: unless-stopped
-  mem_limit: 512m
+  mem_limit: 768m
   # 5 s for open requests, FLOCK_LEAVE_TIMEOUT, and a margin. Docker's default is 10 s.
   stop_grace_period: 40s
 

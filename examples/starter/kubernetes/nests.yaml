@@ -56,9 +56,7 @@ spec:
             # Jobs that run in a deploy get two thirds of this. For longer ones, raise it together with
             # terminationGracePeriodSeconds: attempts of two minutes need 180s and 195.
             - { name: FLOCK_LEAVE_TIMEOUT, value: 30s }
-            # Half of the limit below is the budget for awake birds. All inboxes together may take 16 times
-            # this size.
-            - { name: FLOCK_INBOX_BYTES, value: 4 MiB }
+            # Half of the limit below is the budget for awake birds. A quarter is for waiting messages.
             - { name: FLOCK_STANDBY_BYTES, value: 32 MiB }
           volumeMounts:
             - { name: secrets, mountPath: /etc/starter, readOnly: true }
@@ -79,8 +77,8 @@ spec:
               exec: { command: [sleep, "5"] }
           # No CPU limit: a nest that is throttled answers pings late, and may be declared dead.
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 512Mi }
+            requests: { cpu: 500m, memory: 768Mi }
+            limits: { memory: 768Mi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
