@@ -352,3 +352,71 @@ async fn the_casts_that_die_with_a_nest_are_counted_by_their_sender() {
     flock.kill(0).await;
     wait_until("all are counted", async || flock.nest(1).counters().await.lost_casts == 5000).await;
 }
+
+/// Only the nests with an odd index can run these birds.
+async fn labelled_indexes(nests: usize) -> (TestFlock, Shelves) {
+    let (mut flock, shelves) = indexes(nests).await;
+    for nest in (1..nests).step_by(2) {
+        flock.deploy(nest, with_disk(&shelves)).await;
+    }
+    (flock, shelves)
+}
+
+fn with_disk(shelves: &Shelves) -> impl Fn(Builder) -> Builder + use<> {
+    let shelves = shelves.clone();
+    move |nest| nest.species::<Index>().data(shelves.clone()).label("disk")
+}
+
+async fn start_on_disk(flock: &TestFlock) -> Vec<BirdRef<Index>> {
+    let mut birds = Vec::new();
+    for name in names("index", 12) {
+        birds.push(flock.nest(0).start::<Index>(&name, ()).on("disk").await.unwrap());
+    }
+    birds
+}
+
+/// Sends each bird an item in each millisecond.
+async fn trickle(birds: &[BirdRef<Index>], items: u64) {
+    for number in 0..items {
+        birds.iter().for_each(|bird| bird.do_send(item(number, 0)));
+        sleep(Duration::from_millis(1)).await;
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn casts_keep_their_order_while_labelled_birds_move() {
+    let (flock, _) = labelled_indexes(4).await;
+    let birds = start_on_disk(&flock).await;
+    let moves = async {
+        for (nest, weight) in [(1, 0), (1, 1), (3, 0), (3, 1)] {
+            flock.nest(nest).set_weight(weight).await.unwrap();
+            sleep(Duration::from_millis(150)).await;
+        }
+    };
+    tokio::join!(trickle(&birds, 700), moves);
+    for bird in birds {
+        assert_eq!(count(&bird).await, 700, "{}", bird.name());
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn casts_wait_while_the_only_eligible_nest_is_replaced() {
+    let (mut flock, shelves) = labelled_indexes(3).await;
+    let birds = start_on_disk(&flock).await;
+    tokio::join!(trickle(&birds, 500), flock.deploy(1, with_disk(&shelves)));
+    for bird in birds {
+        assert_eq!(count(&bird).await, 500, "{}", bird.name());
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn a_stop_waits_for_the_casts_before_it_although_the_bird_begins_to_move() {
+    let (flock, shelves) = indexes(2).await;
+    let bird = index_on(&flock, 1, 0).await;
+    bird.send(Load(1)).await.unwrap();
+    burst(&bird, 0);
+    flock.nest(1).set_weight(0).await.unwrap();
+    sleep(Duration::from_millis(200)).await;
+    flock.nest(0).stop(bird.name().as_str()).await.unwrap();
+    assert_eq!(shelves.count(bird.name().as_str()), 5000);
+}

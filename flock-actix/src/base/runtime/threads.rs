@@ -64,7 +64,7 @@ pub(crate) enum Lane {
     Worker(u8),
     /// Those of the application's runtime with this number (see `callers`).
     Runtime(u8),
-    /// Those of the nest's router and of the `Recipient`s of birds, whichever thread sends their messages on.
+    /// Those of the nest's router, of the `Recipient`s of birds and of groups, whichever thread sends their messages on.
     Router,
 }
 

@@ -399,7 +399,7 @@ impl BirdEntry {
     }
 
     /// Marks the instance as running. Call this after its first poll.
-    pub(crate) fn run(&self) {
+    pub(crate) fn run(self: &Arc<Self>) {
         let mut state = lock(&self.state);
         if state.rare.as_ref().is_some_and(|rare| rare.has_probes) {
             drop(state);

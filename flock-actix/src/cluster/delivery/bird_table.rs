@@ -99,7 +99,7 @@ impl BirdTable {
             }
             let mut messages = state.inbox.take();
             if was_waiting {
-                messages.sort_by_key(|message| age_of(message, None));
+                messages.sort_by_key(|message| age_of(message, entry.home.me(), None));
             } else {
                 messages.iter_mut().for_each(Envelope::end_course);
             }

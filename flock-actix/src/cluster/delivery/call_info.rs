@@ -64,6 +64,11 @@ pub(crate) struct CallInfo {
 }
 
 impl CallInfo {
+    /// How long ago a cast was sent.
+    pub(crate) fn age_as_cast(&self, now: Time) -> Duration {
+        CAST_LIFETIME.saturating_sub(self.deadline.since(now))
+    }
+
     /// Creates the metadata of a cast (a one-way message). For a call, `id` and `is_call` are set
     /// later, when it is added to the pending calls.
     #[inline]

@@ -10,7 +10,7 @@ use flock_proto::{BirdName, Input, Time};
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
-use crate::cluster::delivery::call_info::CAST_LIFETIME;
+
 use crate::cluster::delivery::envelope::Envelope;
 
 /// How often deadlines are checked. A call may time out up to two intervals late, because its timer
@@ -166,11 +166,7 @@ impl DataPlane {
             }
             failed = state.withdraw(|inbox| inbox.take_if(fails));
             let Some(oldest) = state.inbox.first().map(|first| first.info()) else { return true };
-            let age = if oldest.is_call {
-                Duration::ZERO
-            } else {
-                CAST_LIFETIME.saturating_sub(oldest.deadline.since(now))
-            };
+            let age = if oldest.is_call { Duration::ZERO } else { oldest.age_as_cast(now) };
             state.phase = BirdPhase::BackingOff(now + (age / 2).min(MAX_BACKOFF));
             false
         });

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, NestState, Route, View};
+use flock_proto::{BirdName, Needs, NestState, Route, View};
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::bird_entry::{BirdPhase, State};
+use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::call_info::NEVER_STARTS;
-use crate::cluster::delivery::order::queues::Fate;
+use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::queues::{Fate, ROUTE_WITHIN};
 
 /// How long to cache that a bird is grounded (not restarted after too many crashes). Calls to the
 /// bird are rejected during this time.
@@ -39,7 +40,15 @@ impl DataPlane {
                 let phase = BirdPhase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
                 (phase, Fate::Fail(CallError::Grounded { reason }))
             }
-            Route::NoEligibleNest => failing(CallError::NoEligibleNest),
+            // The casts wait on the nest to which later ones go.
+            Route::NoEligibleNest => match entry
+                .with(|state| Some(state.inbox.first()?.info().species))
+                .and_then(|species| view.owner_for(entry.hash, Needs::of(species)))
+            {
+                Some(owner) if owner == self.me() => return self.await_eligible_nest(&entry),
+                Some(owner) => (BirdPhase::Gone, Fate::Follow(owner)),
+                None => failing(CallError::NoEligibleNest),
+            },
             Route::NoQuorum => failing(CallError::NoQuorum),
             Route::NoSuchBird => (BirdPhase::Gone, Fate::StartOrFail(NEVER_STARTS)),
             Route::Stopped { at } => (BirdPhase::Gone, Fate::StartOrFail(at)),
@@ -52,14 +61,17 @@ impl DataPlane {
             }
             return;
         }
-        // An entry with a gate asks again when that opens.
-        let applies = |state: &mut State| {
-            state.instance.is_none()
-                && !state.is_gated()
-                && !matches!(state.phase, BirdPhase::BackingOff(_))
-        };
-        self.table.enter(&entry, phase, fate, applies);
+        self.table.enter(&entry, phase, fate, takes_route);
         self.track_inactive(&entry);
+    }
+
+    /// Fails the calls to a bird that no nest can run. Its casts wait, because a deploy may be replacing its only nest.
+    fn await_eligible_nest(&self, entry: &Arc<BirdEntry>) {
+        let now = self.now();
+        let fails = |message: &Envelope| {
+            !message.counts_if_lost() || message.info().age_as_cast(now) > ROUTE_WITHIN
+        };
+        self.back_off(entry, &CallError::NoEligibleNest, fails, takes_route);
     }
 
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
@@ -87,6 +99,9 @@ impl DataPlane {
         // exists when this nest owns a name but the bird runs on another nest. It is stale if the
         // name may have a new owner, or if that other nest is no longer a member.
         for entry in self.inactive_entries.entries() {
+            if let BirdPhase::BackingOff(_) = entry.phase() {
+                self.look_up_again(&entry);
+            }
             let BirdPhase::Moved(moved) = entry.phase() else { continue };
             let owned = [&before, &view]
                 .iter()
@@ -126,4 +141,11 @@ impl DataPlane {
             thread.spawn(async { drop(abandoned) });
         }
     }
+}
+
+/// Whether the core's answer applies to an entry. One with a gate, or one that backs off, asks again later.
+fn takes_route(state: &mut State) -> bool {
+    state.instance.is_none()
+        && !state.is_gated()
+        && !matches!(state.phase, BirdPhase::BackingOff(_))
 }

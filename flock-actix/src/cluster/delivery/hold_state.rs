@@ -56,7 +56,10 @@ impl Drop for HoldGuard {
 impl BirdEntry {
     /// Like [`Self::push`], for a message that this nest may have to act on as it arrives.
     #[inline]
-    pub(super) fn receive(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
+    pub(super) fn receive(
+        self: &Arc<Self>,
+        envelope: Envelope,
+    ) -> Result<(), (Envelope, BirdPhase)> {
         let Envelope::Encoded(call) = &envelope else { return self.push(envelope) };
         match call.info.message {
             TRY_HOLD => self.on_try_hold(envelope),

@@ -449,13 +449,8 @@ impl DataPlane {
         Ok(match step {
             Step::Forward { dest, .. } if local == Local::Moved(dest) => {
                 let course = match source {
-                    Source::PassingQueue(Some(owner)) if owner == dest => {
-                        if self.waits_for_return(&envelope) == Some(owner) {
-                            Course::Back
-                        } else {
-                            Course::ToOwner
-                        }
-                    }
+                    _ if self.waits_for_return(&envelope) == Some(dest) => Course::Back,
+                    Source::PassingQueue(Some(owner)) if owner == dest => Course::ToOwner,
                     _ => Course::ToBird,
                 };
                 self.forward(name, hash, source, envelope, (dest, course))

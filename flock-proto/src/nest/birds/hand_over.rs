@@ -98,7 +98,7 @@ impl Birds {
         let handover = self.instances.suspended.get(name);
         let Some(handover) = handover.filter(|handover| handover.sent_to.is_none()) else { return };
         if !self.registry.is_alive(name, handover.birth) {
-            return self.abandon_handover(io, name, Route::To(owner));
+            return self.abandon_handover(io, name, owner);
         }
         // Offer the bird only to an owner with the same view. Otherwise the two nests could send
         // the bird back and forth.
@@ -154,11 +154,11 @@ impl Birds {
     }
 
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
-    fn drop_handover(&mut self, io: &mut Io, name: &BirdName, route: Route, left: Vec<Snapshot>) {
+    fn drop_handover(&mut self, io: &mut Io, name: &BirdName, to: NestId, left: Vec<Snapshot>) {
         let Some(handover) = self.instances.suspended.remove(name) else { return };
         self.moves.finish(name);
-        let route = if io.view().is_uniform() { route } else { Route::Outdated };
-        io.emit(Effect::Route { name: name.clone(), route });
+
+        io.emit(Effect::Route { name: name.clone(), route: Route::To(to) });
         self.standby.stop_keeping(io, &self.instances, name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
@@ -181,7 +181,7 @@ impl Birds {
         }
         self.moves.count_done(io, &instance.name);
         self.fences.forget_lost_fence(&instance.name);
-        self.drop_handover(io, &instance.name, Route::To(from), Vec::new());
+        self.drop_handover(io, &instance.name, from, Vec::new());
         // If an instance lost a conflict here, its state wasn't reported while the winner was here
         // too. Report it now. The winner may have taken that state along, but its new nest must
         // still learn that this nest keeps resending the state.
@@ -192,13 +192,13 @@ impl Birds {
     /// name conflict.
     pub(super) fn on_gone(&mut self, io: &mut Io, from: NestId, instance: InstanceKey) {
         if self.instances.is_my_handover(&instance) {
-            self.abandon_handover(io, &instance.name, Route::To(from));
+            self.abandon_handover(io, &instance.name, from);
         }
     }
 
     /// Drops the hand-over data of a bird that won't hatch again. If the bird lost a name conflict,
     /// its state is merged into the winner.
-    fn abandon_handover(&mut self, io: &mut Io, name: &BirdName, route: Route) {
+    fn abandon_handover(&mut self, io: &mut Io, name: &BirdName, to: NestId) {
         let Some(handover) = self.instances.suspended.get(name) else { return };
         let instance = handover.key(name);
         let has_lost_conflict = !handover.has_ended_for_good
@@ -207,7 +207,7 @@ impl Birds {
             && self.registry.registration(name).is_some();
         let carried = has_lost_conflict.then(|| handover.carried.clone());
         let left: Vec<_> = carried.into_iter().flat_map(CarriedSnapshots::into_all).collect();
-        self.drop_handover(io, name, route, left.clone());
+        self.drop_handover(io, name, to, left.clone());
         if !left.is_empty() {
             self.merge_if_owner(io, name, &left);
             self.fences.note_lost(io, &self.registry, &self.replication, instance, left);
@@ -474,7 +474,7 @@ mod tests {
             Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), CarriedSnapshots::default());
         let key = loser.key(&name);
         birds.instances.suspended.insert(name.clone(), loser);
-        birds.abandon_handover(&mut io, &name, Route::Outdated);
+        birds.abandon_handover(&mut io, &name, NestId(2));
         assert_eq!(birds.fences.lost_instance(&name).map(|lost| &lost.instance), Some(&key));
     }
 

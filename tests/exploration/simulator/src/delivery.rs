@@ -34,7 +34,7 @@ tally! {
 pub fn run_delivery_scenario(seed: u64) -> ScenarioResult<DeliveryTally> {
     let _watch = Watch::begin();
     ledger::begin(seed);
-    let books = Books::default();
+    let books = Books::new(seed.is_multiple_of(3));
     let shared = books.clone();
     let program: Program = Rc::new(move |host, nest| shared.add_to(host, nest));
     let setup = Setup { program: Some(program), ..Setup::default() };

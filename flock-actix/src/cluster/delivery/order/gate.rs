@@ -90,7 +90,14 @@ impl BirdEntry {
     }
 
     async fn probe(self: &Arc<Self>, (nest, course): (NestId, Course)) {
+        let until = self.home.now() + PATIENCE;
         self.home.probe_through(&self.name, (nest, course), PATIENCE).await;
+        // What a nest has sent before it left may still wait in this nest's queue.
+        let (plane, name) = (&self.home, self.name.as_str());
+        while !plane.is_other_member(nest) && plane.queues.has_passing(name) && plane.now() < until
+        {
+            sleep(LOOK_AGAIN).await;
+        }
         let is_open = self.with(|state| {
             let is_last = |gate: &mut Box<Gate>| {
                 gate.awaited.retain(|other| *other != nest);
@@ -98,7 +105,7 @@ impl BirdEntry {
             };
             let Some(gate) = state.rare().gate.take_if(is_last) else { return false };
             state.inbox.sort_by_key(
-                |message| age_of(message, gate.old_nest),
+                |message| age_of(message, self.home.me(), gate.old_nest),
                 &self.home.settings.messages,
             );
             state.notify_of_change();
@@ -158,11 +165,18 @@ impl Gate {
 }
 
 /// Ranks the ways by which a message can have come, the oldest first.
-pub(in crate::cluster::delivery) fn age_of(message: &Envelope, old_nest: Option<NestId>) -> u8 {
-    match (message.came_over(), message.info().course) {
-        (Some(link), Course::Back) if Some(link.peer()) == old_nest => 0,
-        (Some(_), Course::Back) => 1,
-        (Some(_), _) => 2,
-        (None, _) => 3,
+pub(in crate::cluster::delivery) fn age_of(
+    message: &Envelope,
+    me: NestId,
+    old_nest: Option<NestId>,
+) -> u8 {
+    let (Some(link), info) = (message.came_over(), message.info()) else { return 3 };
+    match info.course {
+        _ if info.hop > 0 && Some(link.peer()) == old_nest => 0,
+        Course::Back => 1,
+
+        // This nest's own messages have come back from a detour.
+        _ if info.origin == me => 2,
+        _ => 3,
     }
 }

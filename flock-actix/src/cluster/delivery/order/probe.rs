@@ -1,5 +1,5 @@
 //! A call that follows the other messages to a bird, and that the bird's nest answers in its place. The answer shows that
-//! those messages are in the mailbox, even if the bird has a long backlog.
+//! those messages have arrived.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use flock_proto::{BirdName, Course, MessageId, NestId, SpeciesId};
 use tokio::time::sleep;
 
 use crate::base::error::CallError;
+use crate::base::runtime::backoff::Backoff;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::call_info::CallInfo;
@@ -18,19 +19,22 @@ use crate::cluster::delivery::send::{Routed, Source};
 
 pub(crate) const PROBE: MessageId = MessageId::of("flock.probe");
 
-/// The payload of a probe that also waits for the hatch of a bird with casts.
-const AWAITS_HATCH: &[u8] = &[1];
+/// The payload of a probe that also waits until the bird has taken the casts before it.
+const AWAITS_CASTS: &[u8] = &[1];
 
 /// The payload of a probe that drops the casts which wait for a hatch. Other probes have none.
 const DROPS_CASTS: &[u8] = &[2];
+
+/// The longest pause between two looks at a bird's progress.
+const LONGEST_PAUSE: Duration = Duration::from_millis(50);
 
 /// MessagePack's nil.
 const ANSWER: &[u8] = b"\xc0";
 
 impl DataPlane {
-    /// Waits until this nest's earlier casts to these birds can be handled, but at most for `within`.
+    /// Waits until these birds have taken this nest's earlier casts, but at most for `within`.
     pub(crate) async fn await_casts(self: &Arc<Self>, birds: &[BirdName], within: Duration) {
-        self.follow_casts(birds, AWAITS_HATCH, within).await;
+        self.follow_casts(birds, AWAITS_CASTS, within).await;
     }
 
     /// Drops the casts that wait for this bird to hatch, because they would create it again after its deletion.
@@ -39,7 +43,15 @@ impl DataPlane {
     }
 
     async fn follow_casts(self: &Arc<Self>, birds: &[BirdName], payload: &[u8], within: Duration) {
-        let (view, until) = (self.view(), self.now() + within);
+        let (until, mut queued) = (self.now() + within, birds.to_vec());
+        while self.queues.is_active() && self.now() < until {
+            queued.retain(|bird| self.queues.has(bird.as_str()));
+            if queued.is_empty() {
+                break;
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+        let view = self.view();
         // The senders' links differ from that of the probes. With labels, any nest may be a bird's first.
         let owners = birds.iter().filter_map(|bird| view.owner(bird.hash64()));
         let all = view.members().iter().map(|member| member.id);
@@ -50,7 +62,7 @@ impl DataPlane {
         let only = if let [bird] = birds { Some(bird.hash64()) } else { None };
         self.confirm(
             nests.into_iter().flat_map(|nest| self.links_to(nest, only)).collect(),
-            within,
+            until.since(self.now()),
         )
         .await;
         let probe = |bird: &BirdName| {
@@ -111,14 +123,11 @@ impl DataPlane {
 }
 
 impl State {
-    /// Whether this is the end of a probe's way.
-    fn answers_probe(&self, awaits_hatch: bool) -> bool {
-        let has_casts = || self.inbox.iter().any(|message| !message.info().is_call);
+    /// Whether a probe has reached the bird's mailbox.
+    fn ends_probe(&self, awaits_casts: bool) -> bool {
         match self.phase {
             BirdPhase::Running | BirdPhase::Ending | BirdPhase::BackingOff(_) => true,
-            BirdPhase::Hatching | BirdPhase::Retrying(_) => {
-                !awaits_hatch || !(self.is_gated() || has_casts())
-            }
+            BirdPhase::Hatching | BirdPhase::Retrying(_) => !awaits_casts || !self.is_gated(),
             _ => false,
         }
     }
@@ -134,15 +143,12 @@ impl State {
         if !self.rare.as_ref().is_some_and(|rare| rare.has_probes) {
             return Vec::new();
         }
-        let answered = [false, true].map(|awaits_hatch| self.answers_probe(awaits_hatch));
-        self.rare().has_probes = answered != [true; 2];
-        let is_answered = |message: &Envelope| match message {
-            Envelope::Encoded(call) if call.info.message == PROBE => {
-                answered[usize::from(!call.body.is_empty())]
-            }
-            _ => false,
+        let ends = [false, true].map(|awaits_casts| self.ends_probe(awaits_casts));
+        self.rare().has_probes = ends != [true; 2];
+        let has_ended = |message: &Envelope| {
+            message.info().message == PROBE && ends[usize::from(awaits_casts(message))]
         };
-        self.withdraw(|inbox| inbox.take_if(is_answered))
+        self.withdraw(|inbox| inbox.take_if(has_ended))
     }
 }
 
@@ -150,43 +156,85 @@ impl BirdEntry {
     /// Answers a probe, or else queues it. It then follows the other messages if they go elsewhere.
     #[inline(never)]
     pub(in crate::cluster::delivery) fn on_probe(
-        &self,
+        self: &Arc<Self>,
         probe: Envelope,
     ) -> Result<(), (Envelope, BirdPhase)> {
-        let awaits_hatch = matches!(&probe, Envelope::Encoded(call) if !call.body.is_empty());
         if matches!(&probe, Envelope::Encoded(call) if call.body[..] == *DROPS_CASTS) {
             self.fail_all(self.with(State::take_casts_before_hatch), &CallError::NoSuchBird);
         }
-        let has_returned = !awaits_hatch && self.home.members.is_me(probe.info().origin);
+        let has_returned = !awaits_casts(&probe) && self.home.members.is_me(probe.info().origin);
         let probe = self.with(|state| match state.phase {
             BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone => {
                 Err((probe, state.phase.clone()))
             }
-            _ if has_returned || state.answers_probe(awaits_hatch) => Ok(Some(probe)),
+            _ if has_returned || state.ends_probe(awaits_casts(&probe)) => Ok(Some(probe)),
             _ => {
                 state.rare().has_probes = true;
                 state.inbox.push_anyway(probe, &self.home.settings.messages);
                 Ok(None)
             }
         });
-        probe.map(answer_all)
+        probe.map(|probe| self.answer_probes(probe))
     }
 
     /// Like [`Self::with`], for a change after which this entry may answer probes. No bird ever gets one.
     pub(in crate::cluster::delivery) fn with_probes<R>(
-        &self,
+        self: &Arc<Self>,
         change: impl FnOnce(&mut State) -> R,
     ) -> R {
         let (result, probes) = self.with(|state| (change(state), state.take_probes()));
-        answer_all(probes);
+        self.answer_probes(probes);
         result
+    }
+
+    fn answer_probes(self: &Arc<Self>, probes: impl IntoIterator<Item = Envelope>) {
+        for probe in probes {
+            let (taken, ahead) = self.with(|state| (state.handled, state.inbox.up_to_last_cast()));
+            if ahead > 0
+                && matches!(&probe, Envelope::Encoded(call) if call.body[..] == *AWAITS_CASTS)
+            {
+                self.home.spawn(self.clone().answer_after_casts(probe, taken, ahead));
+            } else {
+                answer(probe);
+            }
+        }
+    }
+
+    /// Answers once the bird has taken `ahead` more messages than `taken`. If it moves first, the probe follows them.
+    async fn answer_after_casts(self: Arc<Self>, probe: Envelope, taken: u32, ahead: usize) {
+        let mut pauses = Backoff::new(LOOK_AGAIN, LONGEST_PAUSE);
+        while !probe.is_over(self.home.now()) {
+            let is_done = self.with(|state| match state.phase {
+                BirdPhase::BackingOff(_) => Some(true),
+                _ if state.handled.wrapping_sub(taken) as usize >= ahead => Some(true),
+                _ => state.instance.is_some().then(|| state.inbox.up_to_last_cast() == 0),
+            });
+            match is_done {
+                Some(true) => return answer(probe),
+                Some(false) => sleep(pauses.advance()).await,
+                None => return self.home.dispatch_or_fail(self.name.as_str(), probe),
+            }
+        }
+        probe.fail(CallError::TimedOut);
     }
 }
 
-fn answer_all(probes: impl IntoIterator<Item = Envelope>) {
-    for probe in probes {
-        if let Envelope::Encoded(call) = probe {
-            call.into_reply().send_slice(ANSWER);
-        }
+fn awaits_casts(probe: &Envelope) -> bool {
+    matches!(probe, Envelope::Encoded(call) if !call.body.is_empty())
+}
+
+/// If this is a probe, makes it take the way of the casts to this species that are before it.
+pub(super) fn follow(message: &mut Envelope, species: SpeciesId) {
+    if let Envelope::Encoded(call) = message
+        && call.info.message == PROBE
+        && call.body[..] == *AWAITS_CASTS
+    {
+        call.info.species = species;
+    }
+}
+
+fn answer(probe: Envelope) {
+    if let Envelope::Encoded(call) = probe {
+        call.into_reply().send_slice(ANSWER);
     }
 }

@@ -15,6 +15,8 @@ use crate::ledger;
 
 pub(super) const METERS: u64 = 24;
 
+const FRONT: &str = "anna";
+
 const IDLE_AFTER: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,7 +41,7 @@ struct Series {
 struct Reading(Series, u64);
 
 /// What all hosts share.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Books(Arc<Mutex<Pages>>);
 
 #[derive(Default)]
@@ -48,17 +50,28 @@ struct Pages {
     counts: BTreeMap<Series, (u64, u64)>,
     /// The number of each host's current process.
     processes: BTreeMap<String, u64>,
+    /// Whether one host lacks the species.
+    has_front_nest: bool,
     did: DeliveryTally,
 }
 
 impl Books {
+    pub(super) fn new(has_front_nest: bool) -> Self {
+        Self(Arc::new(Mutex::new(Pages { has_front_nest, ..Pages::default() })))
+    }
+
     pub(super) fn add_to(&self, host: &str, nest: Builder) -> Builder {
         self.with(|pages| {
             let next = pages.processes.values().max().map_or(0, |last| last + 1);
             ledger::note(host, format_args!("is process {next}"));
             pages.processes.insert(host.into(), next);
         });
-        nest.data(self.clone()).species::<Meter>().idle_after::<Meter>(IDLE_AFTER)
+        let nest = nest.data(self.clone());
+
+        if self.with(|pages| pages.has_front_nest) && host == FRONT {
+            return nest;
+        }
+        nest.species::<Meter>().idle_after::<Meter>(IDLE_AFTER)
     }
 
     fn with<R>(&self, access: impl FnOnce(&mut Pages) -> R) -> R {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use crate::base::runtime::lock;
+use crate::base::runtime::threads::in_router_lane;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients::groups::memberships::Receiver;
 use crate::cluster::delivery::recipients::groups::message_types::MessageType;
@@ -63,7 +64,9 @@ fn deliver(plane: &Arc<DataPlane>, broadcast: &Broadcast, receivers: Option<Vec<
     }
     for receiver in receivers.unwrap_or_default() {
         match receiver {
-            Receiver::Actor(actor) => receiver::deliver_cast(plane, &*actor, message),
+            Receiver::Actor(actor) => {
+                in_router_lane(|| receiver::deliver_cast(plane, &*actor, message))
+            }
             Receiver::Restarting(bird, method) => method.cast(plane, &bird, message),
             Receiver::Full => lose_cast(plane, &"too many broadcasts wait for a bird that moves"),
         }

@@ -1,4 +1,6 @@
 //! Reaches a member that is a bird by its name, wherever it is. These messages start no bird that was stopped.
+//!
+//! Any thread may send them, so they all take one lane.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +9,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, MessageId, SpeciesId};
 
 use crate::base::error::CallError;
+use crate::base::runtime::threads::in_router_lane;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::{CAST_LIFETIME, CHIRP, CallInfo};
 use crate::cluster::delivery::recipients::groups::wire::BirdMethod;
@@ -17,7 +20,7 @@ const EMPTY_MESSAGE: &[u8] = b"\xc0";
 impl BirdMethod {
     pub(crate) fn cast(self, plane: &Arc<DataPlane>, bird: &BirdName, message: &[u8]) {
         let cast = plane.own_envelope(bird.as_str(), &self.info(plane), message, CAST_LIFETIME);
-        plane.dispatch_or_fail(bird.as_str(), cast);
+        in_router_lane(|| plane.dispatch_or_fail(bird.as_str(), cast));
     }
 
     /// Sends the call at once.
@@ -29,7 +32,9 @@ impl BirdMethod {
         within: Duration,
     ) -> impl Future<Output = Result<Bytes, CallError>> + Send + use<> {
         let as_it_is = |_: &_, answer: &[u8]| Ok(Bytes::copy_from_slice(answer));
-        plane.call_decoding(bird.as_str(), self.info(plane), message, within, as_it_is)
+        in_router_lane(|| {
+            plane.call_decoding(bird.as_str(), self.info(plane), message, within, as_it_is)
+        })
     }
 
     /// The answer shows that an instance has started, and has taken the earlier messages.
