@@ -1,8 +1,8 @@
 # Sets up the machine for `run` and `long`.
 
 # The tests of the live page need Chromium and nginx, those of the metrics Prometheus and its Python client, and
-# those of the bank and the stores PostgreSQL and PgBouncer. The inbox is tested with Django. ESLint needs Node.js,
-# and the schemas, the book and the other lints Python.
+# those of the bank and the stores PostgreSQL and PgBouncer. The inbox is tested with Django. The schemas, the
+# book and the other lints need Python. Node.js 26 must be installed already, because Debian's is too old.
 programs() {
     local missing=()
     # `command -v` would take a step, such as `pgbouncer`, for the program of the same name.
@@ -12,7 +12,6 @@ programs() {
     /usr/bin/python3 -c 'import prometheus_client' 2>/dev/null || missing+=(python3-prometheus-client)
     /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null || missing+=(python3-django python3-psycopg2)
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || type -P initdb >/dev/null || missing+=(postgresql)
-    type -P npm >/dev/null || missing+=(nodejs npm)
     [[ -x /usr/sbin/pgbouncer ]] || type -P pgbouncer >/dev/null || missing+=(pgbouncer)
     /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     type -P ip >/dev/null || missing+=(iproute2)

@@ -1,11 +1,71 @@
-/**
- * Opens a socket, and keeps it open until the server refuses it or `close` is called.
- * @template {Partial<Types>} [T=Types]
- * @param {Address} url
- * @param {Options<T>} [options]
- * @returns {Socket<T>}
- */
-export function connect<T extends Partial<Types> = Types>(url: Address, options?: Options<T>): Socket<T>;
+export type Status = "connecting" | "live" | "reconnecting" | "ended";
+export type Bookmark = {
+    log: string;
+    position: number;
+};
+export type Types = {
+    snapshot: any;
+    event: any;
+    presence: any;
+    item: any;
+    signal: any;
+    command: any;
+    answer: any;
+};
+export type Address = string | URL | ((last: {
+    refused: boolean;
+}) => string | URL | Promise<string | URL>);
+export type Options<T extends Partial<Types> = Types> = {
+    /**
+     * Replace all that earlier snapshots and events have said.
+     */
+    onSnapshot?: (snapshot: T["snapshot"]) => void;
+    /**
+     * The next event after the snapshot.
+     */
+    onEvent?: (event: T["event"]) => void;
+    /**
+     * Everybody who is present now.
+     */
+    onPresence?: (present: Map<string, T["presence"]>) => void;
+    /**
+     * The log's next item. Each comes once.
+     */
+    onItem?: (item: T["item"], position: number) => void;
+    /**
+     * Missed items are gone. Drop all items; they go on from here.
+     */
+    onTrimmed?: (position: number) => void;
+    /**
+     * The signal of another socket.
+     */
+    onSignal?: (user: string, signal: T["signal"]) => void;
+    /**
+     * `why` says why a connection has ended.
+     */
+    onStatus?: (status: Status, why?: SocketError) => void;
+    /**
+     * How many of the log's newest items to begin with. The default is all.
+     */
+    last?: number;
+    /**
+     * Begin at the `bookmark` of an earlier socket instead.
+     */
+    from?: Bookmark;
+};
+export type Pending = {
+    id: string;
+    body: string;
+    /**
+     * When it was sent first.
+     */
+    sent?: {
+        wall: number;
+        steady: number;
+    };
+    resolve: (answer: any) => void;
+    reject: (error: SocketError) => void;
+};
 /**
  * `connecting` lasts until the first snapshot or failure. `ended` is final.
  * @typedef {"connecting" | "live" | "reconnecting" | "ended"} Status
@@ -45,27 +105,36 @@ export function connect<T extends Partial<Types> = Types>(url: Address, options?
  * @property {(error: SocketError) => void} reject
  */
 /** Why a command has failed, or a connection has ended. */
-export class SocketError extends Error {
+export declare class SocketError extends Error {
+    status: number;
     /**
      * @param {number} status As in HTTP. For a command, 504 means that it may have taken effect.
      * @param {string} text
      */
     constructor(status: number, text: string);
-    status: number;
 }
+/**
+ * Opens a socket, and keeps it open until the server refuses it or `close` is called.
+ * @template {Partial<Types>} [T=Types]
+ * @param {Address} url
+ * @param {Options<T>} [options]
+ * @returns {Socket<T>}
+ */
+export declare function connect<T extends Partial<Types> = Types>(url: Address, options?: Options<T>): Socket<T>;
 /** @template {Partial<Types>} [T=Types] */
-export class Socket<T extends Partial<Types> = Types> {
-    /**
-     * @param {Address} url
-     * @param {Options<T>} options
-     */
-    constructor(url: Address, options: Options<T>);
+export declare class Socket<T extends Partial<Types> = Types> {
+    #private;
     /** @type {Status} */
     status: Status;
     /** @type {Map<string, T["presence"]>} */
     present: Map<string, T["presence"]>;
     /** Where the log's next item lies. @type {Bookmark | undefined} */
     bookmark: Bookmark | undefined;
+    /**
+     * @param {Address} url
+     * @param {Options<T>} options
+     */
+    constructor(url: Address, options: Options<T>);
     /**
      * Sends a command, also across lost connections. Resolves with its answer, after the events that it has caused.
      * Rejects with a `SocketError`. It waits in the page while there is no connection, or 32 others are unanswered.
@@ -81,86 +150,4 @@ export class Socket<T extends Partial<Types> = Types> {
     signal(signal: T["signal"]): void;
     /** Ends the socket. Commands without an answer are rejected, but the server still runs those that have gone out. */
     close(): void;
-    #private;
 }
-/**
- * `connecting` lasts until the first snapshot or failure. `ended` is final.
- */
-export type Status = "connecting" | "live" | "reconnecting" | "ended";
-/**
- * A place in a log.
- */
-export type Bookmark = {
-    log: string;
-    position: number;
-};
-/**
- * The types of one kind of socket, as its JSON has them. Leave out those that it doesn't carry.
- */
-export type Types = {
-    snapshot: any;
-    event: any;
-    presence: any;
-    item: any;
-    signal: any;
-    command: any;
-    answer: any;
-};
-/**
- * A URL, which may be relative to the page, or a function that gives one for each request. `refused` says that the
- * server has answered the last one with 401.
- */
-export type Address = string | URL | ((last: {
-    refused: boolean;
-}) => string | URL | Promise<string | URL>);
-export type Options<T extends Partial<Types> = Types> = {
-    /**
-     * Replace all that earlier snapshots and events have said.
-     */
-    onSnapshot?: ((snapshot: T["snapshot"]) => void) | undefined;
-    /**
-     * The next event after the snapshot.
-     */
-    onEvent?: ((event: T["event"]) => void) | undefined;
-    /**
-     * Everybody who is present now.
-     */
-    onPresence?: ((present: Map<string, T["presence"]>) => void) | undefined;
-    /**
-     * The log's next item. Each comes once.
-     */
-    onItem?: ((item: T["item"], position: number) => void) | undefined;
-    /**
-     * Missed items are gone. Drop all items; they go on from here.
-     */
-    onTrimmed?: ((position: number) => void) | undefined;
-    /**
-     * The signal of another socket.
-     */
-    onSignal?: ((user: string, signal: T["signal"]) => void) | undefined;
-    /**
-     * `why` says why a connection has ended.
-     */
-    onStatus?: ((status: Status, why?: SocketError) => void) | undefined;
-    /**
-     * How many of the log's newest items to begin with. The default is all.
-     */
-    last?: number | undefined;
-    /**
-     * Begin at the `bookmark` of an earlier socket instead.
-     */
-    from?: Bookmark | undefined;
-};
-export type Pending = {
-    id: string;
-    body: string;
-    /**
-     * When it was sent first.
-     */
-    sent?: {
-        wall: number;
-        steady: number;
-    } | undefined;
-    resolve: (answer: any) => void;
-    reject: (error: SocketError) => void;
-};

@@ -28,7 +28,7 @@ const FINAL_STATUSES = [400, 401, 403, 410];
 const UNAUTHORIZED = 401;
 /** The server expects to refuse the handshake, because the page's origin isn't its host. */
 const OTHER_HOST = 421;
-const NO_WEBSOCKET = "there is no WebSocket here; connect in the browser, or start Node.js 20 with --experimental-websocket";
+const NO_WEBSOCKET = "there is no WebSocket here; connect in the browser, or in Node.js 26 or later";
 
 /**
  * `connecting` lasts until the first snapshot or failure. `ended` is final.

@@ -61,12 +61,12 @@ function runAlone(code) {
 
 test("without WebSockets, connect throws and leaves nothing behind", () => {
   const output = runAlone(`delete globalThis.WebSocket; connect("http://127.0.0.1/", { onStatus });`);
-  assert.match(output, /^thrown .*--experimental-websocket.*\ntimers 0\n$/);
+  assert.match(output, /^thrown .*no WebSocket here.*\ntimers 0\n$/);
 });
 
 test("without WebSockets, a socket with a function for its URL ends", () => {
   const output = runAlone(`delete globalThis.WebSocket; connect(() => "http://127.0.0.1/", { onStatus });`);
-  assert.match(output, /^connecting \nended .*--experimental-websocket.*\ntimers 0\n$/);
+  assert.match(output, /^connecting \nended .*no WebSocket here.*\ntimers 0\n$/);
 });
 
 test("a URL that the browser refuses leaves nothing behind", () => {

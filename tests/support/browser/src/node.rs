@@ -6,10 +6,6 @@ use crate::is_available;
 
 /// Returns the command for a Node.js that has `WebSocket`, if that [is available](is_available).
 pub fn node() -> Option<Command> {
-    let command = || {
-        let mut command = Command::new("node");
-        command.args(["--experimental-websocket", "--no-warnings"]);
-        command
-    };
-    is_available("Node.js 20.10", command().args(["-e", "WebSocket"])).then(command)
+    let command = || Command::new("node");
+    is_available("Node.js 26", command().args(["-e", "WebSocket"])).then(command)
 }
