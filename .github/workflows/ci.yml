@@ -22,13 +22,16 @@ jobs:
     timeout-minutes: 330
     # The scripts need root and Debian's packages, and the test of the macros' errors needs this Rust.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For network namespaces, to reap killed nests, and for Chromium.
       options: --privileged --init --shm-size 2g
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: .ci/run

@@ -4,7 +4,7 @@
 #
 # If Cargo.toml names Flock by a git URL, remove the mount of `flock`.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src/service
 COPY . .
 # One command builds your service and flockctl, so that they share one build of Flock.

@@ -21,11 +21,11 @@ use crate::store::{Store, StoreError};
 /// The feature `sqlite` compiles SQLite into your program, and `sqlite-system` links the system's
 /// library. You need version 3.37 if only one nest writes to the file, and otherwise 3.51.3.
 ///
-/// Flock accepts `rusqlite` 0.32 to 0.41, so that it fits your other dependencies. With the feature
+/// Flock accepts `rusqlite` 0.32 to 0.44, so that it fits your other dependencies. With the feature
 /// `sqlite`, the version of `rusqlite` decides which SQLite is compiled in; `rusqlite::version()`
 /// returns it.
 ///
-/// With `sqlite-system`, `rusqlite` 0.41 links only with SQLite 3.45.3 or later. With an older library,
+/// With `sqlite-system`, `rusqlite` links only with SQLite 3.45.3 or later from 0.41 on. With an older library,
 /// the linker misses a symbol such as `sqlite3_set_clientdata`. In that case, run `cargo update
 /// rusqlite --precise 0.37.0`.
 #[derive(Clone)]

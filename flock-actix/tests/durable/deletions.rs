@@ -38,7 +38,7 @@ async fn a_nest_far_from_the_store_deletes_a_busy_bird() {
     let list = bench.list(0, bench.id_on("nest-0").await);
     push(&list, 0).await.unwrap();
     let write = async {
-        for number in 1.. {
+        for number in 1..1_000_000 {
             let _ = push(&list, number).await;
             tokio::time::sleep(Duration::from_millis(5)).await;
         }

@@ -68,7 +68,7 @@ impl Handler<Connect> for Server {
     fn handle(&mut self, Connect(session): Connect, _: &mut Context<Self>) -> Self::Result {
         self.last_id += 1;
         self.sessions.insert(self.last_id, session);
-        let is_late = self.late.0.fetch_update(Relaxed, Relaxed, |n| n.checked_sub(1)).is_ok();
+        let is_late = self.late.0.try_update(Relaxed, Relaxed, |n| n.checked_sub(1)).is_ok();
         let id = self.last_id;
         Box::pin(async move {
             sleep(Duration::from_secs(if is_late { 6 } else { 0 })).await;

@@ -4,8 +4,8 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, format_ident, quote_spanned};
 use syn::ext::IdentExt;
 use syn::{
-    Attribute, FnArg, Ident, ImplItemFn, LitStr, Pat, PatType, Result, ReturnType, Signature, Type,
-    Visibility,
+    Attribute, FnArg, Ident, ImplItemFn, LitStr, Pat, PatType, Receiver, ReceiverKind, Result,
+    ReturnType, Safety, Signature, Type, Visibility,
 };
 
 use crate::mistakes::refuse;
@@ -99,9 +99,7 @@ impl Method {
             schedule: Schedule::read(&schedule)?,
             name: options.name.clone().unwrap_or_else(|| LitStr::new(&name, ident.span())),
             output: read_output(sig, kind, species)?,
-            only_reads: sig.receiver().is_some_and(
-                |receiver| matches!(&*receiver.ty, Type::Reference(receiver) if receiver.mutability.is_none()),
-            ),
+            only_reads: sig.receiver().and_then(is_mutable_reference) == Some(false),
             vis: vis.clone(),
             docs: named(attrs, "doc"),
             cfgs: named(attrs, "cfg"),
@@ -163,15 +161,26 @@ fn take_attributes(function: &mut ImplItemFn) -> (Vec<Attribute>, Vec<PatType>) 
     (take(&mut function.attrs, "message"), parameters)
 }
 
+/// `None` if the receiver is no reference.
+fn is_mutable_reference(receiver: &Receiver) -> Option<bool> {
+    match &receiver.kind {
+        ReceiverKind::Reference(_, _, mutability) => Some(mutability.is_some()),
+        ReceiverKind::Typed(_, ty) if let Type::Reference(reference) = &**ty => {
+            Some(reference.mutability.is_some())
+        }
+        _ => None,
+    }
+}
+
 fn check_signature(sig: &Signature) -> Result<()> {
     if let Some(word) = sig.asyncness {
         refuse(word, format!("{AWAITS}. {HELPER}"))
-    } else if let Some(word) = sig.unsafety {
+    } else if let Safety::Unsafe(word) = sig.safety {
         refuse(word, format!("any caller can send a message; remove `unsafe`. {HELPER}"))
     } else if !sig.generics.params.is_empty() {
         refuse(&sig.generics, format!("a message can't be generic; use concrete types. {HELPER}"))
     } else if let Some(receiver) =
-        sig.receiver().filter(|receiver| !matches!(*receiver.ty, Type::Reference(_)))
+        sig.receiver().filter(|receiver| is_mutable_reference(receiver).is_none())
     {
         refuse(receiver, "the bird outlives the call; write `&self` or `&mut self`")
     } else {

@@ -245,4 +245,4 @@ impl Envelope {
 }
 
 /// The bytes of an encoded message. Short messages are stored inline, without an allocation.
-pub(crate) type Payload = SmallVec<[u8; 96]>;
+pub(crate) type Payload = SmallVec<u8, 96>;

@@ -253,7 +253,7 @@ impl DataPlane {
             },
         );
         // Box the call first and then copy the body in, to avoid moving the payload a second time.
-        call.body.insert_from_slice(0, body);
+        call.body.extend_from_slice_copy(body);
         Envelope::Encoded(call)
     }
 }

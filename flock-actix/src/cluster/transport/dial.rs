@@ -117,7 +117,7 @@ impl Links {
         let Some(links) = self.this.upgrade().filter(|_| !seeds.is_empty()) else { return };
         self.spawn(async move {
             let mut backoff = BACKOFF;
-            for check in 0.. {
+            for check in 0..usize::MAX {
                 tokio::time::sleep(backoff.advance()).await;
                 for seed in &seeds {
                     links.check_seed(seed, check).await;

@@ -28,7 +28,7 @@ impl Links {
     pub(crate) fn keep_alive(&self) {
         let Some(links) = self.this.upgrade() else { return };
         self.spawn(async move {
-            for tick in 0.. {
+            for tick in 0..u64::MAX {
                 tokio::time::sleep(CHECK_INTERVAL).await;
                 links.probe_idle(tick);
                 links.end_abandoned();

@@ -65,8 +65,7 @@ pub(crate) async fn lower(
     is_meant: impl Fn(&Flagged, &str) -> bool,
 ) -> Result<usize, StoreError> {
     let mut flags = storage.flags.known();
-    let mut after =
-        Some(Bytes::from_static(&[FIRST])).filter(|_| metadata::are_kept(&*storage.store));
+    let mut after = metadata::are_kept(&*storage.store).then_some(Bytes::from_static(&[FIRST]));
     let mut lowered = 0;
     while !flags.is_empty() || after.is_some() {
         flags.retain(|flagged, species| is_meant(flagged, species));

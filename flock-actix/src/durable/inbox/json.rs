@@ -53,7 +53,7 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     let (message, payload) = read(wrapped.payload, handlers)?;
     let body = Wrapped { message, payload: &payload, ..wrapped }.write();
     call.body.clear();
-    call.body.extend_from_slice(&body);
+    call.body.extend_from_slice_copy(&body);
     Ok(())
 }
 

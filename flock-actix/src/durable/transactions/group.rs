@@ -112,7 +112,7 @@ impl PendingCommit for Group {
         if let Some(why) = self.reason_to_abort() {
             return self.give_up(why.into());
         }
-        let group = Some(batch.len() as u64).filter(|_| !planted(Bug::SplitGroups));
+        let group = (!planted(Bug::SplitGroups)).then_some(batch.len() as u64);
         batch.extend(self.writes.iter().map(|write| Write { group, ..write.clone() }));
     }
 

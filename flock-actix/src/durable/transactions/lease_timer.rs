@@ -30,7 +30,7 @@ pub(super) struct LeaseTimer {
 
 /// The birds to renew. Clones share them, because a round gains birds while its scheduler waits.
 #[derive(Clone, Default)]
-pub(super) struct Leases(Arc<Mutex<SmallVec<[Address; 3]>>>);
+pub(super) struct Leases(Arc<Mutex<SmallVec<Address, 3>>>);
 
 struct Alarm {
     at: Time,

@@ -33,7 +33,7 @@ pub(super) async fn try_all(
 
 /// Takes the answers as they come, so that a slow bird doesn't hide another's refusal.
 async fn first_refusal_or_all(plan: &Plan) -> Option<Acquired<Vec<Hold>>> {
-    let mut tries: SmallVec<[_; 3]> =
+    let mut tries: SmallVec<_, 3> =
         plan.birds.iter().map(|bird| hold::try_acquire_alone(plan, bird)).collect();
     let mut holds = Vec::with_capacity(tries.len());
     poll_fn(|cx| {

@@ -21,12 +21,12 @@ impl TryBreaker {
 
     pub(super) fn allows(&self) -> bool {
         let pay = |debt: u32| (debt >= Self::LIMIT).then(|| debt - 1);
-        self.debt.fetch_update(Relaxed, Relaxed, pay).is_err()
+        self.debt.try_update(Relaxed, Relaxed, pay).is_err()
     }
 
     pub(super) fn on_success(&self) {
         let pay = |debt: u32| (debt > 0).then(|| debt.saturating_sub(Self::SUCCESS_PAYS));
-        let _ = self.debt.fetch_update(Relaxed, Relaxed, pay);
+        let _ = self.debt.try_update(Relaxed, Relaxed, pay);
     }
 
     pub(super) fn on_refusal(&self) {
@@ -40,7 +40,7 @@ impl TryBreaker {
     /// Many tries may fail at once, so their costs add up only to the limit.
     fn on_failure(&self, cost: u32) {
         let charge = |debt: u32| Some(debt.max(debt.min(Self::LIMIT) + cost));
-        let _ = self.debt.fetch_update(Relaxed, Relaxed, charge);
+        let _ = self.debt.try_update(Relaxed, Relaxed, charge);
     }
 }
 

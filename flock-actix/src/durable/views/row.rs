@@ -95,7 +95,7 @@ impl Keys {
 
 /// What a view's function has returned for one source.
 #[derive(Debug)]
-pub struct Rows<R>(SmallVec<[R; 1]>);
+pub struct Rows<R>(SmallVec<R, 1>);
 
 impl<R: ViewRow> Rows<R> {
     /// Stops early if there are too many.

@@ -17,7 +17,7 @@ pub(crate) struct OpenCalls {
     /// 0 until the instance begins to end.
     round: Cell<u8>,
     /// Groups are never removed, so their positions stay valid. A species has few messages.
-    groups: RefCell<SmallVec<[Group; 1]>>,
+    groups: RefCell<SmallVec<Group, 1>>,
 }
 
 struct Group {

@@ -106,6 +106,7 @@ pub(super) fn post<T: DeserializeOwned + 'static, F: Future<Output = HttpRespons
 }
 
 /// Reads the body only if the client may act, because it can be large.
+#[expect(clippy::result_large_err, reason = "the response is returned at once")]
 async fn read<T: DeserializeOwned>(
     context: &Context,
     request: &HttpRequest,

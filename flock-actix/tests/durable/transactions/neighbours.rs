@@ -62,7 +62,7 @@ async fn a_transaction_gets_its_turn_at_birds_with_long_queues() {
     flock.store().set_delay(SOON);
     let crowd = join_all((0..16).map(async |caller| {
         let [hot] = purses(flock.nest(1), [1 + caller % 2]);
-        for round in 0.. {
+        for round in 0..u64::MAX {
             pay(&format!("{caller} {round}"), &hot, &hot, 1).await.unwrap().unwrap();
         }
     }));

@@ -167,7 +167,7 @@ async fn a_member_gets_a_second_bird_that_is_never_free() {
     let shop = shop(2).await;
     let crowd = join_all((0..6).map(async |caller| {
         let [busy] = purses(shop.nest(caller % 2), [HOT + caller as u32 % 2]);
-        for round in 0.. {
+        for round in 0..u64::MAX {
             let held = busy.transaction("test", format!("{caller} {round}"), &()).run(async |tx| {
                 tx.call(busy.coins()).await;
                 sleep(SOON).await;
@@ -191,7 +191,7 @@ async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
     let shop = shop(1).await;
     let busy: [_; 100] = purses(shop.nest(0), std::array::from_fn(|index| index as u32));
     let crowd = join_all(busy.iter().zip(0..).map(async |(purse, number)| {
-        for round in 0.. {
+        for round in 0..u32::MAX {
             let held = purse.transaction("test", format!("{round}"), &()).run(async |tx| {
                 tx.call(purse.coins()).await;
                 sleep(SOON).await;

@@ -225,8 +225,8 @@ fn nest(world: &World, id: Id, names: usize) -> String {
     if !nest.missing.is_empty() {
         text.push_str(" waits");
     }
-    for name in 0..names {
-        here(&mut text, name, &nest.names[name]);
+    for (name, state) in nest.names[..names].iter().enumerate() {
+        here(&mut text, name, state);
     }
     for (request, served) in nest.served.iter().enumerate() {
         if let Some(served) = served {

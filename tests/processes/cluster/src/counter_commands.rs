@@ -166,7 +166,7 @@ pub async fn examine(flock: &Flock, names: Vec<String>, bytes: usize) -> Vec<Str
 /// Test data derived from the bird's name. The data isn't part of the bird's arguments, so it
 /// disappears if the bird loses its state.
 fn lesson(name: &str, bytes: usize) -> ByteBuf {
-    name.bytes().chain([b' ']).cycle().take(bytes).collect::<Vec<_>>().into()
+    name.bytes().chain(*b" ").cycle().take(bytes).collect::<Vec<_>>().into()
 }
 
 fn failed(outcomes: Vec<Result<(), String>>) -> Vec<String> {

@@ -95,7 +95,7 @@ impl Journal {
     }
 
     pub(super) fn on_second(&self) {
-        let _ = self.watched_for.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let _ = self.watched_for.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
     }
 
     /// Returns the entries after the sequence number `after`. With `only_local`, omits flock-wide

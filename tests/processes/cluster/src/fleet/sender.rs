@@ -87,7 +87,7 @@ impl Sender {
     pub(super) fn send(&mut self, way: Way, bytes: usize) {
         let count = self.sent.entry(way).or_default();
         let number = std::mem::replace(count, *count + 1);
-        let among = if number % 2 == 0 { BUSY_DEVICES } else { self.devices };
+        let among = if number.is_multiple_of(2) { BUSY_DEVICES } else { self.devices };
         let device = (number / 2).wrapping_mul(7919).wrapping_add(self.number) % among;
         let mark = Mark { sender: self.number, way, number, device };
         let (bird, reading) = (self.device(device), Reading(mark, ByteBuf::from(vec![7; bytes])));
