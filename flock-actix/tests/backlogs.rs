@@ -409,6 +409,22 @@ async fn casts_wait_while_the_only_eligible_nest_is_replaced() {
     }
 }
 
+#[simulated::test]
+async fn casts_wait_while_the_only_eligible_nest_is_drained() {
+    let (flock, _) = labelled_indexes(3).await;
+    let birds = start_on_disk(&flock).await;
+    let drains = async {
+        for weight in [0, 1].repeat(4) {
+            sleep(Duration::from_millis(70)).await;
+            flock.nest(1).set_weight(weight).await.unwrap();
+        }
+    };
+    tokio::join!(trickle(&birds, 700), drains);
+    for bird in birds {
+        assert_eq!(count(&bird).await, 700, "{}", bird.name());
+    }
+}
+
 #[simulated::test(virtual_only)]
 async fn a_stop_waits_for_the_casts_before_it_although_the_bird_begins_to_move() {
     let (flock, shelves) = indexes(2).await;
