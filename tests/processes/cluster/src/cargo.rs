@@ -10,9 +10,10 @@ use serde_json::Value;
 /// The target directory in which this program was built.
 pub fn target_dir() -> anyhow::Result<PathBuf> {
     let program = std::env::current_exe().context("the path of this program is unknown")?;
-    // Tests are in `target/debug/deps`, programs in `target/debug`.
-    let mut folders = program.ancestors().skip(1).filter(|folder| !folder.ends_with("deps"));
-    let target = folders.nth(1).context("this program isn't in a target directory")?;
+    let profile =
+        program.ancestors().find(|folder| folder.ends_with("debug") || folder.ends_with("release"));
+    let target =
+        profile.and_then(Path::parent).context("this program isn't in a target directory")?;
     Ok(target.to_owned())
 }
 
