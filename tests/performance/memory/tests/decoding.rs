@@ -152,7 +152,8 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
             });
             let map = [&[0xdf][..], &count.to_be_bytes(), &pairs.collect::<Vec<_>>()].concat();
             check(&with_body(25, &[b"\x81\xa5after", &map[..]].concat()), decode_control, "a map");
-            let vector = [b"\x81\xa6vector\x82\xa9watermark\x00\xa4seqs", &map[..]].concat();
+            let vector =
+                [b"\x82\xa2up\x90\xa6vector\x82\xa9watermark\x00\xa4seqs", &map[..]].concat();
             let frame = with_body(16, &vector);
             check(&frame, decode_control, "a vector");
             assert!(count > 1 || Frame::decode(&frame).is_ok());
