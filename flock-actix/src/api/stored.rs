@@ -293,7 +293,7 @@ impl Flock {
         }
         let began = plane.now();
         self.parts().flush_router(within / 4).await;
-        plane.await_casts(birds, within / 2).await;
+        plane.await_casts(birds, plane.settings.drain_timeout.min(within / 2)).await;
         within.saturating_sub(plane.now().since(began))
     }
 
