@@ -60,7 +60,7 @@ async fn handlers_do_the_same_work_or_the_nest_warns() {
 #[simulated::test(virtual_only)]
 async fn slow_actors_do_the_same_work_or_the_nest_warns() {
     // A bird that is still busy when its move has had its time warns, although its mailbox follows it.
-    check(&[(SlowHandler, "=wwwW =wwwW"), (WaitInStarted, "=wwwW =wwwW")]).await;
+    check(&[(SlowHandler, "=www= =www="), (WaitInStarted, "=www= =www=")]).await;
 }
 
 #[simulated::test(virtual_only)]
