@@ -238,6 +238,8 @@ impl TestFlock {
         // The first nest has no other nest to find, so it forms a flock at once.
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { START_WITHIN };
         let mut builder = Flock::builder("test").name(name).seeds(seeds).form_after(wait);
+        // Each nest stands for a process, with its own services.
+        builder.system = None;
         builder.settings.encodes_all = true;
         builder.settings.system_clock.test = Some(NestTime::new(&self.time));
         builder.settings.delivers_twice = self.delivers_twice.clone();

@@ -1,4 +1,4 @@
-//! `Builder::system` gives birds the program's `SystemService`s.
+//! Birds share the program's `SystemService`s.
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -35,6 +35,16 @@ impl Voter {
 
     pub(crate) fn stop_system(&self) {
         System::current().stop_with_code(7);
+    }
+}
+
+#[actix::test]
+async fn by_default_a_nest_has_the_programs_services_unless_it_is_in_a_test_flock() {
+    let nest = Flock::builder("poll").species::<Voter>().local().await.unwrap();
+    let flock = TestFlock::with(1, |nest| nest.species::<Voter>()).await;
+    for (nest, votes) in [(&nest, 1), (flock.nest(0), 1)] {
+        nest.by_id::<Voter>(1).unwrap().vote().await.unwrap();
+        assert_eq!(Tally::from_registry().send(Add(0)).await, Ok(votes));
     }
 }
 

@@ -130,7 +130,8 @@ pub struct Builder {
     chosen: Settings,
     species: SpeciesTable,
     launchers: Launchers,
-    system: Option<actix::System>,
+    /// `None` gives the birds a `System` of their own.
+    pub(crate) system: Option<actix::System>,
     job_kinds: JobKinds,
     views: Vec<fn() -> Definition>,
     /// For each durable species, makes the reader with which [`check`](Self::check) decodes its stored values.
@@ -179,7 +180,7 @@ impl Builder {
             },
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
-            system: None,
+            system: actix::System::try_current(),
             job_kinds: JobKinds::new(),
             views: Vec::new(),
             readers: Vec::new(),
