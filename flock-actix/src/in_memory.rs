@@ -36,7 +36,7 @@ pub use crate::cluster::control::losses::Losses;
 pub use crate::cluster::delivery::epoch::Loss;
 pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, Standby};
 
-/// Implements [`Migrate`](trait@Migrate), with the actor's fields as its snapshot. Its species needs the word `migrates`.
+/// Implements [`Migrate`](trait@Migrate), with the actor's fields as its snapshot.
 ///
 /// Mark each field that can't travel, and say where the new nest finds its value:
 ///
@@ -61,7 +61,7 @@ pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, 
 ///     timer: Option<SpawnHandle>,
 /// }
 ///
-/// bird!(Game as "game", migrates {});
+/// bird!(Game as "game" {});
 /// # impl Actor for Game { type Context = Context<Self>; }
 /// # impl Bird for Game {
 /// #     type Args = ();
@@ -75,6 +75,7 @@ pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, 
 ///
 /// **Without a marked field, the actor is its own snapshot,** and must implement these three traits itself.
 ///
-/// Implement the trait by hand to merge states, or for standby checkpoints.
+/// On the type, `#[migrate(standby = Standby::WHEN_ASKED)]` sets its [standby checkpoints](Migrate::STANDBY).
+/// Implement the trait by hand to merge states.
 ///
 pub use flock_actix_macros::Migrate;

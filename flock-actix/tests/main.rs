@@ -17,6 +17,7 @@ mod cast_order;
 mod certificates;
 mod clocks;
 mod common;
+mod derived_state;
 mod directory;
 mod draining;
 mod due;

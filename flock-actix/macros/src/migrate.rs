@@ -3,7 +3,9 @@
 use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::punctuated::Punctuated;
-use syn::{Attribute, Data, DeriveInput, Field, Fields, Ident, Member, Meta, Result, Token};
+use syn::{
+    Attribute, Data, DeriveInput, Field, Fields, Ident, Member, Meta, MetaNameValue, Result, Token,
+};
 
 use crate::mistakes::{Mistakes, refuse, set_once};
 use crate::syntax::{at, named, without_self};
@@ -53,7 +55,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         }
         _ => Snapshot::whole(),
     };
-    let actor = &input.ident;
+    let (actor, standby) = (&input.ident, standby(&input.attrs)?);
     let (parameters, arguments, bounds) = input.generics.split_for_impl();
     Ok(quote_spanned! {Span::mixed_site()=>
         const _: () = {
@@ -62,6 +64,8 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             #[automatically_derived]
             impl #parameters ::flock_actix::in_memory::Migrate for #actor #arguments #bounds {
                 type Snapshot = #ty;
+
+                #standby
 
                 fn snapshot(&mut self) -> #ty {
                     #take
@@ -150,6 +154,22 @@ impl Snapshot {
             restore: quote!(Self { #(#restored),* }),
         })
     }
+}
+
+/// The constant that `#[migrate(standby = …)]` on the type sets.
+fn standby(attributes: &[Attribute]) -> Result<Option<TokenStream>> {
+    let mut standby = None;
+    for attribute in named(attributes, "migrate") {
+        let option = attribute
+            .parse_args::<MetaNameValue>()
+            .ok()
+            .filter(|option| option.path.is_ident("standby"));
+        let Some(MetaNameValue { path, value, .. }) = option else {
+            return refuse(attribute, "on a type, write `#[migrate(standby = …)]`");
+        };
+        set_once(&mut standby, value, path.require_ident()?.clone())?;
+    }
+    Ok(standby.map(|value| quote!(const STANDBY: ::flock_actix::in_memory::Standby = #value;)))
 }
 
 /// The actor's options for serde, and its name.

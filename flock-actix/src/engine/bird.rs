@@ -415,8 +415,8 @@ pub enum Never {}
 /// `bird!(Counter as "counter", durable { Add });` keeps the bird and its state in the nest's store:
 /// see [`Stored`](crate::Stored).
 ///
-/// `bird!(Counter as "counter", migrates { Add });` instead keeps the state in memory, and takes it
-/// along when the bird moves to another nest: see [`Migrate`]. A species can't be both:
+/// Any other bird takes its state along to another nest if it implements [`Migrate`]. With
+/// `bird!(Counter as "counter", migrates { Add });`, the compiler demands that trait. A species can't have both words:
 ///
 /// ```compile_fail,E0080
 /// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::in_memory::{Migrate, SnapshotError};
@@ -444,7 +444,7 @@ pub enum Never {}
 /// database, or from sessions that register again. Such a bird ends and hatches again whenever another instance of it
 /// may have run: after a partition, or after its process was frozen. It can't be `durable`, which includes this.
 ///
-/// With `migrates, rehatches`, the state moves in a deploy, and is dropped after a partition, a freeze or the loss of a
+/// With `Migrate` and `rehatches`, the state moves in a deploy, and is dropped after a partition, a freeze or the loss of a
 /// quorum. [`Migrate::merge`] is never called, and the species can have no [standby checkpoints](Migrate::STANDBY).
 /// Each such hatch is an item of [`Flock::losses`](crate::Flock::losses).
 ///
@@ -564,8 +564,7 @@ macro_rules! bird {
         <$crate::__private::Probe<$of>>::$constant
     }};
     (@option migrates) => {
-        const MIGRATION: Option<$crate::__private::Migration<Self>> =
-            Some($crate::__private::Migration::new());
+        const DEMANDS_MIGRATE: bool = $crate::__private::Migration::<Self>::exists();
     };
     (@option durable) => {
         const DURABLE: bool = true;
@@ -610,7 +609,8 @@ macro_rules! bird {
             const ID_PREFIX: ::core::option::Option<&'static str> =
                 $crate::bird!(@probe $b, ID_PREFIX);
             $($crate::bird!(@option $option);)*
-            const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
+            const MIGRATION: ::core::option::Option<$crate::__private::Migration<Self>> =
+                $crate::bird!(@probe $b, MIGRATION);
             const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
             const CHIRP_RECIPIENT: ::core::option::Option<
                 fn($crate::__private::actix::Addr<Self>) -> $crate::__private::actix::Recipient<$crate::calls::Chirp>,
@@ -668,7 +668,7 @@ macro_rules! bird {
         );
         const _: () = assert!(
             !<$b as $crate::__private::SpeciesInfo>::DURABLE
-                || <$b as $crate::__private::SpeciesInfo>::MIGRATION.is_none(),
+                || !<$b as $crate::__private::SpeciesInfo>::DEMANDS_MIGRATE,
             "a durable bird gets its state from the store; remove `migrates`"
         );
         const _: () = assert!(

@@ -26,14 +26,6 @@ impl Builder {
             self.readers.push(Reader::of::<B>);
             self.views.extend(tables_of(TypeId::of::<B>()));
         }
-        if const { B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() } {
-            tracing::warn!(
-                "birds of species {name} lose their state when they move, although the species \
-                 implements `Migrate`; add `migrates` to `#[species]`, or declare it with \
-                 `bird!(… as \"{name}\", migrates {{ … }})`",
-                name = B::SPECIES
-            );
-        }
         self
     }
 

@@ -28,7 +28,7 @@ pub use crate::engine::bird::expansion::error_text::{ByDebug, ByDisplay, ByName,
 pub use crate::engine::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::engine::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::engine::bird::fields::{FromHatching, Hatch, Part};
-use crate::engine::bird::migrate::Migrate;
+use crate::engine::bird::migrate::{Migrate, Migration};
 use crate::engine::bird::on_demand::{Demand, OnDemand};
 use crate::engine::durability::{JobType, StoredField, StoredPart};
 use crate::engine::versions::downgrade;
@@ -87,8 +87,9 @@ impl<B: OnDemand> Probe<B> {
 }
 
 impl<T: Migrate> Probe<T> {
-    /// The species can take its state along when it moves.
-    pub const IMPLEMENTS_MIGRATE: bool = true;
+    /// How the species takes its state along when it moves.
+    pub const MIGRATION: Option<Migration<T>> =
+        if T::DURABLE { None } else { Some(Migration::new()) };
 }
 
 impl<T: actix::Supervised> Probe<T> {
@@ -107,7 +108,7 @@ impl<T, E> Probe<Result<T, E>> {
 }
 
 /// The constants of a [`Probe`] whose type lacks the trait.
-pub trait Otherwise {
+pub trait Otherwise<T> {
     /// For all types but `Result`.
     const IS_RESULT: bool = false;
     /// For a handler whose answer may come later.
@@ -139,7 +140,7 @@ pub trait Otherwise {
     /// Without `OnDemand`.
     const DEMAND: Option<Demand> = None;
     /// Without `Migrate`.
-    const IMPLEMENTS_MIGRATE: bool = false;
+    const MIGRATION: Option<Migration<T>> = None;
     /// Without `Supervised`.
     const IMPLEMENTS_SUPERVISED: bool = false;
     /// Without `ById`.
@@ -150,7 +151,7 @@ pub trait Otherwise {
     const PROGRESS_OF: Option<TypeId> = None;
 }
 
-impl<T> Otherwise for Probe<T> {}
+impl<T> Otherwise<T> for Probe<T> {}
 
 /// Names a type in a `where` clause, where it may be private. If the constant fails to evaluate, the
 /// compiler reports that once, and nothing at the places where the type is used.

@@ -61,9 +61,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// How the state is taken and restored when a bird moves; `None` if the species doesn't
     /// migrate.
     const MIGRATION: Option<Migration<Self>> = None;
-    /// Whether the species implements [`Migrate`](crate::in_memory::Migrate). The nest uses this to warn about
-    /// a `Migrate` impl that has no effect because `bird!` lacks `migrates`.
-    const IMPLEMENTS_MIGRATE: bool = false;
+    /// Whether `bird!` has the word `migrates`.
+    const DEMANDS_MIGRATE: bool = false;
     /// True if each new fencing token of a bird must be greater than all earlier ones, even after a
     /// crash of its nest.
     const FENCED: bool = false;

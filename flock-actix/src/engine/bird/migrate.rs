@@ -22,10 +22,7 @@ use crate::engine::bird::{Bird, Hatching, Standby};
 
 /// A bird whose state moves with it to another nest.
 ///
-/// Declare the species with `migrates` in [`bird!`](crate::bird!):
-/// `bird!(Counter as "counter", migrates { Add });`. Without `migrates`, [`hatch`](Bird::hatch)
-/// builds the bird from scratch after each move. If you implement `Migrate` but omit `migrates`,
-/// [`Builder::species`](crate::Builder::species) logs a warning.
+/// Without this trait, [`hatch`](Bird::hatch) builds the bird from scratch after each move. A durable bird ignores it.
 ///
 /// The snapshot is taken after in-flight calls finish and before any later call begins, so it
 /// includes the effects of all answered calls.
@@ -69,7 +66,7 @@ use crate::engine::bird::{Bird, Hatching, Standby};
 ///         Ok(Counter { total: snapshot? })
 ///     }
 /// }
-/// bird!(Counter as "counter", migrates { Add });
+/// bird!(Counter as "counter" { Add });
 /// # fn main() {}
 /// ```
 #[diagnostic::on_unimplemented(
@@ -224,6 +221,11 @@ impl<B> Migration<B> {
 }
 
 impl<B: Migrate> Migration<B> {
+    /// Compiles only for a species that implements [`Migrate`].
+    pub const fn exists() -> bool {
+        true
+    }
+
     /// The functions for a species that implements [`Migrate`].
     pub const fn new() -> Self {
         Self {

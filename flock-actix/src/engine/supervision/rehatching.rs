@@ -1,7 +1,7 @@
 //! Keeps a bird that `rehatches` from going on with a state that another instance may have outdated.
 //!
 //! A running instance ends when the core reports a rival, or when its process was frozen. If the species also
-//! `migrates`, its snapshots need the same care:
+//! `Migrate`, its snapshots need the same care:
 //!
 //! - An outdated instance hands over a placeholder instead of its snapshot. So the next nest learns of that instance,
 //!   even if it has a valid snapshot from another one.
