@@ -71,5 +71,7 @@ fn beginning_of(mut pipe: impl io::Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     pipe.by_ref().take(MOST_OUTPUT).read_to_end(&mut bytes)?;
     io::copy(&mut pipe, &mut io::sink())?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    // When a scenario ends, its nests warn of the messages that they drop.
+    let is_wanted = |line: &&str| !line.starts_with("flock: ");
+    Ok(String::from_utf8_lossy(&bytes).split_inclusive('\n').filter(is_wanted).collect())
 }
