@@ -128,6 +128,7 @@ use crate::cluster::delivery::congestion::Congestion;
 use crate::cluster::delivery::order::flush::Flushes;
 use crate::cluster::delivery::order::misrouted::Agreements;
 use crate::cluster::delivery::order::moving_sender::Casts;
+use crate::cluster::delivery::order::numbers::MessageNumbers;
 use crate::cluster::delivery::order::queues::RouteQueues;
 use crate::cluster::delivery::order::switch::Routes;
 
@@ -165,6 +166,7 @@ pub(crate) struct DataPlane {
     pub(crate) wall: Clock,
     pub(crate) members: Members,
     pub(crate) timestamps: Timestamps,
+    pub(crate) numbers: MessageNumbers,
     pub(crate) shutdown: Shutdown,
     pub(crate) side: SideThread,
     pub(crate) losses: Losses,
@@ -227,6 +229,7 @@ impl DataPlane {
             wall,
             members: Members::new(view),
             timestamps: Timestamps::default(),
+            numbers: MessageNumbers::default(),
             shutdown: Shutdown::default(),
             side: SideThread::default(),
             losses: Losses::new(wall),

@@ -220,6 +220,7 @@ impl World {
             course: if envelope.redirected { Course::Back } else { Course::ToOwner },
             hop: envelope.hop,
             hlc: envelope.made,
+            number: 0,
             id: envelope.id,
             origin: envelope.origin,
             dest,

@@ -14,7 +14,8 @@
 //! 36 u32 remaining time in µs
 //! 40 u64 species
 //! 48 u64 message
-//! 56 u8  length of the name, the name, the payload
+//! 56 u64 number
+//! 64 u8  length of the name, the name, the payload
 //! ```
 //!
 //! A `Passed` frame has the layout of a reply. The `code` field holds the call's hop count, and the
@@ -35,7 +36,7 @@ const PASSED: u8 = 105;
 const CANCELLED: u8 = 106;
 
 /// The size of a call's header without the bird's name.
-const CALL_HEAD: usize = 57;
+const CALL_HEAD: usize = 65;
 const REPLY_HEAD: usize = 28;
 
 /// Headers with names up to this length are written into a small buffer.
@@ -60,7 +61,7 @@ pub enum CallKind {
     Cast,
 }
 
-/// Why a message is sent to a nest. That tells the nest where it belongs among the bird's other messages.
+/// Why a message is sent to a nest. That tells the nest what to do if it lacks the bird.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Course {
     /// The nest owns the bird's name.
@@ -68,7 +69,7 @@ pub enum Course {
     ToOwner,
     /// The sender believes that the bird is on that nest. If it isn't, the message returns.
     ToBird,
-    /// The message returns, or comes from the bird's last mailbox. It is older than those that wait on that nest.
+    /// The message returns, or comes from the bird's last mailbox. If the bird isn't there, that nest must look for it again.
     Back,
 }
 
@@ -96,6 +97,8 @@ pub struct CallHead<'a> {
     pub species: SpeciesId,
     /// The message type.
     pub message: MessageId,
+    /// A sender's later messages to the same bird have greater numbers.
+    pub number: u64,
     /// The bird's name. Not validated yet.
     pub name: &'a str,
 }
@@ -251,6 +254,7 @@ impl<'a> CallHead<'a> {
         out.put_u32_le(u32::try_from(self.remaining.as_micros()).unwrap_or(u32::MAX));
         out.put_u64_le(self.species.0);
         out.put_u64_le(self.message.0);
+        out.put_u64_le(self.number);
         let length = u8::try_from(self.name.len()).unwrap_or(u8::MAX);
         out.put_u8(length);
         out.put_slice(self.name.as_bytes().get(..usize::from(length)).unwrap_or_default());
@@ -311,6 +315,7 @@ impl<'a> Reader<'a> {
             remaining: Duration::from_micros(self.u32()?.into()),
             species: SpeciesId(self.u64()?),
             message: MessageId(self.u64()?),
+            number: self.u64()?,
             name: self.name()?,
         };
         Ok((head, self.0))
@@ -388,6 +393,7 @@ mod tests {
             remaining: Duration::from_micros(0x6162),
             species: SpeciesId(0x71),
             message: MessageId(0x81),
+            number: 0x91,
             name: "robin",
         }
     }
@@ -400,6 +406,7 @@ mod tests {
         \x62\x61\0\0\
         \x71\0\0\0\0\0\0\0\
         \x81\0\0\0\0\0\0\0\
+        \x91\0\0\0\0\0\0\0\
         \x05robinpay";
 
     #[test]
@@ -477,7 +484,7 @@ mod tests {
         assert_eq!(DataFrame::read(b"\x03\x64"), Err(HeadError::Version(3)));
         assert_eq!(DataFrame::read(b"\x02\xc7"), Err(HeadError::Kind(199)));
         let mut broken = GOLDEN_CALL.to_vec();
-        broken[58] = 0xff;
+        broken[CALL_HEAD + 1] = 0xff;
         assert_eq!(DataFrame::read(&broken), Err(HeadError::Name));
     }
 }

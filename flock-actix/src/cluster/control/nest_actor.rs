@@ -162,6 +162,7 @@ impl NestActor {
 
     fn carry_out_all(&mut self, ctx: &mut Context<Self>) {
         self.plane.timestamps.set(self.nest.last_stamp());
+        self.plane.numbers.keep_up_with(self.nest.last_stamp());
         if !self.has_settled && status::is_settled(&self.nest) {
             self.has_settled = true;
             tracing::info!(nest = self.plane.name.as_str(), "this nest is up");

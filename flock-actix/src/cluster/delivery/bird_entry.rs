@@ -131,6 +131,8 @@ pub(super) struct Rare {
     pub(super) gate: Option<Box<Gate>>,
     /// Whether the mailbox may hold a probe.
     pub(super) has_probes: bool,
+    /// Whether the entry waits only for messages of other nests. This nest's own take another way.
+    pub(super) is_for_peers: bool,
     pub(super) last_words: LastWords,
     /// When a deletion of the bird was last announced.
     pub(super) deleted_at: Time,
@@ -177,8 +179,13 @@ impl State {
         if let Some(rare) = &mut self.rare {
             rare.look_up = LookUp::None;
             rare.build_wait = None;
+            rare.is_for_peers = false;
         }
         self.phase = BirdPhase::Hatching;
+    }
+
+    pub(super) fn is_for_peers(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.is_for_peers)
     }
 
     /// Removes the instance. If an `End` command was still queued, returns its reason.
@@ -274,6 +281,9 @@ impl State {
     /// Whether a bird that isn't running takes this message into its mailbox.
     #[inline(never)]
     fn takes_while_inactive(&mut self, envelope: &Envelope) -> bool {
+        if self.is_for_peers() && envelope.came_over().is_none() {
+            return false;
+        }
         match &mut self.phase {
             BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone => return false,
             BirdPhase::BackingOff(until) if envelope.info().is_call => *until = Time::default(),

@@ -11,8 +11,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
-use crate::cluster::delivery::envelope::Envelope;
-use crate::cluster::delivery::order::gate::age_of;
+
 use crate::cluster::delivery::order::queues::Fate;
 
 const SHARDS: usize = 64;
@@ -81,8 +80,10 @@ impl BirdTable {
             if state.phase == BirdPhase::Gone || !applies(state) {
                 return Vec::new();
             }
-            let was_waiting =
-                matches!(std::mem::replace(&mut state.phase, phase), BirdPhase::Waiting(_));
+            let was_waiting = matches!(
+                std::mem::replace(&mut state.phase, phase),
+                BirdPhase::Waiting(_) | BirdPhase::BackingOff(_)
+            );
             if state.phase == BirdPhase::Gone {
                 state.instance = None;
                 if let Ok(slot) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
@@ -99,10 +100,9 @@ impl BirdTable {
             }
             let mut messages = state.inbox.take();
             if was_waiting {
-                messages.sort_by_key(|message| age_of(message, entry.home.me(), None));
-            } else {
-                messages.iter_mut().for_each(Envelope::end_course);
+                messages.sort_by_key(|message| message.info().number);
             }
+            messages.iter_mut().for_each(|message| message.end_course(!was_waiting));
             entry.home.queues.add_older(entry.name.as_str(), Some((entry.clone(), fate)), messages)
         });
         drop(entries);

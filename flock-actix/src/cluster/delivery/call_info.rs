@@ -51,6 +51,8 @@ pub(crate) struct CallInfo {
     /// When the call was made, by the calling nest's clock. A call may restart an on-demand bird
     /// only if the call was made after the bird was stopped.
     pub(crate) made: Hlc,
+    /// Its place among its sender's messages to the bird: see `order::numbers`.
+    pub(crate) number: u64,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
     /// Why the message was last sent to this nest.
@@ -81,6 +83,7 @@ impl CallInfo {
             species,
             message,
             made: NEVER_STARTS,
+            number: 0,
             origin,
             is_call: false,
             hop: 0,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Needs, NestState, Route, View};
+use flock_proto::{BirdName, Course, Needs, NestState, Route, View};
 
 use crate::base::error::CallError;
 use crate::cluster::delivery::DataPlane;
@@ -28,7 +28,17 @@ impl DataPlane {
             _ => None,
         };
         let failing = |error| (BirdPhase::Gone, Fate::Fail(error));
+        let species = entry.with(|state| Some(state.inbox.first()?.info().species));
+        let first_hop = species.and_then(|species| view.owner_for(entry.hash, Needs::of(species)));
         let (phase, fate) = match route {
+            // This nest's own messages must keep their way through the first hop.
+            Route::To(to)
+                if !view.is_uniform()
+                    && follows.is_none()
+                    && first_hop.is_some_and(|nest| nest != self.me() && nest != to) =>
+            {
+                (BirdPhase::Gone, Fate::GoTo(to, Course::ToBird))
+            }
             Route::To(to) if view.owner(entry.hash) == Some(self.me()) || !view.is_uniform() => {
                 (BirdPhase::Moved(Arc::new((to, now + self.settings.forward_for))), Fate::Reroute)
             }
@@ -41,12 +51,9 @@ impl DataPlane {
                 (phase, Fate::Fail(CallError::Grounded { reason }))
             }
             // The casts wait on the nest to which later ones go.
-            Route::NoEligibleNest => match entry
-                .with(|state| Some(state.inbox.first()?.info().species))
-                .and_then(|species| view.owner_for(entry.hash, Needs::of(species)))
-            {
+            Route::NoEligibleNest => match first_hop {
                 Some(owner) if owner == self.me() => return self.await_eligible_nest(&entry),
-                Some(owner) => (BirdPhase::Gone, Fate::Follow(owner)),
+                Some(owner) => (BirdPhase::Gone, Fate::GoTo(owner, Course::Back)),
                 None => failing(CallError::NoEligibleNest),
             },
             Route::NoQuorum => failing(CallError::NoQuorum),
@@ -54,7 +61,7 @@ impl DataPlane {
             Route::Stopped { at } => (BirdPhase::Gone, Fate::StartOrFail(at)),
             _ => failing(CallError::NoSuchBird),
         };
-        let fate = follows.map_or(fate, Fate::Follow);
+        let fate = follows.map_or(fate, |to| Fate::GoTo(to, Course::Back));
         if let BirdPhase::Moved(before) = entry.phase() {
             if !matches!(&phase, BirdPhase::Moved(next) if next.0 == before.0) {
                 entry.close_gate(None);

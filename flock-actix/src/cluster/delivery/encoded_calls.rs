@@ -12,6 +12,7 @@ use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::pending_calls::DecodeAnswer;
+use flock_proto::{CallHead, hash64};
 
 impl DataPlane {
     /// Sends the call at once, and returns a future for its answer.
@@ -66,7 +67,8 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Envelope {
-        let head = self.head(info, name, self.me(), within);
+        let number = self.numbers.next(hash64(name));
+        let head = CallHead { number, ..self.head(info, name, self.me(), within) };
         self.envelope(None, &head, body)
     }
 }

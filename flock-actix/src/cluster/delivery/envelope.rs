@@ -129,10 +129,11 @@ impl Envelope {
         counts_if_lost(info.is_call, info.message)
     }
 
-    /// Forgets why a message has come to this nest, once it has been in its bird's mailbox.
-    pub(super) fn end_course(&mut self) {
+    /// Forgets why a message has come to this nest. One that follows its bird may still have to return, unless it has been
+    /// in the mailbox.
+    pub(super) fn end_course(&mut self, was_in_mailbox: bool) {
         if let Self::Encoded(call) = self
-            && call.info.message != PROBE
+            && (call.info.course == Course::Back || (was_in_mailbox && call.info.message != PROBE))
         {
             call.info.course = Course::ToOwner;
         }

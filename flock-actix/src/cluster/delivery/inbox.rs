@@ -228,12 +228,9 @@ impl Inbox {
     }
 
     /// Messages with equal keys keep their order.
-    pub(super) fn sort_by_key(
-        &mut self,
-        key: impl Fn(&Envelope) -> u8,
-        budget: &Arc<MessageBudget>,
-    ) {
-        if self.iter().map(&key).is_sorted() {
+    pub(super) fn sort(&mut self, budget: &Arc<MessageBudget>) {
+        let key = |envelope: &Envelope| envelope.info().number;
+        if self.iter().map(key).is_sorted() {
             return;
         }
         let first = self.first.take();

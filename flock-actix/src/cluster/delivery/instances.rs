@@ -62,7 +62,7 @@ impl Instances<'_> {
             let fence = Arc::new(AtomicU64::new(order.fence.0));
             let has_checkpoints = species.is_some_and(|s| s.has_checkpoints);
             let checkpoints = has_checkpoints.then(Arc::<CheckpointRequests>::default);
-            if !is_first {
+            if !is_first || !self.0.members.load().is_uniform() {
                 entry.prepare_hatch(order.species);
             }
             let is_new = entry.with_probes(|state| {

@@ -11,6 +11,7 @@
 //! | The sender is a bird, and moves. | It waits until its casts have arrived. | `moving_sender` |
 //! | A nest leaves. | It stays until its peers have all its messages, and send it no more. | `leaving` |
 //!
+//! Messages that have waited for a hatch or a look-up are sorted by their `numbers`.
 //! `probe` is the message with which a nest learns that its earlier ones have arrived. `rounds` lets many
 //! birds share one wait.
 
@@ -19,6 +20,7 @@ pub(super) mod gate;
 mod leaving;
 pub(super) mod misrouted;
 pub(crate) mod moving_sender;
+pub(crate) mod numbers;
 pub(crate) mod probe;
 pub(super) mod queues;
 mod rounds;

@@ -231,6 +231,7 @@ impl DataPlane {
                     species: head.species,
                     message: head.message,
                     made: head.hlc,
+                    number: head.number,
                     origin: head.origin,
                     is_call,
                     hop: head.hop,

@@ -255,6 +255,7 @@ impl DataPlane {
             course: Course::ToOwner,
             hop: info.hop,
             hlc: info.made,
+            number: info.number,
             id: info.id,
             origin: info.origin,
             dest,
@@ -367,7 +368,7 @@ impl DataPlane {
                 return Routed::Behind(envelope);
             }
             if let Some(sender) =
-                self.waits_for_return(&envelope).filter(|_| entry.returns_messages())
+                self.waits_for_return(&envelope).filter(|_| entry.returns(&envelope))
             {
                 return self.forward(name, hash, source, envelope, (sender, Course::Back));
             }
@@ -378,10 +379,10 @@ impl DataPlane {
                     return self.fail(name, envelope, CallError::Grounded { reason: why.0 });
                 }
                 BirdPhase::Moved(to) => {
-                    let has_bounced = matches!(source, Source::Peer)
-                        && (envelope.info().course == Course::Back
-                            || (envelope.info().hop > 0
-                                && envelope.came_over().is_some_and(|link| link.peer() == to.0)));
+                    let has_bounced = envelope.info().course == Course::Back
+                        || (matches!(source, Source::Peer)
+                            && envelope.info().hop > 0
+                            && envelope.came_over().is_some_and(|link| link.peer() == to.0));
                     if !has_bounced && self.is_other_member(to.0) {
                         match self.route_elsewhere(name, hash, source, Local::Moved(to.0), envelope)
                         {
@@ -393,6 +394,12 @@ impl DataPlane {
                     entry.close_gate(None);
                 }
                 BirdPhase::Gone => {}
+                _ if envelope.came_over().is_none() && entry.with(|state| state.is_for_peers()) => {
+                    match self.route_elsewhere(name, hash, source, Local::Unknown, envelope) {
+                        Ok(routed) => return routed,
+                        Err(back) => envelope = back,
+                    }
+                }
                 _ => return Routed::NoRoom(envelope),
             }
         }
@@ -489,6 +496,13 @@ impl DataPlane {
     ) -> Result<Routed, Envelope> {
         let (entry, is_new) = self.waiting_entry(name);
         let info = *envelope.info();
+        let first_hop = self.members.load().owner_for(entry.hash, Needs::of(info.species));
+        let is_detour = envelope.came_over().is_some() && first_hop != Some(self.me());
+        entry.with(|state| {
+            if state.instance.is_none() && (state.is_for_peers() || (is_new && is_detour)) {
+                state.rare().is_for_peers = is_detour;
+            }
+        });
         let routed = if self.queues.is_active() && self.must_wait(name.as_str(), source, &envelope)
         {
             Ok(Routed::Behind(envelope))

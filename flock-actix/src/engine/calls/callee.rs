@@ -62,8 +62,12 @@ impl Callee {
     }
 
     #[inline]
-    pub(super) fn info(&self, plane: &DataPlane, made: Hlc) -> CallInfo {
-        CallInfo { made, ..CallInfo::new(plane.me(), self.id, self.message) }
+    pub(super) fn info(&self, plane: &DataPlane, to: &Target, made: Hlc) -> CallInfo {
+        CallInfo {
+            made,
+            number: plane.numbers.next(to.hash()),
+            ..CallInfo::new(plane.me(), self.id, self.message)
+        }
     }
 
     /// Call this before the message may leave the nest.

@@ -121,7 +121,7 @@ impl Underway {
                 self.extras()._permit = Some(permit);
             }
         }
-        let mut info = callee.info(plane, plane.hlc());
+        let mut info = callee.info(plane, &to, plane.hlc());
         let path = if callee.is_durable && deferred_casts::applies() {
             DeliveryPath::AfterCommit
         } else if TRACED {
@@ -313,7 +313,7 @@ pub(super) fn try_cast<const REFUSES_EARLY: bool>(
     made: Hlc,
     unsent: &mut dyn UnsentMessage,
 ) -> Sent {
-    let mut info = callee.info(plane, made);
+    let mut info = callee.info(plane, to, made);
     plane.casts.note_sent();
     let parent = spans::are_on()
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))

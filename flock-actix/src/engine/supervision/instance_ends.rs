@@ -274,7 +274,7 @@ impl Restarter {
         if matches!(end, InstanceEnd::Departed(..)) {
             self.plane().recipients.peers.flush(self.plane()).await;
         }
-        if matches!(end, InstanceEnd::Departed(Suspension::Move, _))
+        if matches!(end, InstanceEnd::Departed(Suspension::Move | Suspension::Heal, _))
             && self.plane().casts.has_bird_sent()
         {
             self.flock.parts().flush_router(self.plane().settings.drain_timeout).await;

@@ -271,6 +271,7 @@ pub fn control_frames() -> Vec<Frame> {
 /// Data frames of each kind, from `origin` to `dest`, about this bird.
 pub fn data_frames(dest: NestId, origin: NestId, bird: &str) -> Vec<Vec<u8>> {
     let head = |kind| CallHead {
+        number: 1,
         kind,
         course: Course::ToOwner,
         hop: 0,

@@ -163,9 +163,11 @@ impl DataPlane {
         if held.is_empty() && lock(&self.flushes.forwards).is_empty() {
             flushed = Flushed::InAnyView;
         }
-        held.retain(|(name, species)| {
+        let is_unsettled = |(name, species): &(Arc<str>, SpeciesId)| {
             view.owner_for(hash64(name), Needs::of(*species)) != Some(view.me())
-        });
+                || self.queues.has_batch_for_other(name, view.me())
+        };
+        held.retain(is_unsettled);
         while !held.is_empty() {
             if self.now() >= until
                 || self.view().fingerprint() != view.fingerprint()
@@ -178,6 +180,7 @@ impl DataPlane {
         }
         let forwards: Vec<_> =
             lock(&self.flushes.forwards).iter().map(|(nest, last)| (*nest, *last)).collect();
+        let has_forwarded = !forwards.is_empty();
         let answers = join_all(forwards.iter().map(|(nest, _)| self.flush(*nest, depth + 1))).await;
         for ((nest, last), there) in forwards.into_iter().zip(answers) {
             if there == Flushed::InAnyView && depth + 1 < DEPTH {
@@ -186,7 +189,12 @@ impl DataPlane {
             }
             flushed = flushed.and(there);
         }
-        flushed
+        // Forwarded messages may have come back meanwhile.
+        if has_forwarded && self.held_names().iter().any(is_unsettled) {
+            Flushed::NotYet
+        } else {
+            flushed
+        }
     }
 
     /// The birds for which this nest holds messages outside of a mailbox. An entry's messages may move to a queue at

@@ -2,7 +2,7 @@
 //!
 //! That is so when the bird arrives here, because its old mailbox follows it, and when this nest stops forwarding to
 //! another. This nest then closes a *gate*, and sends a probe through the other nest. When the probe has returned, the
-//! messages that came that way are put first, and the gate opens. Only then does the bird hatch.
+//! messages are sorted by their numbers, and the gate opens. Only then does the bird hatch.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,14 +13,13 @@ use tokio::time::sleep;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::order::probe::{self, PROBE};
 use crate::cluster::delivery::order::{LOOK_AGAIN, PATIENCE};
 
 #[derive(Default)]
 pub(crate) struct Gate {
     /// The nests through which probes are on their way.
     awaited: Vec<NestId>,
-    /// The nest on which the bird has run, if its mailbox is awaited.
-    old_nest: Option<NestId>,
 }
 
 impl State {
@@ -53,9 +52,11 @@ impl BirdEntry {
             old_nest.or(forwarded_to)?;
             state.phase = BirdPhase::Waiting(now);
             let gate = state.rare().gate.get_or_insert_default();
-            gate.old_nest = old_nest.or(gate.old_nest);
-            let nests = forwarded_to.into_iter().chain(old_nest);
-            Some((nests.filter(|nest| gate.begin_probe(*nest)).collect::<Vec<_>>(), forwarding))
+            let forwarded_to =
+                forwarded_to.filter(|nest| Some(*nest) != old_nest && gate.begin_probe(*nest));
+            // A probe that is already on its way may have reached the bird before it left.
+            gate.awaited.extend(old_nest);
+            Some((Vec::from_iter(forwarded_to.into_iter().chain(old_nest)), forwarding))
         });
         let Some((nests, forwarding)) = probes else { return };
         let forwarders = forwarding.as_ref().map(Arc::downgrade).unwrap_or_default();
@@ -66,32 +67,38 @@ impl BirdEntry {
                 while forwarders.strong_count() > 0 {
                     sleep(LOOK_AGAIN).await;
                 }
-                entry.probe((nest, Course::ToBird)).await;
+                entry.probe((nest, Course::ToBird), old_nest.is_some()).await;
             });
         }
     }
 
-    /// Call this before a bird of this species hatches. If it arrives here for its labels, this nest's own messages to it
+    /// Call this before a bird of this species hatches. If it comes here for its labels, this nest's own messages to it
     /// may still be on their way through the nest that the ring names.
     pub(crate) fn prepare_hatch(self: &Arc<Self>, species: SpeciesId) {
         if matches!(self.phase(), BirdPhase::Moved(_)) {
             self.close_gate(None);
         }
-        let probed = self.with(|state| {
-            let gate = state.rare.as_mut()?.gate.as_mut()?;
-            let view = self.home.view();
-            let first_hop = view.owner_for(self.hash, Needs::of(species));
-            first_hop.filter(|nest| *nest != view.me() && gate.begin_probe(*nest))
+        let view = self.home.members.load();
+        let first_hop = view.owner_for(self.hash, Needs::of(species));
+        let may_have_messages =
+            |nest: &NestId| !self.home.links_to(*nest, Some(self.hash)).is_empty();
+        let Some(nest) = first_hop.filter(|nest| *nest != view.me()).filter(may_have_messages)
+        else {
+            return;
+        };
+        let is_probed = self.with(|state| {
+            (state.is_gated() || (state.instance.is_none() && !view.is_uniform()))
+                && state.rare().gate.get_or_insert_default().begin_probe(nest)
         });
-        if let Some(nest) = probed {
+        if is_probed {
             let entry = self.clone();
-            self.home.spawn(async move { entry.probe((nest, Course::ToOwner)).await });
+            self.home.spawn(async move { entry.probe((nest, Course::ToOwner), true).await });
         }
     }
 
-    async fn probe(self: &Arc<Self>, (nest, course): (NestId, Course)) {
+    async fn probe(self: &Arc<Self>, (nest, course): (NestId, Course), is_for_arrival: bool) {
         let until = self.home.now() + PATIENCE;
-        self.home.probe_through(&self.name, (nest, course), PATIENCE).await;
+        self.home.probe_through(&self.name, (nest, course), is_for_arrival).await;
         // What a nest has sent before it left may still wait in this nest's queue.
         let (plane, name) = (&self.home, self.name.as_str());
         while !plane.is_other_member(nest) && plane.queues.has_passing(name) && plane.now() < until
@@ -100,14 +107,16 @@ impl BirdEntry {
         }
         let is_open = self.with(|state| {
             let is_last = |gate: &mut Box<Gate>| {
-                gate.awaited.retain(|other| *other != nest);
+                gate.awaited
+                    .iter()
+                    .position(|other| *other == nest)
+                    .map(|at| gate.awaited.swap_remove(at));
                 gate.awaited.is_empty()
             };
-            let Some(gate) = state.rare().gate.take_if(is_last) else { return false };
-            state.inbox.sort_by_key(
-                |message| age_of(message, self.home.me(), gate.old_nest),
-                &self.home.settings.messages,
-            );
+            if state.rare().gate.take_if(is_last).is_none() {
+                return false;
+            }
+            state.inbox.sort(&self.home.settings.messages);
             state.notify_of_change();
             true
         });
@@ -117,14 +126,15 @@ impl BirdEntry {
     }
 
     /// Whether a message that follows its bird must go back, because the bird has gone on, or this nest is looking for it.
-    pub(crate) fn returns_messages(&self) -> bool {
+    ///
+    /// Where nests differ, a message may have come here because this nest is to get the bird. It then goes on.
+    pub(crate) fn returns(&self, message: &Envelope) -> bool {
         self.with(|state| match state.phase {
             BirdPhase::Moved(_) => self.home.members.load().is_uniform(),
-            BirdPhase::Waiting(_) => state
-                .rare
-                .as_ref()
-                .and_then(|rare| rare.gate.as_ref())
-                .is_some_and(|gate| gate.old_nest.is_none()),
+            BirdPhase::Waiting(_) if probe::is_for_arrival(message) => {
+                state.is_gated() && state.inbox.iter().all(|held| held.info().message == PROBE)
+            }
+            BirdPhase::Waiting(_) => state.is_gated(),
             _ => false,
         })
     }
@@ -161,22 +171,5 @@ impl Gate {
         let is_new = !self.awaited.contains(&nest);
         self.awaited.extend(is_new.then_some(nest));
         is_new
-    }
-}
-
-/// Ranks the ways by which a message can have come, the oldest first.
-pub(in crate::cluster::delivery) fn age_of(
-    message: &Envelope,
-    me: NestId,
-    old_nest: Option<NestId>,
-) -> u8 {
-    let (Some(link), info) = (message.came_over(), message.info()) else { return 3 };
-    match info.course {
-        _ if info.hop > 0 && Some(link.peer()) == old_nest => 0,
-        Course::Back => 1,
-
-        // This nest's own messages have come back from a detour.
-        _ if info.origin == me => 2,
-        _ => 3,
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use flock_proto::{Needs, hash64};
+use flock_proto::{Input, Needs, hash64};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -59,10 +59,11 @@ impl DataPlane {
             drop(has_ended);
         });
         tokio::select! {
-            biased;
-            _ = end => {}
-            () = self.shutdown.out_of_time(Instant::now() + PATIENCE) => {}
+                    biased;
+                    _ = end => {}
+                    () = self.shutdown.out_of_time(Instant::now() + PATIENCE) => {}
         }
+        self.nest.submit(Input::Observed { stamp: self.numbers.end() });
     }
 
     async fn deliver_own_casts(self: &Arc<Self>) {

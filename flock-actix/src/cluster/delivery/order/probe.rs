@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Course, MessageId, NestId, SpeciesId};
+use flock_proto::{BirdName, Course, MessageId, NestId, SpeciesId, Time};
 use tokio::time::sleep;
 
 use crate::base::error::CallError;
@@ -14,7 +14,7 @@ use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::envelope::Envelope;
-use crate::cluster::delivery::order::LOOK_AGAIN;
+use crate::cluster::delivery::order::{LOOK_AGAIN, PATIENCE};
 use crate::cluster::delivery::send::{Routed, Source};
 
 pub(crate) const PROBE: MessageId = MessageId::of("flock.probe");
@@ -22,8 +22,12 @@ pub(crate) const PROBE: MessageId = MessageId::of("flock.probe");
 /// The payload of a probe that also waits until the bird has taken the casts before it.
 const AWAITS_CASTS: &[u8] = &[1];
 
-/// The payload of a probe that drops the casts which wait for a hatch. Other probes have none.
+/// The payload of a probe that drops the casts which wait for a hatch.
 const DROPS_CASTS: &[u8] = &[2];
+
+/// The payload of a probe from a nest to which the bird has come. It stays behind all messages that a nest holds.
+/// Other probes have no payload.
+const FOR_ARRIVAL: &[u8] = &[3];
 
 /// The longest pause between two looks at a bird's progress.
 const LONGEST_PAUSE: Duration = Duration::from_millis(50);
@@ -84,16 +88,17 @@ impl DataPlane {
         self: &Arc<Self>,
         bird: &BirdName,
         (nest, course): (NestId, Course),
-        within: Duration,
+        is_for_arrival: bool,
     ) {
-        let until = self.now() + within;
-        self.confirm(self.links_to(nest, Some(bird.hash64())), within).await;
+        let (until, payload) =
+            (self.now() + PATIENCE, if is_for_arrival { FOR_ARRIVAL } else { &[] });
+        self.confirm(self.links_to(nest, Some(bird.hash64())), PATIENCE).await;
         let (mut info, within) = (self.probe_info(), until.since(self.now()));
         let Some(answer) = self.pending.add::<()>(&mut info, Self::decode_own, within, None, None)
         else {
             return;
         };
-        let mut probe = self.own_envelope(bird.as_str(), &info, &[], within);
+        let mut probe = self.own_envelope(bird.as_str(), &info, payload, within);
         loop {
             if self.view().member(nest).is_none() || self.is_closed() || !answer.is_waiting() {
                 return probe.fail(CallError::Interrupted);
@@ -126,7 +131,8 @@ impl State {
     /// Whether a probe has reached the bird's mailbox.
     fn ends_probe(&self, awaits_casts: bool) -> bool {
         match self.phase {
-            BirdPhase::Running | BirdPhase::Ending | BirdPhase::BackingOff(_) => true,
+            BirdPhase::Running | BirdPhase::Ending => true,
+            BirdPhase::BackingOff(_) => awaits_casts,
             BirdPhase::Hatching | BirdPhase::Retrying(_) => !awaits_casts || !self.is_gated(),
             _ => false,
         }
@@ -159,7 +165,7 @@ impl BirdEntry {
         self: &Arc<Self>,
         probe: Envelope,
     ) -> Result<(), (Envelope, BirdPhase)> {
-        if matches!(&probe, Envelope::Encoded(call) if call.body[..] == *DROPS_CASTS) {
+        if has_payload(&probe, DROPS_CASTS) {
             self.fail_all(self.with(State::take_casts_before_hatch), &CallError::NoSuchBird);
         }
         let has_returned = !awaits_casts(&probe) && self.home.members.is_me(probe.info().origin);
@@ -169,6 +175,9 @@ impl BirdEntry {
             }
             _ if has_returned || state.ends_probe(awaits_casts(&probe)) => Ok(Some(probe)),
             _ => {
+                if let BirdPhase::BackingOff(until) = &mut state.phase {
+                    *until = Time::default();
+                }
                 state.rare().has_probes = true;
                 state.inbox.push_anyway(probe, &self.home.settings.messages);
                 Ok(None)
@@ -190,9 +199,7 @@ impl BirdEntry {
     fn answer_probes(self: &Arc<Self>, probes: impl IntoIterator<Item = Envelope>) {
         for probe in probes {
             let (taken, ahead) = self.with(|state| (state.handled, state.inbox.up_to_last_cast()));
-            if ahead > 0
-                && matches!(&probe, Envelope::Encoded(call) if call.body[..] == *AWAITS_CASTS)
-            {
+            if ahead > 0 && has_payload(&probe, AWAITS_CASTS) {
                 self.home.spawn(self.clone().answer_after_casts(probe, taken, ahead));
             } else {
                 answer(probe);
@@ -219,8 +226,16 @@ impl BirdEntry {
     }
 }
 
+fn has_payload(message: &Envelope, payload: &[u8]) -> bool {
+    matches!(message, Envelope::Encoded(call) if call.info.message == PROBE && call.body[..] == *payload)
+}
+
 fn awaits_casts(probe: &Envelope) -> bool {
-    matches!(probe, Envelope::Encoded(call) if !call.body.is_empty())
+    has_payload(probe, AWAITS_CASTS) || has_payload(probe, DROPS_CASTS)
+}
+
+pub(super) fn is_for_arrival(message: &Envelope) -> bool {
+    has_payload(message, FOR_ARRIVAL)
 }
 
 /// If this is a probe, makes it take the way of the casts to this species that are before it.

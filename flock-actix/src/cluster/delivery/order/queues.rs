@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{Hlc, NestId, SpeciesId, Time, View, hash64};
+use flock_proto::{Course, Hlc, NestId, SpeciesId, Time, View, hash64};
 use tokio::sync::Notify;
 
 use crate::base::error::CallError;
@@ -36,8 +36,8 @@ const RESERVED: usize = 1 << 20;
 #[derive(Clone)]
 pub(crate) enum Fate {
     Reroute,
-    /// They follow their bird to this nest.
-    Follow(NestId),
+    /// They go to this nest together.
+    GoTo(NestId, Course),
 
     Fail(CallError),
     /// The bird doesn't exist. Only messages that were made after this time may start it.
@@ -298,6 +298,16 @@ impl RouteQueues {
             .queues
             .values()
             .any(|queue| queue.passing.front().is_some_and(is_for_nest))
+    }
+
+    /// Whether messages to this bird go to another nest than `me`, whoever owns the name now.
+    pub(super) fn has_batch_for_other(&self, name: &str, me: NestId) -> bool {
+        let is_for_other =
+            |next: &Queued| matches!(next.source, Source::BatchFor(to, _) if to != me);
+        lock(&self.state)
+            .queues
+            .get(name)
+            .is_some_and(|queue| queue.passing.iter().any(is_for_other))
     }
 
     pub(super) fn is_switching(&self) -> bool {

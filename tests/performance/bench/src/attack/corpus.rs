@@ -143,9 +143,9 @@ pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec
         let head = frame.len() - ONE_BODY.len();
         let head = frame.get(..head).unwrap_or_default();
         frames.extend(bombs().iter().map(|bomb| [head, bomb].concat()));
-        // The bird's name follows 56 bytes of fixed fields and a length byte.
+        // The bird's name follows 64 bytes of fixed fields and a length byte.
         for name in nasty_names() {
-            let fixed = head.get(..56).unwrap_or_default();
+            let fixed = head.get(..64).unwrap_or_default();
             let length = u8::try_from(name.len()).unwrap_or(u8::MAX);
             frames.push([fixed, &[length], &name, ONE_BODY].concat());
         }

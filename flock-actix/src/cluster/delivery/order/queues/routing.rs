@@ -106,7 +106,7 @@ impl DataPlane {
     ) -> Option<(Envelope, Source)> {
         let route = match fate {
             Fate::Reroute => Ok(None),
-            Fate::Follow(nest) => return Some((envelope, Source::BatchFor(*nest, Course::Back))),
+            Fate::GoTo(nest, course) => return Some((envelope, Source::BatchFor(*nest, *course))),
             Fate::Fail(error) => Err(error.clone()),
             Fate::StartOrFail(stopped) => {
                 self.check_start(entry, envelope.info(), *stopped).map(|()| None)
@@ -192,7 +192,9 @@ impl DataPlane {
             let is_here = entry.is_some_and(|entry| entry.with(|state| state.instance.is_some()));
             plane.queues.change(|state| {
                 let Some(queue) = state.queues.get_mut(&name) else { return };
-                for (at, queued) in queue.passing.iter_mut().enumerate() {
+                // After a further change of the view, they must be gathered again.
+                let is_current = view.fingerprint() == plane.view().fingerprint();
+                for (at, queued) in queue.passing.iter_mut().enumerate().filter(|_| is_current) {
                     let sender = queued.envelope.came_over().map(|link| link.peer());
                     if at < count || sender.is_some_and(|nest| nests.contains(&nest)) {
                         plane.add_to_batch(queued, &view, hash, is_here.then(|| view.me()));
@@ -210,8 +212,7 @@ impl DataPlane {
         let has_way = self.waits_for_return(&queued.envelope).is_some()
             || matches!(queued.source, Source::BatchFor(nest, _) if self.is_other_member(nest));
         if !has_way && let Some(owner) = view.owner_for(hash, Needs::of(info.species)) {
-            let course = if info.course == Course::Back { Course::Back } else { Course::ToOwner };
-            queued.source = Source::BatchFor(here.unwrap_or(owner), course);
+            queued.source = Source::BatchFor(here.unwrap_or(owner), Course::ToOwner);
         }
     }
 
