@@ -9,10 +9,8 @@ use std::time::Duration;
 use crate::common::log::Log;
 use crate::common::{PATIENCE, seed};
 use crate::own_process::is_own_process;
-use actix::{Actor, Context};
-use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::Flock;
 use flock_actix::nests::ClusterKey;
-use flock_actix::{Bird, Flock, Hatching, bird};
 use serde::Serialize;
 
 /// Flock's own lines, of any level.
