@@ -131,7 +131,8 @@ pub(super) struct Rare {
     pub(super) gate: Option<Box<Gate>>,
     /// Whether the mailbox may hold a probe.
     pub(super) has_probes: bool,
-    /// Whether the entry waits only for messages of other nests. This nest's own take another way.
+    /// Whether the entry holds only messages from other nests. This nest's own messages bypass it, and go to the nest
+    /// that the ring names, as its earlier ones did.
     pub(super) is_for_peers: bool,
     pub(super) last_words: LastWords,
     /// When a deletion of the bird was last announced.

@@ -11,7 +11,6 @@ use crate::base::error::CallError;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
-
 use crate::cluster::delivery::order::queues::Fate;
 
 const SHARDS: usize = 64;

@@ -31,7 +31,8 @@ impl DataPlane {
         let species = entry.with(|state| Some(state.inbox.first()?.info().species));
         let first_hop = species.and_then(|species| view.owner_for(entry.hash, Needs::of(species)));
         let (phase, fate) = match route {
-            // This nest's own messages must keep their way through the first hop.
+            // Forward without caching the route. Otherwise this nest's own messages would take it, and overtake
+            // those that went through the nest that the ring names.
             Route::To(to)
                 if !view.is_uniform()
                     && follows.is_none()
@@ -50,7 +51,7 @@ impl DataPlane {
                 let phase = BirdPhase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
                 (phase, Fate::Fail(CallError::Grounded { reason }))
             }
-            // The casts wait on the nest to which later ones go.
+            // Casts wait on the nest that the ring names, because later casts arrive there, too.
             Route::NoEligibleNest => match first_hop {
                 Some(owner) if owner == self.me() => return self.await_eligible_nest(&entry),
                 Some(owner) => (BirdPhase::Gone, Fate::GoTo(owner, Course::Back)),

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
+use flock_proto::{CallHead, hash64};
+
 use crate::base::error::CallError;
 use crate::base::spans::Parent;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::pending_calls::DecodeAnswer;
-use flock_proto::{CallHead, hash64};
 
 impl DataPlane {
     /// Sends the call at once, and returns a future for its answer.

@@ -129,8 +129,8 @@ impl Envelope {
         counts_if_lost(info.is_call, info.message)
     }
 
-    /// Forgets why a message has come to this nest. One that follows its bird may still have to return, unless it has been
-    /// in the mailbox.
+    /// Resets the course of a message that is to be routed again. `ToBird` stays if the message hasn't reached a mailbox
+    /// or is a probe, because it may still have to return to the nest that forwarded it.
     pub(super) fn end_course(&mut self, was_in_mailbox: bool) {
         if let Self::Encoded(call) = self
             && (call.info.course == Course::Back || (was_in_mailbox && call.info.message != PROBE))

@@ -227,7 +227,7 @@ impl Inbox {
         if is_any_due { self.take_if(|envelope| envelope.is_over(until)) } else { Vec::new() }
     }
 
-    /// Messages with equal keys keep their order.
+    /// Sorts the messages by their numbers, which restores each sender's order.
     pub(super) fn sort(&mut self, budget: &Arc<MessageBudget>) {
         let key = |envelope: &Envelope| envelope.info().number;
         if self.iter().map(key).is_sorted() {

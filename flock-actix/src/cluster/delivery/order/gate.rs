@@ -127,7 +127,8 @@ impl BirdEntry {
 
     /// Whether a message that follows its bird must go back, because the bird has gone on, or this nest is looking for it.
     ///
-    /// Where nests differ, a message may have come here because this nest is to get the bird. It then goes on.
+    /// If nests differ in species or labels, the sender may have chosen this nest only as the bird's future owner. So a
+    /// nest that knows where the bird runs then forwards the message.
     pub(crate) fn returns(&self, message: &Envelope) -> bool {
         self.with(|state| match state.phase {
             BirdPhase::Moved(_) => self.home.members.load().is_uniform(),

@@ -59,9 +59,9 @@ impl DataPlane {
             drop(has_ended);
         });
         tokio::select! {
-                    biased;
-                    _ = end => {}
-                    () = self.shutdown.out_of_time(Instant::now() + PATIENCE) => {}
+            biased;
+            _ = end => {}
+            () = self.shutdown.out_of_time(Instant::now() + PATIENCE) => {}
         }
         self.nest.submit(Input::Observed { stamp: self.numbers.end() });
     }

@@ -25,8 +25,8 @@ const AWAITS_CASTS: &[u8] = &[1];
 /// The payload of a probe that drops the casts which wait for a hatch.
 const DROPS_CASTS: &[u8] = &[2];
 
-/// The payload of a probe from a nest to which the bird has come. It stays behind all messages that a nest holds.
-/// Other probes have no payload.
+/// The payload of the probe that a bird's new nest sends before the hatch. If another nest holds messages for the
+/// bird, this probe waits behind them. The probe of a nest that only stops forwarding has no payload.
 const FOR_ARRIVAL: &[u8] = &[3];
 
 /// The longest pause between two looks at a bird's progress.
@@ -207,7 +207,8 @@ impl BirdEntry {
         }
     }
 
-    /// Answers once the bird has taken `ahead` more messages than `taken`. If it moves first, the probe follows them.
+    /// Answers a probe once the bird has taken the `ahead` messages before it. `taken` is the bird's count of messages when
+    /// the probe arrived. If the instance ends first, the probe is routed again.
     async fn answer_after_casts(self: Arc<Self>, probe: Envelope, taken: u32, ahead: usize) {
         let mut pauses = Backoff::new(LOOK_AGAIN, LONGEST_PAUSE);
         while !probe.is_over(self.home.now()) {
@@ -238,7 +239,8 @@ pub(super) fn is_for_arrival(message: &Envelope) -> bool {
     has_payload(message, FOR_ARRIVAL)
 }
 
-/// If this is a probe, makes it take the way of the casts to this species that are before it.
+/// Gives a probe that awaits casts the species of those casts. Routing depends on the species, so the probe then goes
+/// to the same nest as they do. Other messages stay unchanged.
 pub(super) fn follow(message: &mut Envelope, species: SpeciesId) {
     if let Envelope::Encoded(call) = message
         && call.info.message == PROBE

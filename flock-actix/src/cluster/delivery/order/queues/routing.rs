@@ -162,7 +162,8 @@ impl DataPlane {
         Turn::Now
     }
 
-    /// Stops a queue until it has all its misrouted messages, and then chooses their next nest.
+    /// Pauses a bird's queue whose first message has reached the wrong nest. When the senders' nests have delivered the
+    /// rest, all these messages go to the name's owner together: see `misrouted`.
     fn gather(self: &Arc<Self>, name: &Arc<str>) {
         let (mut nests, mut has_own) = (SortedSet::new(), false);
         let count = lock(&self.queues.state).queues.get_mut(name).map_or(0, |queue| {
@@ -206,7 +207,8 @@ impl DataPlane {
         });
     }
 
-    /// Sends a gathered message to its owner in `view`, unless it has a way. `here` is this nest, if the bird has come.
+    /// Addresses a misrouted message to the name's owner in `view`, unless it already has a destination. `here` is this
+    /// nest's id if the bird now runs here, and takes the owner's place.
     fn add_to_batch(&self, queued: &mut Queued, view: &View, hash: u64, here: Option<NestId>) {
         let info = queued.envelope.info();
         let has_way = self.waits_for_return(&queued.envelope).is_some()
