@@ -75,6 +75,10 @@ pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, 
 ///
 /// **Without a marked field, the actor is its own snapshot,** and must implement these three traits itself.
 ///
+/// **A move that carries the whole state isn't a stop,** so the actor's `stopping` and `stopped` don't run then. They do
+/// if a field has `#[migrate(default)]` or `#[serde(skip)]`, because they may have to flush it. Code that must run at the end of
+/// each instance belongs in [`Bird::before_end`](crate::Bird::before_end) or in `Drop`.
+///
 /// On the type, `#[migrate(standby = Standby::WHEN_ASKED)]` sets its [standby checkpoints](Migrate::STANDBY).
 /// Implement the trait by hand to merge states.
 ///

@@ -37,4 +37,4 @@ mod fixture;
 
 pub use crate::base::runtime::bugs::{Bug, plant};
 pub use crate::base::runtime::sockets::turmoil::{Host, Traffic};
-pub use crate::turmoil::fixture::{Run, is_simulated, now, run_test, simulate};
+pub use crate::turmoil::fixture::{Run, is_simulated, now, run_test, simulate, simulate_within};

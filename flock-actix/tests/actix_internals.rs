@@ -141,12 +141,12 @@ fn a_send_and_the_drop_of_the_last_address_call_the_waker_at_once() {
 }
 
 #[test]
-fn a_weak_sender_upgrades_for_as_long_as_an_address_outlives_the_actor() {
+fn a_weak_sender_upgrades_for_as_long_as_the_mailbox_exists() {
     let (sender, mailbox) = actix::dev::channel::channel::<Subject>(1);
     let weak = sender.downgrade();
-    drop(mailbox);
-    assert!(weak.upgrade().is_some());
     drop(sender);
+    assert!(!mailbox.connected() && weak.upgrade().is_some());
+    drop(mailbox);
     assert!(weak.upgrade().is_none());
 }
 

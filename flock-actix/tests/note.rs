@@ -193,8 +193,13 @@ impl Handler<Feed> for Note {
     type Result = ();
 
     fn handle(&mut self, Feed { touches }: Feed, ctx: &mut Context<Self>) {
-        ctx.run_interval(Duration::from_millis(1), move |_, ctx| {
-            ctx.address().do_send(Crumb { touches });
+        // An interval or a task of its own would be work, and keep the bird awake.
+        let note = ctx.address();
+        tokio::spawn(async move {
+            while note.connected() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                note.do_send(Crumb { touches });
+            }
         });
     }
 }

@@ -147,12 +147,12 @@ async fn a_move_a_stop_and_the_last_leave_wait_for_a_birds_own_messages() {
 }
 
 #[simulated::test(virtual_only)]
-async fn messages_beyond_the_drain_timeout_are_counted_and_the_state_moves() {
+async fn messages_beyond_the_wait_of_a_move_are_counted_and_the_state_moves() {
     let (flock, bird, _) = working(2, Begin(Step { way: Way::Address, left: 0 }, 1000)).await;
     let events = flock.nest(0).events();
     flock.nest(0).leave().await.unwrap();
     let steps = bird.send(READ).await.unwrap();
-    assert!((45..60).contains(&steps), "{steps}");
+    assert!((145..160).contains(&steps), "{steps}");
     assert_eq!(
         reports(events).await.pop(),
         Some(format!("{} × a message to its `Addr`", 1000 - steps))
@@ -171,6 +171,6 @@ async fn a_bird_that_notifies_itself_for_ever_answers_until_it_moves_with_its_st
     };
     let (left, ()) = tokio::join!(flock.nest(0).leave(), calls);
     assert!(left.unwrap().left_behind.is_empty());
-    assert!((45..60).contains(&bird.send(READ).await.unwrap()));
+    assert!((145..160).contains(&bird.send(READ).await.unwrap()));
     assert_eq!(reports(events).await, ["any messages of `ctx.notify` that are left"]);
 }

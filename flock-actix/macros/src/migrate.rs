@@ -15,6 +15,10 @@ const OPTIONS: &str = "write `#[migrate(data)]`, `#[migrate(flock)]` or `#[migra
 /// serde's options for a whole type that need that very type, and so can't go to its snapshot.
 const OF_THE_ACTOR: [&str; 6] = ["default", "from", "try_from", "into", "remote", "crate"];
 
+/// serde's options with which a snapshot may lack a part of the actor.
+const LEAVES_OUT: [&str; 6] =
+    ["skip", "skip_serializing", "skip_deserializing", "into", "from", "try_from"];
+
 /// Where a field gets its value after a move, if it isn't in the snapshot.
 enum Refill {
     Data,
@@ -56,6 +60,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         _ => Snapshot::whole(),
     };
     let (actor, standby) = (&input.ident, standby(&input.attrs)?);
+    let carries_all = carries_all(&input);
     let (parameters, arguments, bounds) = input.generics.split_for_impl();
     Ok(quote_spanned! {Span::mixed_site()=>
         const _: () = {
@@ -66,6 +71,8 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
                 type Snapshot = #ty;
 
                 #standby
+
+                const CARRIES_ALL: bool = #carries_all;
 
                 fn snapshot(&mut self) -> #ty {
                     #take
@@ -154,6 +161,29 @@ impl Snapshot {
             restore: quote!(Self { #(#restored),* }),
         })
     }
+}
+
+/// Whether the snapshot has every field, apart from those that the next nest provides.
+fn carries_all(input: &DeriveInput) -> bool {
+    let leaves_out = |attributes: &[Attribute]| {
+        let options = named(attributes, "serde").into_iter().flat_map(|attribute| {
+            attribute.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated)
+        });
+        options.flatten().any(|option| LEAVES_OUT.iter().any(|word| option.path().is_ident(word)))
+    };
+    let is_carried = |field: &Field| match Refill::read(field) {
+        Ok(Some(Refill::Data | Refill::Flock)) => true,
+        Ok(None) => !leaves_out(&field.attrs),
+        _ => false,
+    };
+    !leaves_out(&input.attrs)
+        && match &input.data {
+            Data::Struct(data) => data.fields.iter().all(is_carried),
+            Data::Enum(data) => data.variants.iter().all(|variant| {
+                !leaves_out(&variant.attrs) && variant.fields.iter().all(is_carried)
+            }),
+            Data::Union(_) => false,
+        }
 }
 
 /// The constant that `#[migrate(standby = …)]` on the type sets.

@@ -121,16 +121,47 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 /// the bird. Messages sent to `ctx.address()` wait in actix's own mailbox, which is lost with the
 /// instance. Messages keep their order within each of the two queues, but not across them.
 ///
-/// Before a move, a leave or a stop, the bird has [`drain_timeout`](crate::Builder::drain_timeout) for the
-/// messages to its `Addr` and those of `ctx.notify`. The nest reports the rest as
-/// [`Event::CallsInterrupted`](crate::watching::Event::CallsInterrupted). Flock waits for their `AtomicResponse`s. It waits
-/// for their other futures only if the bird is [`scoped`](crate::bird!#scoped-actors), and otherwise warns.
+/// Before a stop, the bird has [`drain_timeout`](crate::Builder::drain_timeout) for the messages to its `Addr` and those
+/// of `ctx.notify`. The nest reports the rest as [`Event::CallsInterrupted`](crate::watching::Event::CallsInterrupted).
 ///
-/// `ctx.address()` ends with the instance, and the nest warns if others still hold it at a move. A
-/// [`Recipient` can follow the bird](crate::recipient#a-recipient-that-follows-its-bird) instead.
-/// `ctx.connected()` is true until Flock stops the actor.
+/// `ctx.address()` ends with the instance. A [`Recipient` can follow the bird](crate::recipient#a-recipient-that-follows-its-bird)
+/// instead. `ctx.connected()` is true until Flock stops the actor.
 ///
-/// `stopping` and `stopped` run at the end of each instance, also in a move. [`Ending::current`] tells why.
+/// # Futures, tasks and children
+///
+/// *Set-up* is what `hatch` and `started` have begun, including the `ctx.wait`s of `started`. It ends with the instance,
+/// because the next one begins it again. *Work* is all the rest: futures and timers in the context, tasks from
+/// `actix::spawn`, actors that a handler starts, messages to itself, and an `Addr` that others hold.
+///
+/// | end | work | set-up |
+/// |---|---|---|
+/// | a move or a leave | It is waited for, up to 15 s. Tasks and children then go on. | It ends. |
+/// | sleep | The bird isn't idle, for up to an hour after its last message. A held `Addr` doesn't count. | It ends. |
+/// | a crash | Futures end. Tasks and children go on. | It ends. |
+/// | a stop | As under actix, futures end. Tasks and children go on. | The same. |
+///
+/// [`Problem::WorkLost`](crate::watching::Problem::WorkLost) reports a crash, and work that outlasts its wait. The 15 s are three
+/// times the drain timeout, and at most half of a leave's time.
+///
+/// - A moving bird goes on answering. For the last 3.75 s (three quarters of the drain timeout or of the calls' deadline,
+///   whichever is shorter), it takes no message, and loses the timers and streams of `started`.
+/// - A leave waits only the drain timeout if nothing but a held `Addr` is left.
+/// - actix doesn't tell who holds an `Addr`. So one that `started` has given to a broker or kept in a field delays
+///   each move, too. Use a [`Recipient` that follows the bird](crate::recipient#a-recipient-that-follows-its-bird).
+/// - The next run of a timer that schedules itself is work. Use `run_interval`, or cancel it in [`Bird::will_end`].
+/// - A child from the set-up first handles its mailbox, beside the next instance. If it doesn't stop by itself then, it
+///   ends the drain timeout after its last message, or after 15 s if it was busy.
+/// - Tasks from `tokio::spawn`, actors on other arbiters and `SystemService`s belong to no instance.
+///
+/// An `ArbiterService` or a library's connection may also begin in a set-up, and must outlive it. That can be so for the
+/// species' first instance on a thread, and for whatever is spawned after an `.await`. Flock leaves such a task alone if
+/// birds send it messages. Otherwise it ends when a timer or a socket next wakes it. So a service that has timers, and
+/// gets no message, must start outside of `started`.
+///
+/// `stopping` and `stopped` run at the end of each instance, and [`Ending::current`] tells why. They don't run in a move
+/// if [`#[derive(Migrate)]`](macro@crate::in_memory::Migrate) carries all of the actor's state.
+///
+/// # The end of a bird
 ///
 /// `ctx.stop()` ends the bird for good, and its name becomes free. So does the end of a stream from
 /// `ctx.add_stream`, by default. A [`supervised`](crate::bird!#supervised-actors) bird restarts instead.
@@ -526,30 +557,14 @@ pub enum Never {}
 ///
 /// # Scoped actors
 ///
-/// With `bird!(Gateway as "gateway", scoped {});`, each instance owns its futures, the tasks that it spawns with
-/// `actix::spawn`, and the actors that it starts (its children). The word goes with all others.
+/// With `bird!(Gateway as "gateway", scoped {});`, all tasks and children end with their instance, also those of its
+/// handlers, and also at a stop. The word goes with all others. A move and a sleep [wait for work](crate::Bird#futures-tasks-and-children)
+/// as without it.
 ///
-/// | what | without `scoped` | with `scoped` |
-/// |---|---|---|
-/// | futures that `started` has spawned | They end with the instance. | the same |
-/// | tasks and children of `hatch` and `started` | They outlive the instance, with a warning. | They end with the instance. |
-/// | futures of handlers | A move drops them, with a warning. | A move or a leave waits for them. |
-/// | tasks and children of handlers | They run until they or their nest end. | A move or a leave waits for them. |
-///
-/// That wait ends after [`drain_timeout`](crate::Builder::drain_timeout), or after half of a leave's time. What is
-/// left is then cut off, with a warning. A nest gives each warning once for each species.
-///
-/// - The bird goes on answering at first. For the last 3.75 s (three quarters of the drain timeout or of the calls'
-///   deadline, whichever is shorter), it takes no message.
-/// - The timers and streams of `started` are cancelled by then, and may be as soon as the calls in progress have
-///   finished. If a handler's future needs one of them, return it as the handler's answer.
-/// - Only the futures that `started` and its `ctx.wait`s spawn themselves count as those of `started`. So a timer that
-///   schedules its own next run counts as a handler's. Cancel it in [`Bird::will_end`].
 /// - **A child ends with the messages that still wait in its mailbox.** To make a move wait for one, `send` it, and
 ///   spawn the request in `ctx`.
-/// - A stop and an idle end don't wait. The tasks of handlers and of `stopped` then get `drain_timeout`. A crash ends
+/// - At a stop, the tasks of handlers and of `stopped` get [`drain_timeout`](crate::Builder::drain_timeout). A crash ends
 ///   all tasks at once.
-/// - Tasks from `tokio::spawn`, actors on other arbiters and `SystemService`s belong to no instance.
 /// - **An `ArbiterService` is a child of the bird that uses it first,** and actix never starts it again. To prevent that,
 ///   let its `start_service` return `Supervisor::start_in_arbiter(&Arbiter::current(), |_| Self::default())`.
 #[macro_export]

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::error::CallError;
-use crate::base::runtime::tasks::spawn_local;
+use crate::base::runtime::tasks::detach;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::call_info::CallInfo;
 use crate::cluster::delivery::freeze_detector::FreezeCount;
@@ -50,8 +50,12 @@ pub(crate) struct InFlight {
     pub(crate) touched: Cell<bool>,
     /// Which messages the instance still takes while it ends.
     pub(crate) admits: Cell<Admits>,
-    /// How many empty futures Flock has spawned since the actor's set-up, to learn the latest handle.
+    /// How many futures Flock itself has spawned since the actor's set-up.
     pub(crate) markers: Cell<usize>,
+    /// How many `ResponseActFuture`s of calls and casts were spawned since then.
+    pub(crate) response_futures: Cell<usize>,
+    /// Whether the bird goes to sleep although it has work of its own.
+    pub(crate) gives_up_work: Cell<bool>,
     pub(crate) mailbox_probe: MailboxProbe,
     /// How often the process had been frozen when the instance began to hatch. Set only if its species rehatches.
     pub(crate) freezes: Cell<FreezeCount>,
@@ -95,7 +99,7 @@ impl InFlight {
         guards: impl Sized + 'static,
     ) {
         let guard = self.begin_call(message);
-        spawn_local(async move {
+        detach(async move {
             let _guards = guards;
             answer_to.finish(guard.answer(async { answer.await.ok() }).await);
         });

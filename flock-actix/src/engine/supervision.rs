@@ -23,8 +23,9 @@
 //! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
 //! - `drain`: lets an ending instance finish its calls. `own_messages`: lets it handle the messages to its `Addr` and
 //!   those of `ctx.notify`.
-//! - `own_work`: the futures, tasks, children and addresses that an ending instance leaves.
+//! - `own_work`: an actor's futures, tasks, children and addresses, for which a move and a sleep wait.
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
+//! - `stop_hooks`: defers `stopping` and `stopped` in a move that carries the whole state.
 //! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.
 
@@ -55,5 +56,6 @@ mod restart_limit;
 mod rivals;
 mod saving;
 mod snapshot_size;
+mod stop_hooks;
 mod supervised;
 pub(crate) mod watchdog;

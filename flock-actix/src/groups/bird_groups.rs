@@ -166,7 +166,7 @@ impl BirdGroups {
 
 struct BirdMember<M: Wire> {
     bird: BirdRecipient<M>,
-    /// Only tells whether the instance still runs. It is weak, or each move would warn that the address is held.
+    /// Only tells whether the instance still runs. It is weak, or each move would wait for the held address.
     instance: WeakRecipient<M>,
     _awake: KeepAwake,
 }

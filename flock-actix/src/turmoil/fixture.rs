@@ -60,14 +60,22 @@ fn run_boxed<T>(test: Pin<Box<dyn Future<Output = T> + '_>>) -> T {
 /// # Panics
 /// If the test takes more than ten minutes of virtual time, or opens a socket of tokio.
 pub fn simulate<F: Future>(seed: u64, test: F) -> Run<F::Output> {
+    simulate_within(TIME_LIMIT, seed, test)
+}
+
+/// Like [`simulate`], with another limit for the virtual time.
+///
+/// # Panics
+/// If the test takes longer, or opens a socket of tokio.
+pub fn simulate_within<F: Future>(limit: Duration, seed: u64, test: F) -> Run<F::Output> {
     let runtime = || Builder::new_current_thread().enable_time().start_paused(true).build();
     let system = System::with_tokio_rt(|| runtime().expect("it needs no resources"));
     system.block_on(async {
         let host = Host::boot_standalone(seed);
         let _default = host.make_default();
         let begun = Instant::now();
-        let Ok(output) = timeout(TIME_LIMIT, host.taking_time(test)).await else {
-            panic!("the test still runs after {TIME_LIMIT:?} of virtual time");
+        let Ok(output) = timeout(limit, host.taking_time(test)).await else {
+            panic!("the test still runs after {limit:?} of virtual time");
         };
         Run { output, elapsed: begun.elapsed(), traffic: host.traffic() }
     })

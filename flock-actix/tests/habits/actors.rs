@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::common::{Boom, Retire};
+use crate::common::{Boom, HOUR, Retire};
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
 /// How long an order takes, if it takes time.
@@ -42,7 +42,11 @@ pub(super) enum Habit {
     CancelledTimer,
     IntervalInStarted,
     IntervalAndSpawn,
+    /// Each tick of an interval from `started` begins the work for the orders so far.
+    TickSpawns,
     IntervalInHandler,
+    /// A future of `started` ends while two others go on, so actix puts the work between these.
+    SpawnAmongIntervals,
     /// A timer from `started` schedules its own next run.
     TimerChain,
     Stream,
@@ -73,6 +77,7 @@ pub(super) enum Habit {
 pub(super) struct World {
     pub(super) done: AtomicU32,
     pub(super) ticks: AtomicU32,
+    pub(super) starts: AtomicU32,
     /// Gives each item to one of its consumers, as a broker does.
     pub(super) queue: Semaphore,
     /// Runs outside of any nest.
@@ -81,15 +86,15 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new() -> Arc<Self> {
-        let (done, ticks) = Default::default();
-        Arc::new(Self { done, ticks, queue: Semaphore::new(0), worker: Helper.start() })
+        let (done, ticks, starts) = Default::default();
+        Arc::new(Self { done, ticks, starts, queue: Semaphore::new(0), worker: Helper.start() })
     }
 
-    fn finish(&self, count: u32) {
+    pub(super) fn finish(&self, count: u32) {
         self.done.fetch_add(count, SeqCst);
     }
 
-    fn tick(&self) {
+    pub(super) fn tick(&self) {
         self.ticks.fetch_add(1, SeqCst);
     }
 
@@ -152,10 +157,24 @@ impl<const SCOPED: bool> Actor for Clerk<SCOPED> {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         let world = self.world.clone();
+        world.starts.fetch_add(1, SeqCst);
         match self.habit {
             Habit::WaitInStarted => ctx.wait(sleep(6 * WORK).into_actor(self)),
             Habit::IntervalInStarted | Habit::IntervalAndSpawn => {
                 ctx.run_interval(TICK, |clerk, _| clerk.world.tick());
+            }
+            Habit::TickSpawns => {
+                ctx.run_interval(TICK / 4, |clerk, ctx| {
+                    (0..std::mem::take(&mut clerk.orders))
+                        .for_each(|_| _ = ctx.spawn(clerk.work()));
+                });
+            }
+            Habit::SpawnAmongIntervals => {
+                ctx.run_interval(TICK, |clerk, _| clerk.world.tick());
+                ctx.run_interval(HOUR, |_, _| {});
+                ctx.run_later(TICK * 9 / 4, |_, _| {});
+                ctx.run_interval(HOUR, |_, _| {});
+                ctx.run_interval(HOUR, |_, _| {});
             }
             Habit::TimerChain => self.tick_again(ctx),
             Habit::Stream | Habit::StreamSpawns => _ = ctx.add_stream(world.items()),
@@ -212,6 +231,7 @@ impl<const SCOPED: bool> Handler<Order> for Clerk<SCOPED> {
             Habit::NotifyFuture => ctx.notify(ActOrder),
             Habit::NotifyLater => _ = ctx.notify_later(Finish, WORK),
             Habit::Spawn | Habit::IntervalAndSpawn => _ = ctx.spawn(self.work()),
+            Habit::SpawnAmongIntervals if self.orders == 1 => _ = ctx.spawn(self.work()),
             Habit::RunLater => _ = ctx.run_later(WORK, move |_, _| world.finish(1)),
             Habit::FollowUp => _ = ctx.run_later(WORK, |clerk, ctx| _ = ctx.spawn(clerk.work())),
             Habit::CancelledTimer => {

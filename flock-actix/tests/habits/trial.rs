@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::birds::Hears;
+use flock_actix::calls::Chirp;
 use flock_actix::testing::TestFlock;
+use flock_actix::watching::Problem;
 use flock_actix::{Bird, BirdRef, Builder};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -22,6 +24,7 @@ pub(super) enum Event {
     Move,
     Crash,
     Leave,
+    Sleep,
     Stop,
 }
 
@@ -38,6 +41,7 @@ pub(super) trait AnyClerk:
     + Hears<ActOrder>
     + Hears<PlainOrder>
     + Hears<Boom>
+    + Hears<Chirp>
 {
 }
 
@@ -70,36 +74,77 @@ pub(super) async fn under_actix(habit: Habit, event: Event) -> Work {
             stop().await;
         }
     };
-    observe(habit, &world, event, stop()).await
+    observe(habit, &world, event, async || {}, stop()).await
 }
 
-/// Also returns whether a warning has named the bird.
+/// Also returns whether a nest's health reports a loss.
 pub(super) async fn as_bird<B: AnyClerk>(habit: Habit, event: Event) -> (Work, bool) {
-    let log = Warnings::install();
+    Warnings::install();
     let world = World::new();
-    let flock = two_nests::<B>(&world, |nest| nest).await;
+    let idle_after = match habit {
+        // A held address keeps no bird awake.
+        Habit::ReplyToAddress | Habit::ReplyToWeakAddress => 5 * WORK / 2,
+        _ => WORK / 2,
+    };
+    let flock = two_nests::<B>(&world, move |nest| {
+        if event == Event::Sleep { nest.idle_after::<B>(idle_after) } else { nest }
+    })
+    .await;
     let bird =
         start_on_first::<B>(&flock, &format!("{}-{habit:?}-{event:?}", B::SPECIES), habit).await;
     let name = bird.name().as_str();
     sleep(SETTLED).await;
     order!(habit, bird);
     let stop = async || drop(flock.nest(1).stop(name).await);
-    let event = async {
+    let event_happens = async {
         match event {
-            Event::None => {}
+            Event::None | Event::Sleep => {}
             Event::Move => flock.nest(0).set_weight(0).await.unwrap(),
             Event::Crash => bird.do_send(Boom),
             Event::Leave => drop(flock.nest(0).leave().await.unwrap()),
             Event::Stop => stop().await,
         }
     };
-    let work = observe(habit, &world, event, stop()).await;
-    (work, log.lines_of_this_thread().iter().any(|line| line.contains(name)))
+    let wake = async || {
+        if event == Event::Sleep {
+            bird.send(Chirp).deadline(PATIENCE).await.unwrap();
+        }
+    };
+    let work = observe(habit, &world, event_happens, wake, stop()).await;
+    let is_endless = matches!(habit, Habit::IntervalInHandler | Habit::TimerChain);
+    let continues = matches!(event, Event::Move | Event::Crash | Event::Leave)
+        || (event == Event::Sleep && !is_endless);
+    assert_eq!(world.starts.load(SeqCst) > 1, continues, "{habit:?}, {event:?}");
+    let has_warned = !warnings_about(name).is_empty();
+    // A nest that has left has only its log.
+    let has_lost =
+        (0..2).any(|nest| has_lost_work(&flock, nest)) || (has_warned && event == Event::Leave);
+    assert!(has_lost || !has_warned, "{habit:?}, {event:?}: {:#?}", warnings_about(name));
+    (work, has_lost)
+}
+
+pub(super) fn has_lost_work(flock: &TestFlock, nest: usize) -> bool {
+    let is_loss =
+        |it: &Problem| matches!(it, Problem::WorkLost { .. } | Problem::MessagesLost { .. });
+    flock.nest(nest).health().problems.iter().any(is_loss)
+}
+
+pub(super) fn warnings_about(bird: &str) -> Vec<String> {
+    let lines = Warnings::install().lines_of_this_thread();
+    lines.into_iter().filter(|line| line.contains(bird)).collect()
+}
+
+/// Moves all birds to nest 1, and returns how long that has taken.
+pub(super) async fn move_away(flock: &TestFlock, birds: usize) -> Duration {
+    let begun = Instant::now();
+    flock.nest(0).set_weight(0).await.unwrap();
+    wait_until("all have moved", async || flock.nest(1).local_birds().await.len() == birds).await;
+    begun.elapsed()
 }
 
 pub(super) async fn two_nests<B: Bird>(
     world: &Arc<World>,
-    describe: fn(Builder) -> Builder,
+    describe: impl Fn(Builder) -> Builder + Send + Sync + 'static,
 ) -> TestFlock {
     let world = world.clone();
     TestFlock::with(2, move |nest| describe(nest.species::<B>().data(world.clone()))).await
@@ -124,24 +169,30 @@ async fn observe(
     habit: Habit,
     world: &World,
     event: impl Future<Output = ()>,
+    wake: impl AsyncFn(),
     last_stop: impl Future<Output = ()>,
 ) -> Work {
     let is_over_after = match habit {
-        Habit::WaitInStarted => 13,
-        Habit::SlowHandler | Habit::IntervalInHandler | Habit::TimerChain => 8,
-        _ => 3,
+        Habit::WaitInStarted => 15,
+        Habit::IntervalInHandler | Habit::TimerChain => 16,
+        Habit::SlowHandler => 9,
+        _ => 4,
     };
     let is_over = Instant::now() + Duration::from_secs(is_over_after);
     world.queue.add_permits(10);
     sleep(TICK / 2).await;
     event.await;
     sleep_until(is_over).await;
+    wake().await;
     for _ in 0..10 {
         world.queue.add_permits(1);
         sleep(TICK / 10).await;
     }
     world.ticks.store(0, SeqCst);
-    sleep(WORK + TICK / 10).await;
+    for _ in 0..10 {
+        sleep(TICK + TICK / 100).await;
+        wake().await;
+    }
     let pollers = (world.ticks.load(SeqCst) + 5) / 10;
     last_stop.await;
     sleep(2 * TICK).await;

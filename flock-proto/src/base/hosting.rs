@@ -50,6 +50,9 @@ pub struct SpeciesRules {
     pub idle_after: Option<Duration>,
     /// Whether a store keeps these birds, so that an idle one needs no registry record.
     pub durable: bool,
+    /// Whether a bird that is stopped during a move must hatch to end, because its last instance has left something
+    /// to the next.
+    pub hatches_to_stop: bool,
 }
 
 impl SpeciesRules {

@@ -174,7 +174,8 @@ impl Builder {
     ///
     /// A move waits for calls in up to three rounds of this length. Together they get at most two
     /// thirds of the [leave timeout](Self::leave_timeout), but never less than one round. In the second
-    /// round, quick calls can overtake slow ones. Nothing overtakes a cast.
+    /// round, quick calls can overtake slow ones. Nothing overtakes a cast. The bird's
+    /// [own work](Bird#futures-tasks-and-children) gets the time of all three rounds.
     ///
     /// A bird takes no further message if it is stopped or superseded, loses the quorum, ends with the
     /// last nest, or moves within a minute after a partition.

@@ -5,86 +5,106 @@
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll, Wake, Waker};
+use std::thread;
 
 use tokio::task::{JoinHandle, LocalEnterGuard, LocalSet};
 
 thread_local! {
-    static SPARE: Cell<Option<Box<Spare>>> = const { Cell::new(None) };
-    static IS_COLLECTING: Cell<bool> = const { Cell::new(false) };
-    /// The tasks that Flock itself has spawned while a set was collecting.
-    static UNCOLLECTED: RefCell<Option<LocalSet>> = const { RefCell::new(None) };
+    static COLLECTOR: Collector = Collector::default();
 }
 
-pub(crate) struct TaskSet {
-    /// `None` until the first task.
-    tasks: Option<Rc<Tasks>>,
-    on_drop: OnDrop,
+/// Whose code is running on this thread.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Running {
+    /// Code whose tasks aren't collected.
+    #[default]
+    Other,
+    /// A handler or a future of an actor, or a task in a [`TaskSet`].
+    Work,
+    /// Code whose tasks go to [`collect_apart`].
+    SetUp,
+    /// One of those tasks.
+    SetUpTask,
 }
 
-/// What becomes of the tasks when their [`TaskSet`] is dropped.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnDrop {
-    Abort,
-    Detach,
+type LocalFuture = Pin<Box<dyn Future<Output = ()>>>;
+
+struct Collector {
+    running: Cell<Running>,
+    spare: RefCell<LocalSet>,
+    /// Whether `collected` or `uncollected` may have something.
+    has_tasks: Cell<bool>,
+    /// The former spare sets, which have got a task.
+    collected: RefCell<Vec<LocalSet>>,
+    /// Keeps the sets entered that have replaced these during a set-up.
+    entered: RefCell<Vec<LocalEnterGuard>>,
+    /// The tasks that Flock itself has spawned meanwhile. tokio offers no way to leave the entered set.
+    uncollected: RefCell<Vec<LocalFuture>>,
+    /// A set whose tasks have finished, and which can be the next spare.
+    used: Cell<Option<LocalSet>>,
 }
+
+/// The waker of a spare set. tokio calls it during the spawn.
+struct OnSpawn;
+
+/// Tasks that can be awaited or aborted together. They go on when this is dropped.
+#[derive(Default)]
+pub(crate) struct TaskSet(Option<Rc<Tasks>>);
 
 struct Tasks {
-    /// `None` once the tasks are aborted.
+    /// `None` once the tasks have finished or are aborted.
     set: RefCell<Option<LocalSet>>,
     /// Wakes the task that polls the set.
     driver: RefCell<Waker>,
     on_empty: Cell<Option<Waker>>,
 }
 
-struct Spare {
-    set: LocalSet,
-    /// The set's waker, which tokio calls when it adds a task.
-    has_task: Arc<Flag>,
-}
-
-#[derive(Default)]
-struct Flag(AtomicBool);
-
 impl TaskSet {
-    pub(crate) const fn new(on_drop: OnDrop) -> Self {
-        Self { tasks: None, on_drop }
-    }
-
-    pub(crate) fn take(&mut self) -> Self {
-        Self { tasks: self.tasks.take(), on_drop: self.on_drop }
-    }
-
-    /// Collects the tasks that are spawned until the guard is dropped.
-    pub(crate) fn collect(&mut self) -> Collecting<'_> {
-        let own = self.tasks.as_ref().and_then(|tasks| Some(tasks.set.borrow().as_ref()?.enter()));
-        let (entered, spare) = match own {
-            Some(entered) => (entered, None),
-            None => {
-                let spare = SPARE.take().unwrap_or_else(Spare::new);
-                (spare.set.enter(), Some(spare))
+    /// Collects the tasks that `run` spawns. It must not panic.
+    #[inline]
+    pub(crate) fn collect<R>(&mut self, run: impl FnOnce() -> R) -> R {
+        COLLECTOR.with(|collector| {
+            let own = if self.0.is_some() { self.enter() } else { None };
+            let entered = own.unwrap_or_else(|| collector.spare.borrow().enter());
+            let outer = collector.running.replace(Running::Work);
+            let result = run();
+            collector.running.set(outer);
+            drop(entered);
+            if collector.has_tasks.get() {
+                self.adopt(collector);
             }
-        };
-        let outer = IS_COLLECTING.replace(true);
-        Collecting { owner: self, entered: Some(entered), spare, outer }
+            result
+        })
     }
 
-    pub(crate) const fn had_tasks(&self) -> bool {
-        self.tasks.is_some()
+    #[inline(never)]
+    fn enter(&mut self) -> Option<LocalEnterGuard> {
+        self.0.take_if(|tasks| tasks.set.borrow().is_none());
+        Some(self.0.as_ref()?.set.borrow().as_ref()?.enter())
+    }
+
+    #[inline(never)]
+    fn adopt(&mut self, collector: &Collector) {
+        let set = collector.collected.borrow_mut().pop();
+        collector.spawn_uncollected();
+        if let Some(set) = set {
+            self.0 = Some(Tasks::start(set));
+        }
     }
 
     /// Runs the tasks that are ready now. Returns whether all have finished.
     pub(crate) fn run_ready(&self) -> bool {
-        self.tasks.as_ref().is_none_or(|tasks| tasks.poll())
+        self.0.as_ref().is_none_or(|tasks| tasks.poll())
     }
 
     /// Ready when all tasks have finished.
     pub(crate) fn poll_finished(&self, task: &Context<'_>) -> Poll<()> {
-        match &self.tasks {
+        match &self.0 {
             Some(tasks) if !tasks.poll() => {
                 tasks.on_empty.set(Some(task.waker().clone()));
                 Poll::Pending
@@ -92,107 +112,139 @@ impl TaskSet {
             _ => Poll::Ready(()),
         }
     }
-}
 
-impl Drop for TaskSet {
-    #[inline]
-    fn drop(&mut self) {
-        if let Some(tasks) = &self.tasks {
-            tasks.release(self.on_drop);
+    /// Drops the tasks, which runs the `stopped` of actors. tokio catches their panics.
+    pub(crate) fn abort(&mut self) {
+        if let Some(tasks) = self.0.take() {
+            drop(tasks.set.take());
+            tasks.driver.borrow().wake_by_ref();
         }
     }
 }
 
-pub(crate) struct Collecting<'a> {
-    owner: &'a mut TaskSet,
-    entered: Option<LocalEnterGuard>,
-    spare: Option<Box<Spare>>,
-    /// Whether another set was collecting before.
-    outer: bool,
-}
-
-impl Drop for Collecting<'_> {
-    fn drop(&mut self) {
-        self.entered = None;
-        stop_collecting(self.outer);
-        match self.spare.take() {
-            Some(spare) if spare.has_task.0.load(Relaxed) => {
-                self.owner.tasks = Some(Tasks::start(spare.set));
-            }
-            Some(spare) => SPARE.set(Some(spare)),
-            None => {}
+/// Returns each task that `run` spawns in a set of its own. The result of `run` is an error if it has panicked.
+pub(crate) fn collect_apart<R>(run: impl FnOnce() -> R) -> (thread::Result<R>, Vec<LocalSet>) {
+    COLLECTOR.with(|collector| {
+        let outer_sets = collector.collected.borrow().len();
+        let outer_guards = collector.entered.borrow().len();
+        let entered = collector.spare.borrow().enter();
+        let outer = collector.running.replace(Running::SetUp);
+        let result = catch_unwind(AssertUnwindSafe(run));
+        collector.running.set(outer);
+        collector.entered.borrow_mut().drain(outer_guards..).rev().for_each(drop);
+        drop(entered);
+        let sets = collector.collected.borrow_mut().split_off(outer_sets);
+        if outer == Running::SetUp {
+            // The set that the outer call has entered may be among those.
+            collector.entered.borrow_mut().push(collector.spare.borrow().enter());
         }
-    }
+        collector.spawn_uncollected();
+        (result, sets)
+    })
 }
 
-/// Spawns one of Flock's own tasks, which no [`TaskSet`] may collect.
+/// Runs the tasks of a set that are ready. Returns whether all have finished.
+pub(crate) fn poll_set(set: &mut LocalSet, running: Running, waker: &Waker) -> bool {
+    COLLECTOR.with(|collector| {
+        let outer = collector.running.replace(running);
+        let polled = Pin::new(set).poll(&mut Context::from_waker(waker));
+        collector.running.set(outer);
+        collector.spawn_uncollected();
+        polled.is_ready()
+    })
+}
+
+pub(crate) fn running() -> Running {
+    COLLECTOR.try_with(|collector| collector.running.get()).unwrap_or_default()
+}
+
+/// Spawns one of Flock's own tasks, which nothing may collect.
+#[track_caller]
+pub(super) fn detach(task: LocalFuture) {
+    if running() == Running::Other {
+        return drop(actix_rt::spawn(task));
+    }
+    COLLECTOR.with(|collector| {
+        collector.uncollected.borrow_mut().push(task);
+        collector.has_tasks.set(true);
+    });
+}
+
+/// Like [`detach`], with a handle.
 #[track_caller]
 pub(super) fn spawn_outside<T: 'static>(task: impl Future<Output = T> + 'static) -> JoinHandle<T> {
-    if IS_COLLECTING.get() {
-        // tokio offers no way to leave the entered set.
-        UNCOLLECTED.with_borrow_mut(|set| set.get_or_insert_default().spawn_local(task))
-    } else {
-        actix_rt::spawn(task)
+    if running() == Running::Other {
+        return actix_rt::spawn(task);
+    }
+    let set = LocalSet::new();
+    let handle = set.spawn_local(task);
+    detach(Box::pin(set));
+    handle
+}
+
+impl Default for Collector {
+    fn default() -> Self {
+        Self {
+            running: Cell::default(),
+            spare: as_spare(LocalSet::new()).into(),
+            has_tasks: Cell::default(),
+            collected: RefCell::default(),
+            entered: RefCell::default(),
+            uncollected: RefCell::default(),
+            used: Cell::default(),
+        }
     }
 }
 
-fn stop_collecting(outer: bool) {
-    IS_COLLECTING.set(outer);
-    if !outer && let Some(set) = UNCOLLECTED.take() {
-        actix_rt::spawn(set);
+impl Collector {
+    fn spawn_uncollected(&self) {
+        if self.running.get() == Running::Other && self.has_tasks.take() {
+            self.uncollected.borrow_mut().drain(..).for_each(|task| drop(actix_rt::spawn(task)));
+        }
+    }
+}
+
+fn as_spare(mut set: LocalSet) -> LocalSet {
+    // This registers the waker.
+    let _ = Pin::new(&mut set).poll(&mut Context::from_waker(&Arc::new(OnSpawn).into()));
+    set
+}
+
+impl Wake for OnSpawn {
+    fn wake(self: Arc<Self>) {
+        COLLECTOR.with(|collector| {
+            let next = as_spare(collector.used.take().unwrap_or_default());
+            if collector.running.get() == Running::SetUp {
+                collector.entered.borrow_mut().push(next.enter());
+            }
+            collector.collected.borrow_mut().push(collector.spare.replace(next));
+            collector.has_tasks.set(true);
+        });
     }
 }
 
 impl Tasks {
-    #[cold]
     fn start(set: LocalSet) -> Rc<Self> {
         let driver = RefCell::new(Waker::noop().clone());
         let tasks = Rc::new(Self { set: Some(set).into(), driver, on_empty: Cell::default() });
         let driven = tasks.clone();
-        spawn_outside(poll_fn(move |task| {
+        detach(Box::pin(poll_fn(move |task| {
             driven.driver.borrow_mut().clone_from(task.waker());
-            let has_owner = Rc::strong_count(&driven) > 1;
-            if driven.poll() && !has_owner { Poll::Ready(()) } else { Poll::Pending }
-        }));
+            if driven.poll() { Poll::Ready(()) } else { Poll::Pending }
+        })));
         tasks
     }
 
     /// Runs the tasks that are ready. Returns whether all have finished.
     fn poll(&self) -> bool {
         let mut set = self.set.borrow_mut();
-        let Some(set) = set.as_mut() else { return true };
-        let outer = IS_COLLECTING.replace(true);
-        let polled = Pin::new(set).poll(&mut Context::from_waker(&self.driver.borrow()));
-        stop_collecting(outer);
-        if polled.is_ready() {
+        let finished = set.take_if(|set| poll_set(set, Running::Work, &self.driver.borrow()));
+        if finished.is_some() {
+            COLLECTOR.with(|collector| collector.used.set(finished));
             self.on_empty.take().into_iter().for_each(Waker::wake);
+            // A driver that has just finished the set itself ignores this.
+            self.driver.replace(Waker::noop().clone()).wake();
         }
-        polled.is_ready()
-    }
-
-    #[cold]
-    fn release(&self, on_drop: OnDrop) {
-        if on_drop == OnDrop::Abort {
-            // This runs the `stopped` of actors. tokio catches their panics.
-            drop(self.set.take());
-        }
-        self.driver.borrow().wake_by_ref();
-    }
-}
-
-impl Spare {
-    #[cold]
-    fn new() -> Box<Self> {
-        let mut spare = Box::new(Self { set: LocalSet::new(), has_task: Arc::default() });
-        let waker = Waker::from(spare.has_task.clone());
-        // This registers the waker.
-        let _ = Pin::new(&mut spare.set).poll(&mut Context::from_waker(&waker));
-        spare
-    }
-}
-
-impl Wake for Flag {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Relaxed);
+        set.is_none()
     }
 }

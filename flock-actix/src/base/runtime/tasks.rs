@@ -28,7 +28,7 @@ pub(crate) fn spawn<T: Send + 'static>(
     tokio::spawn(erased(task))
 }
 
-/// Like [`actix_rt::spawn`]. The task doesn't end with a `scoped` bird whose handler is running.
+/// Like [`actix_rt::spawn`]. The task doesn't belong to the bird whose code is running.
 #[inline(never)]
 #[track_caller]
 pub(crate) fn spawn_local<T: 'static>(
@@ -36,4 +36,10 @@ pub(crate) fn spawn_local<T: 'static>(
 ) -> actix_rt::task::JoinHandle<T> {
     let task: Pin<Box<dyn Future<Output = T>>> = Box::pin(task);
     task_set::spawn_outside(task)
+}
+
+/// Like [`spawn_local`], but cheaper within a bird's code, because it returns no handle.
+#[track_caller]
+pub(crate) fn detach(task: impl Future<Output = ()> + 'static) {
+    task_set::detach(Box::pin(task));
 }

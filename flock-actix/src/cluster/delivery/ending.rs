@@ -34,7 +34,8 @@ impl Ending {
     /// Why Flock ends the bird whose `stopping`, `stopped` or `drop` is running. It is `None` if the actor has
     /// stopped itself or crashed, and in all other code.
     ///
-    /// These hooks run at the end of each instance, so they should announce no end in a move:
+    /// These hooks also run in a move, unless [`#[derive(Migrate)]`](macro@crate::in_memory::Migrate) carries all of the actor's state.
+    /// They should announce no end then:
     ///
     /// ```
     /// # use actix::prelude::*;

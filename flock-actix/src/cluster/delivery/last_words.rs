@@ -136,6 +136,7 @@ impl DataPlane {
                     state.is_ending_or_wanted()
                 });
             }
+            is_busy |= self.shutdown.is_delayed();
             // A bird may have been addressed since it was looked at.
             if !is_busy && self.queues.is_empty() && !self.table.any(State::is_ending_or_wanted) {
                 return;

@@ -1,4 +1,4 @@
-//! Counts the frames, messages and answers that this nest has dropped, and warns of the messages and answers.
+//! Counts the frames, messages and answers that this nest has dropped, and the work that its birds have lost.
 
 use std::fmt::Display;
 use std::sync::Mutex;
@@ -11,6 +11,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::clock::Clock;
 use crate::base::runtime::lock;
 use crate::base::runtime::log_interest::warn_of_loss;
+use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::transport::LogLimiter;
 
@@ -53,6 +54,9 @@ pub(crate) struct Losses {
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
     pub(crate) recent: RecentLosses,
+    /// The instances that have ended before their own work.
+    pub(crate) recent_work: RecentLosses,
+    work_warnings: LogLimiter,
     warnings: LogLimiter,
     repeated_warnings: LogLimiter,
     clock: Clock,
@@ -67,6 +71,8 @@ impl Losses {
             lost_casts: AtomicU64::default(),
             lost_answers: AtomicU64::default(),
             recent: RecentLosses::default(),
+            recent_work: RecentLosses::default(),
+            work_warnings: LogLimiter::with(clock.now(), WARNINGS_AT_ONCE, WARN_EVERY),
             warnings: LogLimiter::with(clock.now(), WARNINGS_AT_ONCE, WARN_EVERY),
             repeated_warnings: LogLimiter::with(clock.now(), 1, WARN_EVERY * 6),
             clock,
@@ -172,6 +178,31 @@ impl Losses {
         error: &CallError,
     ) {
         messages.into_iter().for_each(|envelope| self.fail(bird, envelope, error.clone()));
+    }
+}
+
+impl BirdEntry {
+    /// Reports work that the end of an instance has cut off. `what` follows the bird's name.
+    #[cold]
+    pub(crate) fn lose_work(&self, what: &str) {
+        // A nest that is shut down ends its birds as a kill would.
+        if self.home.is_closed() {
+            return;
+        }
+        let (losses, now) = (&self.home.losses, self.home.now());
+        let description = format!("{} {what}", self.name);
+        losses.recent_work.add(1, &description, now);
+        match losses.work_warnings.allow(now) {
+            Some(_) => warn_of_loss!("{description}"),
+            None => tracing::debug!("{description}"),
+        }
+    }
+
+    /// Like [`Self::lose_work`]. The crash has its own warning.
+    pub(crate) fn note_crash(&self) {
+        let description =
+            format!("{} has crashed, which ends its futures and drops its memory", self.name);
+        self.home.losses.recent_work.add(1, &description, self.home.now());
     }
 }
 

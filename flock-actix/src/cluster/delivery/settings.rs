@@ -83,6 +83,17 @@ impl Settings {
         })
     }
 
+    /// How long a moving bird waits for its calls and its own work. A leaving nest needs the rest of its time to save
+    /// and send the bird's state.
+    pub(crate) fn move_timeout(&self) -> Duration {
+        (self.leave_timeout / 3 * 2).clamp(self.drain_timeout, self.drain_timeout * 3)
+    }
+
+    /// How long messages may wait for a bird's own work. That is less than the default deadline of calls.
+    pub(crate) fn longest_pause(&self) -> Duration {
+        self.drain_timeout.min(self.call_deadline) / 4 * 3
+    }
+
     /// The deadline of a call that waits for the orderly end of an instance. That has up to three rounds.
     pub(crate) fn restart_deadline(&self) -> Duration {
         self.call_deadline.saturating_add(self.drain_timeout.saturating_mul(3))

@@ -1,9 +1,11 @@
 //! Whether this nest has left its flock, is shut down, or has run out of time to leave.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use flock_proto::Input;
+use flock_proto::{BirdName, Input};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::runtime::lock;
@@ -24,7 +26,11 @@ pub(crate) struct Shutdown {
     is_ending_birds: Watched<bool>,
     /// How many [`LeaveDelay`]s exist.
     delays: Mutex<usize>,
+    left_behind: watch::Sender<Option<Arc<BTreeSet<BirdName>>>>,
 }
+
+/// Tells at the end of a leave which birds no nest has taken over. The nest's threads run until this is dropped.
+pub(crate) type LeftBehind = watch::Receiver<Option<Arc<BTreeSet<BirdName>>>>;
 
 /// Keeps a leaving nest in its flock until it is dropped, or until the time for the leave is up.
 pub(crate) struct LeaveDelay(Arc<DataPlane>);
@@ -57,6 +63,15 @@ impl Shutdown {
         self.work_until.set(Some(until));
     }
 
+    /// Until when birds may wait for their own work, if a leave has begun.
+    pub(crate) fn work_limit(&self) -> Option<Instant> {
+        *self.work_until.borrow()
+    }
+
+    pub(super) fn is_delayed(&self) -> bool {
+        *lock(&self.delays) > 0
+    }
+
     /// Resolves once a leaving nest needs the rest of its time to move its birds' states.
     pub(crate) async fn no_time_for_work(&self) {
         self.work_until.wait_for(Option::is_some).await;
@@ -74,6 +89,16 @@ impl Shutdown {
 
     pub(super) async fn birds_ended(&self) {
         self.is_ending_birds.wait_for(|is_ending| !is_ending).await;
+    }
+
+    pub(crate) fn watch_left_behind(&self) -> LeftBehind {
+        self.left_behind.subscribe()
+    }
+
+    /// Resolves when all [`LeftBehind`]s are dropped.
+    pub(crate) async fn tell_left_behind(&self, birds: &[BirdName]) {
+        self.left_behind.send_replace(Some(Arc::new(birds.iter().cloned().collect())));
+        self.left_behind.closed().await;
     }
 
     pub(crate) fn note_left(&self) {

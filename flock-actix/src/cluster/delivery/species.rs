@@ -2,7 +2,7 @@
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -78,8 +78,6 @@ pub(crate) struct Species {
     pub(crate) large_snapshots: LargeSnapshots,
     /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
     pub(crate) restarts: [AtomicU64; 5],
-    /// One bit for each warning about its birds' own work that this nest has given.
-    pub(crate) warned: AtomicU8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::error::CallError;
-use crate::base::runtime::tasks::spawn_local;
+use crate::base::runtime::tasks::detach;
 use crate::cluster::delivery::reply::AnswerTo;
 use crate::durable::calls::deduplication::{PendingReceipt, RunningHandler};
 use crate::durable::calls::methods::note_stop;
@@ -201,7 +201,7 @@ impl Answers {
         }
         let guard = in_flight.begin_call(message);
         let waiters = self.waiters.clone();
-        spawn_local(async move {
+        detach(async move {
             let _span = span;
             let sent = async {
                 notify.0.notified().await;

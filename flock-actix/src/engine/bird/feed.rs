@@ -350,11 +350,15 @@ impl<B: Publishes> Feed<B> {
     /// A change is lost if the bird's nest dies. Where an absence must not be missed, use [`expect`](Self::expect).
     pub fn report_presence(&self, to: Recipient<PresenceChange<B::Presence>>) {
         let plane = self.publisher.plane().clone();
-        self.publisher.listen(Arc::new(move |change| {
-            PresenceChange::decode::<B>(&plane, change)
-                .into_iter()
-                .for_each(|change| to.do_send(change));
-        }));
+        let weak = to.downgrade();
+        let tell = move |change: &_| {
+            if let Some((to, change)) =
+                weak.upgrade().zip(PresenceChange::decode::<B>(&plane, change).ok())
+            {
+                to.do_send(change);
+            }
+        };
+        self.publisher.listen(Arc::new(tell), Box::new(to));
     }
 }
 

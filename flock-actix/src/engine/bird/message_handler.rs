@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use actix::dev::MessageResponse;
-use actix::{Actor, ActorContext, Context, Handler, MessageResult, ResponseFuture};
+use actix::{
+    Actor, ActorContext, Context, Handler, MessageResult, ResponseActFuture, ResponseFuture,
+};
 use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -432,6 +434,9 @@ fn run_handler<B: Hears<M>, M: Wire>(
         }
         _ => None,
     };
+    if (&response as &dyn Any).is::<Option<ResponseActFuture<B, M::Result>>>() {
+        shared.in_flight().response_futures.update(|count| count + 1);
+    }
     let Some(response) = response else {
         return finish(ctx, shared, answer_to, Err(CallError::Interrupted));
     };

@@ -94,6 +94,10 @@ pub trait Migrate: Bird {
     /// bird.
     const STANDBY: Standby = Standby::OFF;
 
+    /// Set by the derive if the snapshot has all that the actor's `stopped` could flush.
+    #[doc(hidden)]
+    const CARRIES_ALL: bool = false;
+
     /// Returns the current state. It is called when the instance on this nest ends; the actor is
     /// dropped soon after. With a [`STANDBY`](Self::STANDBY) it is also called while the bird runs,
     /// so it must not take anything out of the actor.
@@ -204,6 +208,7 @@ pub struct Migration<B> {
     pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<Merged, String>,
     /// When another nest receives a checkpoint of the bird.
     pub(crate) standby: Standby,
+    pub(crate) carries_all: bool,
     pub(crate) snapshot: ValueType,
 }
 
@@ -234,6 +239,7 @@ impl<B: Migrate> Migration<B> {
             restore: restore::<B>,
             merge: merge::<B>,
             standby: B::STANDBY,
+            carries_all: B::CARRIES_ALL,
             snapshot: ValueType::of::<B::Snapshot>(1),
         }
     }

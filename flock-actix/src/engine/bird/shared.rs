@@ -13,6 +13,18 @@ pub(crate) struct Shared {
     /// Set if the bird is durable.
     pub(crate) engine: Option<Box<Engine>>,
     pub(crate) set_up: SetUp,
+    pub(crate) work_check: Cell<WorkCheck>,
+}
+
+/// The idle timer's question whether the actor has work of its own. The timer runs within the actor, but only the
+/// bird's task can answer, between two polls.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum WorkCheck {
+    #[default]
+    NotAsked,
+    Asked,
+    HasWork,
+    HasNone,
 }
 
 /// The handles of the futures that the actor's `started` has spawned, and that of the pump.
@@ -21,12 +33,21 @@ pub(crate) struct SetUp {
     pub(crate) pump: Cell<SpawnHandle>,
     /// No later handle belongs to the set-up. It is the default until `started` and its `ctx.wait`s have finished.
     pub(crate) last: Cell<SpawnHandle>,
+    /// Set after the poll in which they have finished. Only then does the pump take messages.
+    pub(crate) is_over: Cell<bool>,
+    /// Whether anybody held the actor's `Addr` at that time.
+    pub(crate) has_shared_address: Cell<bool>,
 }
 
 impl SetUp {
-    #[inline]
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn has_finished(&self) -> bool {
         self.last.get() != SpawnHandle::default()
+    }
+
+    /// For a supervised actor, whose `started` runs again.
+    pub(crate) fn begin_again(&self) {
+        self.last.take();
+        self.is_over.set(false);
     }
 
     pub(crate) fn contains(&self, handle: SpawnHandle) -> bool {
@@ -38,7 +59,7 @@ impl Shared {
     pub(crate) fn new(engine: Option<Box<Engine>>) -> Rc<Self> {
         let lazy =
             engine.as_ref().map(|engine| engine.in_flight().clone().into()).unwrap_or_default();
-        Rc::new(Self { lazy, engine, set_up: SetUp::default() })
+        Rc::new(Self { lazy, engine, set_up: SetUp::default(), work_check: Cell::default() })
     }
 
     pub(crate) fn in_flight(&self) -> &Rc<InFlight> {

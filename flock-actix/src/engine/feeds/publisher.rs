@@ -82,6 +82,8 @@ struct State {
     /// While there are any, a task runs `release_held`.
     held: HeldSteps,
     listener: Option<Listener>,
+    /// Keeps the listener's actor running.
+    listener_address: Option<Box<dyn Send>>,
     watcher: Watcher,
     /// Keeps the bird awake while it has followers.
     awake: Option<Arc<AtomicBool>>,
@@ -200,8 +202,15 @@ impl Publisher {
         (self.limits.check_value)(self.plane(), value).map_err(|error| error.to_string())
     }
 
-    pub(crate) fn listen(&self, listener: Listener) {
-        lock(&self.state).listener = Some(listener);
+    pub(crate) fn listen(&self, listener: Listener, address: Box<dyn Send>) {
+        let mut state = lock(&self.state);
+        state.listener = Some(listener);
+        state.listener_address = Some(address);
+    }
+
+    /// Call this when the instance begins to end. The address is usually its own, and a move would wait for it.
+    pub(crate) fn release_listener_address(&self) {
+        lock(&self.state).listener_address = None;
     }
 
     /// Applies a step after all earlier ones. If `precondition` returns one, the step also waits for that.

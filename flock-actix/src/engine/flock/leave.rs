@@ -123,6 +123,8 @@ impl NestParts {
             self.leave_to_others().await?
         };
         self.plane.shutdown.note_left();
+        let flushed = self.plane.shutdown.tell_left_behind(&left_behind);
+        let _ = tokio::time::timeout(self.plane.settings.drain_timeout, flushed).await;
         if let Some(storage) = &self.storage {
             // An attempt may have been on the way to its thread when the leave began.
             storage.store_job_rates(&self.plane).await;

@@ -30,6 +30,7 @@ use crate::engine::durability::Engine;
 use crate::engine::flock::Flock;
 use crate::engine::supervision::bird_task;
 use crate::engine::supervision::blueprint::Blueprint;
+use crate::engine::supervision::stop_hooks;
 
 /// Roughly how many bytes a worker thread allocates for an idle bird.
 const BYTES_PER_BIRD: usize = 1100;
@@ -96,6 +97,7 @@ pub(crate) fn species<B: Bird>() -> Species {
             idle_after: B::IDLE_AFTER,
             durable: B::DURABLE,
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
+            hatches_to_stop: stop_hooks::of::<B>().is_some(),
         },
         sleep: Sleep::AsSet,
         wakes: 0.into(),
@@ -116,7 +118,6 @@ pub(crate) fn species<B: Bird>() -> Species {
         outage: Outage::default(),
         large_snapshots: Default::default(),
         restarts: Default::default(),
-        warned: 0.into(),
     }
 }
 

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 
 use crate::base::runtime::activity::RunningBird;
 use crate::base::runtime::panics::caught;
-use crate::base::runtime::task_set::TaskSet;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::checkpoint_requests::CheckpointRequests;
@@ -25,6 +24,7 @@ use crate::cluster::delivery::freeze_detector::FreezeCount;
 use crate::cluster::delivery::instances::InstanceOrder;
 use crate::cluster::delivery::orders::InstanceEnd;
 use crate::cluster::delivery::species::{Permit, Species};
+use crate::engine::bird::shared::WorkCheck;
 use crate::engine::durability::{Engine, StoredBird};
 use crate::engine::flock::Flock;
 use crate::engine::supervision::blueprint::Blueprint;
@@ -36,7 +36,7 @@ use crate::engine::supervision::heal_wait::HealWait;
 use crate::engine::supervision::history::History;
 use crate::engine::supervision::instance::{Fault, Hatched, Instance};
 use crate::engine::supervision::other_builds;
-use crate::engine::supervision::own_work::scope::Scope;
+use crate::engine::supervision::own_work::{self, scope::Scope};
 use crate::engine::supervision::pump::Pump;
 use crate::engine::supervision::restart_limit::CrashLog;
 use crate::engine::supervision::snapshot_size::SnapshotSize;
@@ -177,8 +177,6 @@ pub(super) struct Rare {
     pub(super) is_superseded: bool,
     /// For a species that rehatches: how often the process had been frozen when the last hatch began.
     pub(super) freezes: FreezeCount,
-    /// What the last instance has spawned in its set-up, unless the species is `scoped`.
-    pub(super) tasks: Option<TaskSet>,
 }
 
 impl Rare {
@@ -435,7 +433,7 @@ impl Restarter {
         bird: Hatched,
         cx: &mut Context<'_>,
     ) -> Result<(Instance, bool), InstanceEnd> {
-        let Blueprint { handlers, standby, actor_bytes, is_scoped, .. } = *self.blueprint;
+        let Blueprint { handlers, standby, actor_bytes, .. } = *self.blueprint;
         let checkpointer = self.checkpoints.clone().zip(standby).map(|(requests, standby)| {
             Box::new(Checkpointer::new(requests, self.commands.fence.clone(), standby))
         });
@@ -443,12 +441,12 @@ impl Restarter {
             let core = self.flock.parts().core.clone();
             Box::new(HealWait::new(core, self.entry(), self.commands.fence.clone()))
         });
-        let Hatched { actor, source, engine, mut tasks } = bird;
+        let Hatched { actor, source, engine, tasks } = bird;
         let size =
             standby.map(|_| Box::new(SnapshotSize::new(self.entry().clone(), source.size())));
         let pump = Pump::new(self.entry().clone(), handlers, checkpointer, heal_wait, size);
         engine.iter().for_each(|engine| engine.start(&self.flock, actor_bytes));
-        let scope = is_scoped.then(|| Scope::new(self.entry().clone(), tasks.take()));
+        let scope = Scope::new(self.entry().clone(), tasks);
         let mut instance = Instance::new(actor, engine, pump, scope);
         self.inherit(&instance, source);
         if let Some(rare) = &mut self.rare {
@@ -460,14 +458,7 @@ impl Restarter {
         }
         self.merge_into(&instance);
         // The bird handles no message yet, because its phase isn't `Running`.
-        let collecting = (!is_scoped).then(|| tasks.collect());
-        let polled = instance.poll(cx);
-        drop(collecting);
-        if tasks.had_tasks() {
-            self.rare().tasks = Some(tasks);
-        }
-
-        match polled {
+        match instance.poll(cx) {
             Poll::Ready(Err(Fault::Panic(why))) if instance.has_unstorable_state() => {
                 Err(InstanceEnd::NotHatched(why))
             }
@@ -517,8 +508,10 @@ impl Restarter {
         if self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry()) {
             return Poll::Ready(InstanceEnd::Outdated);
         }
-        let polled = instance.poll(cx);
-
+        let mut polled = instance.poll(cx);
+        if instance.shared.work_check.get() == WorkCheck::Asked && polled.is_pending() {
+            polled = own_work::answer_idle_timer(instance, cx);
+        }
         if polled.is_pending() && instance.restarts_in_order() {
             return Poll::Ready(InstanceEnd::Outdated);
         }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::base::codec::StorableValue;
-use crate::base::runtime::task_set::{OnDrop, TaskSet};
 use crate::cluster::delivery::DataPlane;
 use crate::engine::bird::field_rules::decode_args;
 use crate::engine::bird::handlers::Handlers;
@@ -15,6 +14,8 @@ use crate::engine::bird::{Bird, Hatching, Standby, message_handler};
 use crate::engine::feeds::Feeds;
 use crate::engine::supervision::context::{self, ActorContext};
 use crate::engine::supervision::history::Source;
+use crate::engine::supervision::own_work::set_up::SetUpTasks;
+use crate::engine::supervision::stop_hooks::{self, RunStopHooks};
 
 pub(super) type NewActor = Box<dyn ActorContext>;
 
@@ -32,6 +33,8 @@ pub(super) struct Blueprint {
     pub(super) lacks_supervisor: bool,
     /// Set if the species migrates.
     pub(super) standby: Option<Standby>,
+    /// Set if a move carries all of the actor's state.
+    pub(super) run_stop_hooks: Option<RunStopHooks>,
     pub(super) actor_bytes: usize,
     /// The error says why the arguments can't be decoded.
     pub(super) hatch: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
@@ -62,6 +65,7 @@ impl Blueprint {
                 Some(migration) => Some(migration.standby),
                 None => None,
             },
+            run_stop_hooks: stop_hooks::of::<B>(),
             actor_bytes: size_of::<B>(),
             hatch: hatch::<B>,
             hatch_and_restore: if B::MIGRATION.is_some() {
@@ -101,13 +105,9 @@ fn hatch_and_restore<B: Bird>(
         let decoded = || decode_args::<B>(&plane, &args).map_err(anyhow::Error::msg);
         let end_feed = || Feeds::of(&plane).publishers.end(&hatching.entry.name, false);
         // The tasks of this first actor must not run beside those of the second.
-        let mut tasks = TaskSet::new(OnDrop::Abort);
+        let mut tasks = SetUpTasks::new(hatching.entry.hash, B::SCOPED);
         let mut hatch = pin!(B::hatch(decoded()?, &hatching));
-        let hatch = poll_fn(|task| {
-            let _collecting = B::SCOPED.then(|| tasks.collect());
-            hatch.as_mut().poll(task)
-        });
-        let mut bird = hatch.await?;
+        let mut bird = poll_fn(|task| tasks.collect(|| hatch.as_mut().poll(task))).await?;
         let first = (migration.take)(&plane, &mut bird);
         drop((tasks, bird));
         end_feed();

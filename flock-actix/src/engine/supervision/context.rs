@@ -3,16 +3,17 @@
 //! A context is terminated before it is dropped. Otherwise actix would run `stopping()` and `stopped()` on
 //! an actor that has panicked, and a second panic there would abort the process.
 
+use std::cell::RefCell;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
 use actix::dev::ContextFut;
-use actix::dev::channel::{AddressSender, channel};
+use actix::dev::channel::channel;
 use actix::{
-    ActorContext as _, ActorFuture, ActorFutureExt, ActorState, AsyncContext, Context,
-    ResponseFuture, SpawnHandle, WrapFuture, fut,
+    ActorContext as _, ActorFuture, ActorFutureExt, ActorState, Addr, AsyncContext, Context,
+    ResponseFuture, SpawnHandle, fut,
 };
 use bytes::Bytes;
 use flock_proto::MessageId;
@@ -34,9 +35,6 @@ use crate::engine::supervision::supervised::Supervised;
 /// actix's default capacity.
 const MAILBOX: usize = 16;
 
-/// Tells whether an `Addr` of an actor still exists after the actor was dropped.
-pub(super) type IsAddressHeld = Box<dyn Fn() -> bool>;
-
 /// An actor in its actix context.
 pub(super) trait ActorContext {
     fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()>;
@@ -50,6 +48,7 @@ pub(super) trait ActorContext {
         false
     }
     fn progress(&mut self) -> Progress;
+    fn is_free(&mut self) -> bool;
     /// See [`MailboxProbe::is_empty`].
     fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool;
     /// See [`MailboxProbe::count`].
@@ -57,71 +56,143 @@ pub(super) trait ActorContext {
     /// Makes the next poll write the handle of the actor's first future.
     fn ask_for_first_future(&mut self, first: FirstFuture);
     fn cancel(&mut self, future: SpawnHandle);
-    /// Drops Flock's own address of the actor, which must be about to stop. `None` if there is no other.
-    fn release_address(&mut self) -> Option<IsAddressHeld>;
+    /// Makes the next poll remove the pump from the actor's futures.
+    fn suspend_pump(&mut self);
+    fn resume_pump(&mut self);
+    /// Spawns an empty future, whose handle counts the actor's spawns.
+    fn spawn_marker(&mut self) -> SpawnHandle;
+    /// Whether anybody but Flock holds an `Addr` of the actor. If not, this wakes the actor's task.
+    fn is_address_held(&mut self) -> bool;
 }
 
 pub(super) fn new<B: Bird>(bird: B) -> Box<dyn ActorContext> {
     let (address, mailbox) = channel(MAILBOX);
-    let actor = Typed(Context::with_receiver(mailbox).into_future(bird), Some(address));
+    let future = Context::with_receiver(mailbox).into_future(bird);
+    let actor = Typed { future, address: Some(Addr::new(address)), pump: None };
     if const { B::RESTART.is_some() } { Box::new(Supervised::new(actor)) } else { Box::new(actor) }
 }
 
-/// The address makes `ctx.connected()` true. Without one, actix wouldn't restart a supervised actor either.
-pub(super) struct Typed<B: Bird>(pub(super) ContextFut<B, Context<B>>, Option<AddressSender<B>>);
+pub(super) struct Typed<B: Bird> {
+    pub(super) future: ContextFut<B, Context<B>>,
+    /// Makes `ctx.connected()` true. Without it, actix wouldn't restart a supervised actor either.
+    address: Option<Addr<B>>,
+    /// `None` until the instance is made.
+    pub(super) pump: Option<SharedFuture<Pumping>>,
+}
+
+impl<B: Bird> Typed<B> {
+    pub(super) fn spawn_pump(&mut self) {
+        let Some(pump) = &self.pump else { return };
+        let handle = self.future.ctx().spawn(pump.share());
+        let shared = &pump.0.borrow().shared;
+        shared.set_up.pump.set(handle);
+        shared.lazy.get().inspect(|in_flight| in_flight.markers.update(|markers| markers + 1));
+    }
+}
 
 impl<B: Bird> ActorContext for Typed<B> {
     fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
-        Pin::new(&mut self.0).poll(task)
+        Pin::new(&mut self.future).poll(task)
     }
 
     fn has_stopped(&mut self) -> bool {
-        self.0.ctx().state() == ActorState::Stopped
+        self.future.ctx().state() == ActorState::Stopped
     }
 
     fn stop(&mut self) {
-        self.0.ctx().stop();
+        self.address = None;
+        self.future.ctx().stop();
     }
 
     fn spawn(&mut self, pump: Pump, shared: Rc<Shared>) {
-        let pump = self.0.ctx().spawn(Pumping { pump, shared: shared.clone() });
-        shared.set_up.pump.set(pump);
+        self.pump = Some(SharedFuture::new(Pumping { pump, shared }));
+        self.spawn_pump();
     }
 
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
-        self.0.ctx().wait(Scripted { script, shared });
+        self.future.ctx().wait(Scripted { script, shared });
     }
 
     fn progress(&mut self) -> Progress {
-        own_messages::progress(self.0.ctx())
+        own_messages::progress(self.future.ctx())
+    }
+
+    fn is_free(&mut self) -> bool {
+        let ctx = self.future.ctx();
+        !ctx.waiting() && ctx.handle() == SpawnHandle::default()
     }
 
     fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool {
-        !probe.is_empty(&mut |messages| send_chirps(self.0.ctx(), messages))
+        !probe.is_empty(&mut |messages| send_chirps(self.future.ctx(), messages))
     }
 
     fn count_own_messages(&mut self, probe: &MailboxProbe) -> usize {
-        probe.count(&mut |messages| send_chirps(self.0.ctx(), messages))
+        probe.count(&mut |messages| send_chirps(self.future.ctx(), messages))
     }
 
     fn ask_for_first_future(&mut self, first: FirstFuture) {
         let tell = move |(), _: &mut B, ctx: &mut Context<B>| first.set(Some(ctx.handle()));
-        self.0.ctx().wait(fut::ready(()).map(tell));
+        self.future.ctx().wait(fut::ready(()).map(tell));
     }
 
     fn cancel(&mut self, future: SpawnHandle) {
-        self.0.ctx().cancel_future(future);
+        self.future.ctx().cancel_future(future);
     }
 
-    fn release_address(&mut self) -> Option<IsAddressHeld> {
-        let address = self.1.take()?.downgrade();
-        self.0.ctx().connected().then(|| Box::new(move || address.upgrade().is_some()) as _)
+    fn suspend_pump(&mut self) {
+        let pump = self.pump.as_ref().map(|pump| pump.0.borrow().shared.set_up.pump.get());
+        pump.into_iter().for_each(|pump| self.cancel(pump));
+    }
+
+    fn resume_pump(&mut self) {
+        self.spawn_pump();
+    }
+
+    fn spawn_marker(&mut self) -> SpawnHandle {
+        self.future.ctx().spawn(own_messages::Marker)
+    }
+
+    fn is_address_held(&mut self) -> bool {
+        self.address = None;
+        let is_held = self.future.ctx().connected();
+        self.address = Some(self.future.address());
+        is_held
     }
 }
 
 impl<B: Bird> Drop for Typed<B> {
     fn drop(&mut self) {
-        self.0.ctx().terminate();
+        self.future.ctx().terminate();
+    }
+}
+
+/// One of Flock's actor futures, which must survive when the context drops it.
+pub(super) struct SharedFuture<F>(pub(super) Rc<RefCell<F>>);
+
+impl<F> SharedFuture<F> {
+    pub(super) fn new(future: F) -> Self {
+        Self(Rc::new(RefCell::new(future)))
+    }
+
+    pub(super) fn share(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    pub(super) fn is_spawned(&self) -> bool {
+        Rc::strong_count(&self.0) > 1
+    }
+}
+
+impl<B: Bird, F: ActorFuture<B> + Unpin> ActorFuture<B> for SharedFuture<F> {
+    type Output = F::Output;
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) -> Poll<F::Output> {
+        Pin::new(&mut *self.0.borrow_mut()).poll(bird, ctx, task)
     }
 }
 
@@ -140,25 +211,23 @@ impl<B: Bird> ActorFuture<B> for Pumping {
         task: &mut TaskContext<'_>,
     ) -> Poll<()> {
         let Self { pump, shared } = self.get_mut();
-        if !shared.set_up.is_over() {
-            end_set_up(bird, ctx, shared);
-            if B::SCOPED {
-                return Poll::Pending;
-            }
+        if shared.set_up.is_over.get() {
+            pump.poll(&mut Actor { bird, ctx, shared }, shared, task);
+        } else if !shared.set_up.has_finished() {
+            finish_set_up(ctx, shared);
         }
-        pump.poll(&mut Actor { bird, ctx, shared }, shared, task);
         Poll::Pending
     }
 }
 
-/// actix polls the pump for the first time when `started` and its `ctx.wait`s have finished.
+/// actix polls the pump for the first time when `started` and its `ctx.wait`s have finished. The tasks that are spawned
+/// in this poll count as set-up, so no message may be handled before the next.
 #[cold]
-fn end_set_up<B: Bird>(bird: &B, ctx: &mut Context<B>, shared: &Shared) {
+fn finish_set_up<B: Bird>(ctx: &mut Context<B>, shared: &Shared) {
     shared.set_up.last.set(ctx.spawn(own_messages::Marker));
-    shared.lazy.get().inspect(|in_flight| in_flight.markers.set(0));
-    if B::SCOPED {
-        // The tasks that are spawned in this poll count as set-up, so no handler may run before the next.
-        ctx.wait(tokio::task::yield_now().into_actor(bird));
+    if let Some(in_flight) = shared.lazy.get() {
+        in_flight.markers.set(0);
+        in_flight.response_futures.set(0);
     }
 }
 

@@ -10,12 +10,7 @@
 //!    Otherwise new long polls would keep it here for ever.
 //! 3. It takes no message.
 //!
-//! The actor's own messages get what is left of the first drain timeout. A moving bird goes on answering
-//! then, too, and the rounds repeat for those calls.
-//!
-//! Last, a `scoped` bird waits for its [work](super::own_work). At first it goes on answering. But its handlers may
-//! begin new work, so it then takes no message, and loses the timers and streams of its `started`. That part is a
-//! little shorter than the default deadline of the calls that wait meanwhile.
+//! Then the bird waits for its [own work](super::own_work::wait). The calls that it begins meanwhile get a last round.
 //!
 //! No call outlives its instance, although a `ResponseFuture` needs no actor. It might write to a
 //! database, and report success, after the next instance has loaded from there.
@@ -36,12 +31,11 @@ use crate::cluster::delivery::ending::Ending;
 use crate::engine::in_flight::{Admits, InFlight};
 use crate::engine::supervision::instance::{Ended, Instance};
 use crate::engine::supervision::own_messages::{self, Progress};
-use crate::engine::supervision::own_work::warnings::{self, Warning};
-use crate::engine::supervision::own_work::{self, futures};
+use crate::engine::supervision::own_work::wait::WorkWait;
 
 /// How long a moving bird takes no message before it goes on answering. Most calls finish by then, and
 /// the callers behind them notice little.
-const PAUSE: Duration = Duration::from_millis(250);
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a moving bird waits for the reports of its reminders after it has interrupted them.
 const REPORTS_WITHIN: Duration = Duration::from_secs(1);
@@ -61,8 +55,12 @@ pub(super) struct Drain<'a> {
     limit: Instant,
 }
 
-/// Polls an instance. The error says how it has ended meanwhile.
-type PollDone = fn(&mut Instance, &mut Context<'_>) -> Poll<Result<(), Ended>>;
+pub(super) struct Drained {
+    /// The deadline of the last round.
+    pub(super) deadline: Instant,
+    /// Whether the instance had work of its own, and so may have changed its state.
+    pub(super) has_worked: bool,
+}
 
 /// Why a wait is over.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -82,7 +80,6 @@ impl<'a> Drain<'a> {
     ) -> Self {
         let settings = &commands.entry.home.settings;
         let now = Instant::now();
-        let time_limit = settings.drain_timeout;
         Self {
             in_flight: instance.shared.in_flight().clone(),
             instance,
@@ -95,8 +92,7 @@ impl<'a> Drain<'a> {
             ),
             may_answer: suspension == Some(Suspension::Move),
             deadline: now,
-            // A leaving nest needs the rest of its time to save and send the bird's state.
-            limit: now + (settings.leave_timeout / 3 * 2).clamp(time_limit, time_limit * 3),
+            limit: now + settings.move_timeout(),
         }
     }
 
@@ -108,9 +104,9 @@ impl<'a> Drain<'a> {
         self
     }
 
-    /// Waits for the calls in progress, and interrupts those that take too long. Returns the deadline
-    /// of the last round, or how the instance has ended meanwhile.
-    pub(super) async fn run(mut self, why: Ending) -> Result<Instant, Ended> {
+    /// Waits for the calls in progress, and interrupts those that take too long. The error says how the
+    /// instance has ended meanwhile.
+    pub(super) async fn run(mut self, why: Ending) -> Result<Drained, Ended> {
         let drained = self.finish_work(why).await;
         self.in_flight.admits.set(Admits::Nothing);
         if drained.is_ok() && self.in_flight.calls() > 0 && !self.entry().home.is_closed() {
@@ -120,7 +116,7 @@ impl<'a> Drain<'a> {
         }
         self.in_flight.interrupt_calls();
         if !matches!(why, Ending::Stop | Ending::Idle) {
-            self.instance.scope().into_iter().for_each(|scope| scope.give_up_work());
+            self.instance.scope().give_up_work();
         }
         if self.moves {
             let entry = self.entry();
@@ -131,130 +127,32 @@ impl<'a> Drain<'a> {
                 () = entry.home.shutdown.out_of_time(until) => {}
             }
         }
-        drained.map(|()| self.deadline)
+        drained.map(|has_worked| Drained { deadline: self.deadline, has_worked })
     }
 
-    async fn finish_work(&mut self, why: Ending) -> Result<(), Ended> {
-        let until = self.limit.min(Instant::now() + self.entry().home.settings.drain_timeout);
-        let may_answer = self.may_answer;
+    /// Returns whether the instance had work of its own.
+    async fn finish_work(&mut self, why: Ending) -> Result<bool, Ended> {
+        let (begun, may_answer) = (Instant::now(), self.may_answer);
         self.run_rounds().await?;
-        if self.entry().home.is_closed() || self.in_flight.calls() > 0 {
-            return Ok(());
+        if self.entry().home.is_closed() {
+            return Ok(false);
         }
-        self.may_answer = may_answer;
-        let is_done = match why {
-            Ending::Move | Ending::Stop | Ending::Shutdown => {
-                self.finish_own_messages(until).await? == Waited::Finished
-            }
-            // Its state is saved already, or another instance may run.
-            Ending::Idle | Ending::NoQuorum | Ending::Superseded => {
-                !matches!(self.instance.progress(), Progress::Stuck | Progress::Busy)
-            }
-        };
-        if !is_done {
-            own_messages::report_busy(self.entry());
-            return Ok(());
-        }
-        self.may_answer = may_answer;
-        let warning = match (why, self.instance.scope().is_some()) {
-            (Ending::Move | Ending::Shutdown, true) => (self.finish_own_work(until).await?
-                != Waited::Finished)
-                .then_some(Warning::WorkOverdue),
-            (Ending::Move, false) => self.has_futures().await?.then_some(Warning::FuturesInMove),
-            (Ending::Idle, _) => self.has_futures().await?.then_some(Warning::FuturesInSleep),
-            // actix also drops the futures of an actor that stops, or whose process ends. The other ends have
-            // warnings of their own.
-            _ => None,
-        };
-        warning.into_iter().for_each(|warning| warnings::warn(self.entry(), warning));
-        Ok(())
-    }
-
-    async fn has_futures(&mut self) -> Result<bool, Ended> {
-        poll_fn(|cx| Poll::Ready(futures::has_work(self.instance, cx))).await
-    }
-
-    async fn finish_own_work(&mut self, until: Instant) -> Result<Waited, Ended> {
-        let entry = self.entry();
-        if self.wait_for_work(Admits::Nothing, Instant::now()).await? == Waited::Finished {
-            return Ok(Waited::Finished);
-        }
-        entry.home.nest.submit(Input::SlowToDepart { name: entry.name.clone() });
-        let settings = &entry.home.settings;
-        let closed_for = settings.drain_timeout.min(settings.call_deadline) / 4 * 3;
-        let admits = if self.may_answer { Admits::Everything } else { Admits::Nothing };
-        let mut waited = self.wait_for_work(admits, until - closed_for).await?;
-        if self.in_flight.calls() > 0 {
+        let calls_before = self.in_flight.calls();
+        let wait = WorkWait::new(self.instance, self.commands, why, begun..self.limit);
+        let has_worked = wait.run(may_answer).await?;
+        if has_worked && calls_before == 0 && self.in_flight.calls() > 0 {
+            self.may_answer = false;
             self.run_rounds().await?;
-            waited = Waited::OutOfTime;
         }
-        if waited == Waited::OutOfTime {
-            futures::cancel_set_up(self.instance);
-            let until = until.max(Instant::now() + closed_for).min(self.limit);
-            waited = self.wait_for_work(Admits::Nothing, until).await?;
+        let progress = self.instance.progress();
+        if self.in_flight.calls() == 0 && matches!(progress, Progress::Stuck | Progress::Busy) {
+            own_messages::report_busy(self.entry());
         }
-        if waited == Waited::OutOfTime && self.instance.progress() == Progress::Busy {
-            // The last turn must wait for the message that the actor has just begun.
-            self.begin_round(waited);
+        if has_worked && progress != Progress::Stuck {
+            // The last turn must wait for the message that the actor may just have begun.
+            self.begin_round(Waited::OutOfTime);
         }
-        Ok(waited)
-    }
-
-    async fn wait_for_work(&mut self, admits: Admits, until: Instant) -> Result<Waited, Ended> {
-        let shutdown = &self.entry().home.shutdown;
-        tokio::select! {
-            biased;
-            waited = self.wait_for_own(own_work::poll_finished, admits, until) => waited,
-            () = shutdown.no_time_for_work() => Ok(Waited::OutOfTime),
-        }
-    }
-
-    async fn finish_own_messages(&mut self, until: Instant) -> Result<Waited, Ended> {
-        let pause_ends = if self.may_answer { until.min(Instant::now() + PAUSE) } else { until };
-        let mut waited =
-            self.wait_for_own(own_messages::poll_handled, Admits::Nothing, pause_ends).await?;
-        if waited == Waited::OutOfTime && (pause_ends..until).contains(&Instant::now()) {
-            let entry = self.entry();
-            entry.home.nest.submit(Input::SlowToDepart { name: entry.name.clone() });
-            self.wait_for_own(own_messages::poll_handled, Admits::Everything, until).await?;
-            if self.in_flight.calls() > 0 {
-                self.run_rounds().await?;
-            }
-            waited = self.wait_for_own(own_messages::poll_handled, Admits::Nothing, until).await?;
-        }
-        if waited == Waited::OutOfTime && self.instance.progress() == Progress::Busy {
-            // The last turn must wait for the message that the actor has just begun.
-            self.begin_round(waited);
-        }
-        Ok(waited)
-    }
-
-    /// Runs the instance with `poll_done` until that is ready.
-    async fn wait_for_own(
-        &mut self,
-        poll_done: PollDone,
-        admits: Admits,
-        until: Instant,
-    ) -> Result<Waited, Ended> {
-        let commands = self.commands;
-        self.in_flight.admits.set(admits);
-        let handled = poll_fn(|cx| {
-            // A new reason to end comes first, because it may forbid further answers.
-            if commands.poll_next_ending(cx).is_ready() {
-                self.in_flight.admits.set(Admits::Nothing);
-            }
-            poll_done(self.instance, cx)
-        });
-        let has_rival = poll_fn(|cx| match commands.poll_next_ending(cx) {
-            Poll::Ready(Ending::NoQuorum | Ending::Superseded) => Poll::Ready(()),
-            _ => Poll::Pending,
-        });
-        tokio::select! {
-            biased;
-            handled = handled => handled.map(|()| Waited::Finished),
-            () = has_rival => Ok(Waited::NewCommand),
-            () = commands.entry.home.shutdown.out_of_time(until) => Ok(Waited::OutOfTime),
-        }
+        Ok(has_worked)
     }
 
     async fn run_rounds(&mut self) -> Result<(), Ended> {

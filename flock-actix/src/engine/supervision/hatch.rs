@@ -10,7 +10,6 @@ use flock_proto::Event;
 
 use crate::base::runtime::activity::RunningBird;
 use crate::base::runtime::panics::{caught, explained};
-use crate::base::runtime::task_set::{OnDrop, TaskSet};
 use crate::base::spans;
 use crate::cluster::delivery::builds::types::PayloadKind;
 use crate::cluster::delivery::orders::InstanceEnd;
@@ -20,6 +19,7 @@ use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::blueprint::{Arguments, HatchFuture};
 use crate::engine::supervision::history::Source;
 use crate::engine::supervision::instance::Hatched;
+use crate::engine::supervision::own_work::set_up::SetUpTasks;
 
 /// A future that yields the new actor, usually by running the application's `hatch`. It is ready at
 /// once if the bird was restored from a snapshot, or if its arguments can't be decoded.
@@ -33,7 +33,7 @@ pub(super) struct Hatch {
     span: tracing::Span,
     is_first: bool,
     engine: Option<Box<Engine>>,
-    tasks: TaskSet,
+    tasks: SetUpTasks,
 }
 
 impl Hatch {
@@ -60,12 +60,10 @@ impl Hatch {
             bird.entry().note_unread(&PayloadKind::Args, || bytes.clone(), None);
         }
         let args = Arguments { plane: bird.plane(), bytes, fallback: &args_of_name };
-        let mut tasks =
-            TaskSet::new(if blueprint.is_scoped { OnDrop::Abort } else { OnDrop::Detach });
+        let mut tasks = SetUpTasks::new(bird.entry().hash, blueprint.is_scoped);
         let restored = snapshot.and_then(|snapshot| {
-            let _collecting = tasks.collect();
-            let restored =
-                running.run(|| (blueprint.restore)(args, snapshot.bytes.clone(), &hatching));
+            let restore = || (blueprint.restore)(args, snapshot.bytes.clone(), &hatching);
+            let restored = tasks.collect(|| running.run(restore));
             let restored = restored.map(|actor| (actor, Source::Snapshot(snapshot)));
             let lost = |why| Event::StateLost { bird: bird.name().clone(), why };
             restored.map_err(|why| bird.plane().nest.event(lost(why))).ok()
@@ -93,7 +91,7 @@ impl Hatch {
     }
 }
 
-fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
+pub(super) fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
     let mut why = if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() };
     if bird.rare.as_ref().is_some_and(|rare| rare.is_superseded) {
         why = HatchWhy::Superseded;
@@ -137,13 +135,12 @@ impl Future for Hatch {
         let task = cx.waker();
         // The error's `Display` is user code, too.
         let mut hatch = || future.as_mut().poll(cx).map_err(|error| failed(&error, *is_first));
-        let mut poll = || running.run(|| caught(|| span.in_scope(&mut hatch)));
-        let collecting = tasks.collect();
+        let mut poll = || tasks.collect(|| running.run(|| caught(|| span.in_scope(&mut hatch))));
         let polled = match engine {
             Some(engine) => engine.poll_hatch(task, poll),
             None => poll(),
         };
-        drop(collecting);
+        tasks.note_await();
         let crashed = |panic| Poll::Ready(Err(InstanceEnd::Crashed(explained(panic, None))));
         let actor = ready!(polled.unwrap_or_else(crashed));
         if !span.is_disabled() {

@@ -3,6 +3,8 @@
 //!
 //! A durable bird also joins the queue before its idle time has passed if the nest's budget of memory asks it to. One
 //! that stays awake joins it only then, and has no timer.
+//!
+//! A bird with [work of its own](super::own_work) stays out of the queue until that is done, for up to an hour.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,15 +13,16 @@ use std::task::{Context as TaskContext, Poll, Waker};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::save_limit::SavePermit;
 use crate::cluster::memory::{Budget, EvictionHandle, UseHistory};
 use crate::engine::bird::any_actor::AnyActor;
-use crate::engine::bird::shared::Shared;
+use crate::engine::bird::shared::{Shared, WorkCheck};
 use crate::engine::supervision::idle_save::IdleSave;
+use crate::engine::supervision::own_work::LONGEST_IDLE_WORK;
 
 /// The idle timeout is divided into this many timer ticks. Counting ticks avoids reading the clock
 /// for each message. In return, an idle bird may be stopped up to one tick late.
@@ -37,6 +40,10 @@ pub(super) struct IdleTimer {
     /// Lets the budget of memory put the bird to sleep early. Set only if the bird is durable, because any other bird
     /// may rely on its idle time to keep its state.
     early: Option<EvictionHandle>,
+    /// Whether the bird would be idle, but for its own work or the check for it.
+    awaits_work: bool,
+    /// When the bird has first declined the budget's request because of its work, and its count of messages then.
+    declined: Option<(Instant, u32)>,
     /// Set while the bird waits for a permit to save.
     save_permit: Option<Pin<Box<dyn Future<Output = SavePermit>>>>,
     /// Dropping this cancels the last save, which must not outlive the instance.
@@ -52,6 +59,8 @@ impl IdleTimer {
             sleep: None,
             quiet_ticks: 0,
             early: None,
+            awaits_work: false,
+            declined: None,
             save_permit: None,
             _save: None,
         })
@@ -86,13 +95,14 @@ impl IdleTimer {
     ) -> bool {
         let is_tick =
             !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
-        if (!is_tick && !self.is_asked() && self.save_permit.is_none()) || actor.is_waiting() {
+        let may_be_idle = self.awaits_work || self.is_asked();
+        if (!is_tick && !may_be_idle && self.save_permit.is_none()) || actor.is_waiting() {
             return false;
         }
         if is_tick {
             self.tick(entry, task);
             self.queue_if_idle(entry, shared);
-        } else if self.is_asked() && self.save_permit.is_none() {
+        } else if may_be_idle && self.save_permit.is_none() {
             self.queue_if_idle(entry, shared);
         }
         self.save_permit.is_some() && self.poll_save_permit(actor, entry, shared, task)
@@ -145,10 +155,14 @@ impl IdleTimer {
         if self.is_asked() && entry.take_touch() {
             self.touch();
         }
-        if self.is_idle(entry, shared)
-            && self.save_permit.is_none()
+        self.awaits_work = self.is_idle(entry, shared) && self.save_permit.is_none();
+        if !self.awaits_work {
+            return shared.work_check.set(WorkCheck::NotAsked);
+        }
+        if self.is_work_over(entry, shared)
             && let Some(species) = entry.species()
         {
+            self.awaits_work = false;
             let permit = species.save_limit.permit(Ending::Idle);
             // The budget of memory can't wait for a link.
             let sender =
@@ -160,6 +174,37 @@ impl IdleTimer {
                 permit.await
             }));
         }
+    }
+
+    /// Whether the actor has no work of its own, or that work has had its time. Otherwise the bird's task checks again
+    /// after its next poll.
+    fn is_work_over(&mut self, entry: &BirdEntry, shared: &Shared) -> bool {
+        let check = shared.work_check.replace(WorkCheck::Asked);
+        let is_over = match check {
+            WorkCheck::HasNone => true,
+            WorkCheck::HasWork => {
+                self.tick.saturating_mul(self.quiet_ticks) >= LONGEST_IDLE_WORK
+                    || (self.is_asked() && !self.declines_request(entry))
+            }
+            WorkCheck::NotAsked | WorkCheck::Asked => false,
+        };
+        if is_over {
+            shared.work_check.set(WorkCheck::NotAsked);
+            shared.in_flight().gives_up_work.set(check == WorkCheck::HasWork);
+        }
+        is_over
+    }
+
+    /// Lets the budget of memory ask other birds first. Calls may wait for that memory, so the bird declines only for as
+    /// long as it would pause them in a move. On a leaving nest it is about to move anyway.
+    fn declines_request(&mut self, entry: &BirdEntry) -> bool {
+        let handled = entry.with(|state| state.handled);
+        self.declined.take_if(|(_, before)| *before != handled);
+        let (since, _) = self.declined.get_or_insert((Instant::now(), handled));
+        let declines = since.elapsed() < entry.home.settings.longest_pause()
+            || entry.home.shutdown.work_limit().is_some();
+        self.early.iter().filter(|_| declines).for_each(EvictionHandle::touch);
+        declines
     }
 
     #[cold]
@@ -196,7 +241,12 @@ impl IdleTimer {
     /// Whether the idle time has passed, or the budget cuts it short. It begins anew if the bird is busy
     /// now.
     fn is_idle(&mut self, entry: &BirdEntry, shared: &Shared) -> bool {
-        if !entry.may_sleep() || shared.has_work() {
+        let may_sleep = entry.may_sleep();
+        if may_sleep && self.awaits_work && shared.has_work() {
+            // The commit of what its own work has changed is no use of the bird.
+            return false;
+        }
+        if !may_sleep || shared.has_work() {
             self.touch();
         }
         let awaits_slot = || shared.engine.as_ref().is_some_and(|engine| engine.awaits_slot());

@@ -5,11 +5,10 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use actix::SpawnHandle;
+use flock_proto::SpeciesId;
 
 use crate::base::runtime::activity::{self, RunningBird};
 use crate::base::runtime::panics::{caught, explained};
-use crate::base::runtime::task_set::TaskSet;
-
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::orders::InstanceEnd;
 use crate::engine::bird::any_actor::{Polled, Script};
@@ -17,11 +16,12 @@ use crate::engine::bird::handlers::Handlers;
 use crate::engine::bird::shared::Shared;
 use crate::engine::durability::{Engine, Halted};
 use crate::engine::supervision::blueprint::NewActor;
-use crate::engine::supervision::context::{ActorContext, IsAddressHeld};
+use crate::engine::supervision::context::ActorContext;
 use crate::engine::supervision::history::Source;
 use crate::engine::supervision::own_messages::Progress;
 use crate::engine::supervision::own_work::futures::FirstFuture;
 use crate::engine::supervision::own_work::scope::Scope;
+use crate::engine::supervision::own_work::set_up::SetUpTasks;
 use crate::engine::supervision::pump::Pump;
 
 /// How an instance ended: `Ok` if the actor stopped itself.
@@ -49,7 +49,7 @@ pub(super) struct Hatched {
     pub(super) source: Source,
     pub(super) engine: Option<Box<Engine>>,
     /// What its `hatch` or `restore` has spawned.
-    pub(super) tasks: TaskSet,
+    pub(super) tasks: SetUpTasks,
 }
 
 pub(super) struct Instance {
@@ -60,8 +60,7 @@ pub(super) struct Instance {
 struct Actor {
     /// `None` once the instance has ended.
     context: Option<Box<dyn ActorContext>>,
-    /// Set if the species is `scoped`, until the instance has ended.
-    scope: Option<Box<Scope>>,
+    scope: Scope,
     handlers: &'static Handlers,
     /// The hash of the bird's name.
     hash: u64,
@@ -72,7 +71,7 @@ impl Instance {
         mut actor: NewActor,
         engine: Option<Box<Engine>>,
         pump: Pump,
-        scope: Option<Box<Scope>>,
+        scope: Scope,
     ) -> Self {
         let handlers = pump.handlers;
         let hash = pump.entry.hash;
@@ -148,8 +147,13 @@ impl Instance {
         progress
     }
 
-    pub(super) fn scope(&mut self) -> Option<&mut Scope> {
-        self.actor.scope.as_deref_mut()
+    /// Whether the last poll has run all futures. Unlike [`Self::progress`], this adds none.
+    pub(super) fn is_free(&mut self) -> bool {
+        self.actor.context.as_mut().is_some_and(|context| context.is_free())
+    }
+
+    pub(super) const fn scope(&mut self) -> &mut Scope {
+        &mut self.actor.scope
     }
 
     /// Makes the next poll write the handle of the actor's first future.
@@ -163,9 +167,17 @@ impl Instance {
         self.actor.context.iter_mut().for_each(|context| context.cancel(future));
     }
 
-    /// See [`ActorContext::release_address`].
-    pub(super) fn release_address(&mut self) -> Option<IsAddressHeld> {
-        self.actor.context.as_mut()?.release_address()
+    /// Runs `look` while the pump isn't among the actor's futures, from its first poll on.
+    pub(super) fn without_pump<R>(&mut self, look: impl FnOnce(&mut Self) -> R) -> R {
+        self.actor.context.iter_mut().for_each(|context| context.suspend_pump());
+        let seen = look(self);
+        self.actor.context.iter_mut().for_each(|context| context.resume_pump());
+        seen
+    }
+
+    /// See [`ActorContext::is_address_held`].
+    pub(super) fn is_address_held(&mut self) -> bool {
+        self.actor.context.as_mut().is_some_and(|context| context.is_address_held())
     }
 
     /// Whether messages wait at the `Addr` of an actor that can still handle them. This wakes its task.
@@ -178,7 +190,7 @@ impl Instance {
     /// must [`stop`](Self::stop) the actor next.
     pub(super) fn count_own_messages(&mut self) -> usize {
         // What the bird's tasks send after this count would be lost unnoticed.
-        self.actor.scope.iter().for_each(|scope| scope.run_ready());
+        self.actor.scope.run_ready();
         let probe = &self.shared.in_flight().mailbox_probe;
         self.actor.context.as_mut().map_or(0, |context| context.count_own_messages(probe))
     }
@@ -186,15 +198,21 @@ impl Instance {
     /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.
     pub(super) async fn stop(&mut self, why: Ending) -> Option<Fault> {
         self.engine().into_iter().for_each(Engine::end_only_the_instance);
+        self.actor.scope.note_ending(why);
         self.actor.context.iter_mut().for_each(|context| context.stop());
         let mut stop = |cx: &mut Context<'_>| {
             let polled = self.poll(cx);
-            self.actor.close_scope();
             self.actor.running().run(|| self.actor.drop_context());
             polled
         };
         let polled = poll_fn(|cx| Poll::Ready(why.during(|| stop(cx)))).await;
         if let Poll::Ready(ended) = polled { ended.err() } else { None }
+    }
+
+    /// Drops the actor without its `stopping` and `stopped`, because it goes on elsewhere with all its state.
+    pub(super) fn end_without_hooks(&mut self) {
+        self.actor.scope.note_ending(Ending::Move);
+        Ending::Move.during(|| self.actor.running().run(|| self.actor.drop_context()));
     }
 }
 
@@ -209,9 +227,10 @@ impl Actor {
         let Some(context) = &mut self.context else {
             return Polled::Stopped { has_panicked: false };
         };
-        let polled = match &mut self.scope {
-            None => caught(|| context.poll(cx)),
-            Some(scope) => poll_in_scope(scope, shared, &mut **context, cx),
+        let polled = if shared.set_up.is_over.get() {
+            self.scope.collect_work(|| caught(|| context.poll(cx)))
+        } else {
+            poll_set_up(&mut self.scope, self.handlers.id, shared, &mut **context, cx)
         };
         match polled {
             Ok(Poll::Pending) => Polled::Runs,
@@ -224,12 +243,13 @@ impl Actor {
         let has_stopped = self.context.as_mut().is_some_and(|context| context.has_stopped());
         let polled = match panic {
             Some(panic) if !has_stopped => {
+                self.report_crash(shared);
                 let handler = activity::message().and_then(|id| self.handlers.with_id(id));
                 Polled::Crashed(explained(panic, handler.map(|handler| handler.name)))
             }
             panic => {
                 shared.lazy.get().inspect(|in_flight| in_flight.ended());
-                self.close_scope();
+                self.scope.note_ending(Ending::Stop);
                 Polled::Stopped { has_panicked: panic.is_some() }
             }
         };
@@ -262,27 +282,38 @@ impl Actor {
         }
     }
 
-    fn close_scope(&mut self) {
-        self.scope.take().into_iter().for_each(|scope| scope.close());
+    /// A durable bird loses only its futures.
+    fn report_crash(&mut self, shared: &Shared) {
+        let Some(context) = &mut self.context else { return };
+        shared.in_flight().markers.update(|markers| markers + 1);
+        let has_spawned = shared.spawned_since_set_up(context.spawn_marker()) > 0;
+        if shared.set_up.is_over.get() && (shared.engine.is_none() || has_spawned) {
+            self.scope.entry().note_crash();
+        }
     }
 
     fn drop_context(&mut self) {
-        // actix runs the `stopped` of a dropped child only while its parent still holds its address.
-        self.scope = None;
-        let context = self.context.take();
-        let _ = caught(|| drop(context));
+        if let Some(context) = self.context.take() {
+            self.scope.end(|| drop(caught(|| drop(context))));
+        }
     }
 }
 
-#[inline(never)]
-fn poll_in_scope(
+#[cold]
+fn poll_set_up(
     scope: &mut Scope,
+    species: SpeciesId,
     shared: &Shared,
     context: &mut dyn ActorContext,
     cx: &mut Context<'_>,
 ) -> Result<Poll<()>, String> {
-    let _collecting = scope.collect(shared);
-    caught(|| context.poll(cx))
+    let polled = scope.collect_set_up(species, || caught(|| context.poll(cx)))?;
+    if polled.is_ready() || !shared.set_up.has_finished() {
+        return Ok(polled);
+    }
+    shared.set_up.is_over.set(true);
+    shared.set_up.has_shared_address.set(context.is_address_held());
+    scope.collect_work(|| caught(|| context.poll(cx)))
 }
 
 impl Drop for Actor {

@@ -8,9 +8,9 @@
 //! A bird that ends for good first handles its waiting casts (`backlog`). An orderly end then has these steps:
 //!
 //! 1. `will_end` runs (`last_turn`).
-//! 2. The calls in progress finish, then the actor's own messages, and then the work of a `scoped` bird (`drain`).
+//! 2. The calls in progress finish, then the actor's own messages, and then its other work (`drain`).
 //! 3. `before_end` runs, and the snapshot is taken (`last_turn`).
-//! 4. The actor's `stopping` and `stopped` run.
+//! 4. The actor's `stopping` and `stopped` run, unless it moves with all its state. Its set-up ends.
 //! 5. A durable bird waits for its last commit.
 //! 6. The core learns of the end. Only now may another instance hatch.
 //!
@@ -40,14 +40,13 @@ use crate::engine::durability::{Engine, StoredBird};
 use crate::engine::feeds::Feeds;
 use crate::engine::supervision::backlog;
 use crate::engine::supervision::bird_task::Restarter;
-use crate::engine::supervision::drain::Drain;
+use crate::engine::supervision::drain::{Drain, Drained};
 use crate::engine::supervision::failures::Failures;
 use crate::engine::supervision::hatch_reports;
 use crate::engine::supervision::history::History;
 use crate::engine::supervision::instance::{Ended, Fault, Instance};
 use crate::engine::supervision::last_turn::LastTurn;
 use crate::engine::supervision::own_messages;
-use crate::engine::supervision::own_work::warnings::{self, Warning};
 use crate::engine::supervision::rivals::last_state;
 
 /// The error message of a failed hatch is truncated to this many bytes.
@@ -62,11 +61,6 @@ impl Restarter {
     pub(super) async fn has_ended(&mut self, end: InstanceEnd) -> bool {
         let end = self.finish_commits(end).await;
         let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
-        if let Some(tasks) = self.rare.as_mut().and_then(|rare| rare.tasks.take())
-            && !is_stop
-        {
-            warnings::watch_tasks(self.entry().clone(), tasks);
-        }
         Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
         if let InstanceEnd::Departed(Suspension::LastNest, state) = &end
             && self.entry().linger().await
@@ -108,6 +102,7 @@ impl Restarter {
             }
             Err(end) => end,
         };
+        let end = self.settle_stop_hooks(end);
         self.hand_over_memberships(&end);
         self.plane().recipients.memberships.end_all(self.name());
         if let Some(stored) = self.stored() {
@@ -131,7 +126,11 @@ impl Restarter {
         let now = self.plane().now();
         let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_deref());
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
+        let left_behind = self.watch_leave();
         self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
+        if let Some(left_behind) = left_behind {
+            self.flush_if_left_behind(left_behind).await;
+        }
         true
     }
 
@@ -256,6 +255,9 @@ impl Restarter {
         let (ended, state) = self.finish(&mut instance, &end).await;
         let is_stored = self.stored().is_some_and(StoredBird::may_have_row);
         let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);
+        let why = self.latest_ending(&instance, self.ending(&instance, &end)).await;
+        let defers_hooks =
+            ended.is_none() && matches!(state, Some(Ok(_))) && self.defers_stop_hooks(&end, why);
         let fault = match ended {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
@@ -264,7 +266,15 @@ impl Restarter {
                 return self.on_own_end(&instance);
             }
             Some(ended) => ended.err(),
-            None => self.stop(&mut instance, &end).await,
+            None => {
+                own_messages::report_rest(&mut instance, self.entry());
+                if defers_hooks {
+                    instance.end_without_hooks();
+                    None
+                } else {
+                    instance.stop(why).await
+                }
+            }
         };
         if let Some(Fault::Panic(reason)) = fault {
             self.record_crash(reason);
@@ -288,6 +298,9 @@ impl Restarter {
             let state = state.and_then(|state| self.usable_snapshot(state, &end));
             last_state(self.entry(), instance.shared.in_flight(), state)
         };
+        if defers_hooks {
+            self.rare().snapshot.clone_from(&state);
+        }
         match end {
             InstanceEnd::Outdated => {
                 self.rare().snapshot = state;
@@ -297,20 +310,6 @@ impl Restarter {
             InstanceEnd::Departed(why, _) => InstanceEnd::Departed(why, state),
             end => end,
         }
-    }
-
-    /// Stops the actor, and reports what can't reach it any more.
-    async fn stop(&self, instance: &mut Instance, end: &InstanceEnd) -> Option<Fault> {
-        let why = self.latest_ending(instance, self.ending(instance, end)).await;
-        own_messages::report_rest(instance, self.entry());
-        let is_address_held = instance.release_address();
-        let fault = instance.stop(why).await;
-        if matches!(why, Ending::Move | Ending::Idle)
-            && is_address_held.is_some_and(|is_held| is_held())
-        {
-            warnings::warn(self.entry(), Warning::AddressHeld);
-        }
-        fault
     }
 
     fn ending(&self, instance: &Instance, end: &InstanceEnd) -> Ending {
@@ -340,7 +339,7 @@ impl Restarter {
         // An idle bird has saved already, unless it waits for its restart. A nest that is dropped ends its
         // birds as a kill would.
         if (matches!(end, InstanceEnd::Idle) && !instance.is_paused()) || self.plane().is_closed() {
-            return (Drain::new(instance, &self.commands, None).run(why).await.err(), None);
+            return (self.finish_idle(instance, why).await, None);
         }
         let continues = !matches!(
             end,
@@ -368,7 +367,7 @@ impl Restarter {
             .await
         {
             Ok(_) if self.plane().is_closed() => return (None, None),
-            Ok(deadline) => {
+            Ok(Drained { deadline, .. }) => {
                 let why = self.latest_ending(instance, why).await;
                 turn.run(instance, why, continues, deadline).await
             }
@@ -381,6 +380,17 @@ impl Restarter {
             (continues && self.blueprint.standby.is_some())
                 .then(|| turn.snapshot().unwrap_or_else(late)),
         )
+    }
+
+    /// A bird that has done work since its save must save again.
+    async fn finish_idle(&self, instance: &mut Instance, why: Ending) -> Option<Ended> {
+        match Drain::new(instance, &self.commands, None).run(why).await {
+            Ok(Drained { deadline, has_worked: true }) if !self.plane().is_closed() => {
+                let turn = LastTurn::announce(instance, self.entry().clone(), why);
+                turn.run(instance, why, false, deadline).await
+            }
+            drained => drained.err(),
+        }
     }
 
     /// The reason to end, which may have changed since it was `why`.

@@ -5,7 +5,7 @@
 //! changes what that relies on.
 
 use std::pin::Pin;
-use std::task::{Context as TaskContext, Poll, ready};
+use std::task::{Context as TaskContext, Poll};
 
 use actix::dev::AsyncContextParts;
 use actix::{ActorFuture, AsyncContext, Context, SpawnHandle};
@@ -67,23 +67,6 @@ pub(super) fn send_chirps<B: Bird>(ctx: &mut Context<B>, messages: usize) -> Opt
     let count = 1 + usize::from(recipient.try_send(Chirp).is_ok());
     ctx.set_mailbox_capacity(capacity);
     Some(Chirps { first, count })
-}
-
-/// Runs the instance until it has no message of its own left. The error says how it has ended meanwhile.
-pub(super) fn poll_handled(
-    instance: &mut Instance,
-    task: &mut TaskContext<'_>,
-) -> Poll<Result<(), Ended>> {
-    ready!(poll_notified(instance, task))?;
-    poll_mailbox(instance).map(Ok)
-}
-
-/// Ready if no message waits at the actor's `Addr`. This wakes the task, so it must be the last condition of a wait.
-///
-/// actix may end a poll before the mailbox is empty, and a future may send after the mailbox was read. In both cases
-/// actix wakes the task.
-pub(super) fn poll_mailbox(instance: &mut Instance) -> Poll<()> {
-    if instance.has_own_messages() { Poll::Pending } else { Poll::Ready(()) }
 }
 
 /// Runs the instance until a whole poll spawns no future, so that no message of `ctx.notify` is left.

@@ -1,38 +1,70 @@
 //! The work that an actor has begun by itself: its futures, its tasks and children, and the addresses that it has
-//! handed out. None of this can follow a bird. So it is done before the instance ends, or a warning names the bird.
+//! handed out. None of this can follow a bird, so a move and a sleep wait for it.
 //!
-//! Flock tells two kinds apart. *Set-up* is what `hatch` and `started` have begun, and the next instance begins it
-//! again. All the rest is *work*.
+//! Flock tells two kinds apart. *Set-up* is what `hatch` and `started` have begun. It ends with the instance, because
+//! the next one begins it again. All the rest is *work*.
 //!
 //! - `futures`: finds the futures in the actor's context that are work.
-//! - `scope`: the tasks and children of a `scoped` bird, which end with its instance.
-//! - `warnings`: tells the operator what was cut off or left running.
+//! - `scope`: the tasks and children of an instance, and what becomes of them at its end.
+//! - `set_up`, `set_up_task`: ends those of the set-up, and spares those that other birds may share.
+//! - `wait`: lets an ending instance finish its work.
 //!
-//! `drain` waits for the work of a `scoped` bird. `tests/habits` compares all this with plain actix.
+//! `tests/habits` compares all this with plain actix.
 
 pub(super) mod futures;
 pub(super) mod scope;
-pub(super) mod warnings;
+pub(super) mod set_up;
+mod set_up_task;
+pub(super) mod wait;
 
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
+use crate::engine::bird::shared::WorkCheck;
 use crate::engine::supervision::instance::{Ended, Instance};
 use crate::engine::supervision::own_messages;
 
-/// Runs a `scoped` instance until it has no work and no message of its own left. The error says how it has ended
-/// meanwhile.
-pub(super) fn poll_finished(
-    instance: &mut Instance,
-    task: &mut Context<'_>,
-) -> Poll<Result<(), Ended>> {
-    let has_tasks = |instance: &mut Instance, task: &Context<'_>| {
-        instance.scope().is_some_and(|scope| scope.poll_work(task).is_pending())
-    };
+/// How long after its last message a bird stays awake for its work.
+pub(super) const LONGEST_IDLE_WORK: Duration = Duration::from_hours(1);
+
+/// What an instance has left to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pending {
+    Nothing,
+    /// Futures in its context, calls, or messages to itself.
+    Futures,
+    /// Only tasks or children.
+    Tasks,
+    /// Nothing, but somebody holds its `Addr` and may still reply to it.
+    Address,
+    /// Nothing that can be seen. The futures of its set-up may hide others.
+    Unseen,
+}
+
+/// Runs the instance, and looks for futures and tasks without disturbing them. The task is woken when it should look
+/// again. The error says how the instance has ended meanwhile.
+fn look(instance: &mut Instance, task: &mut Context<'_>) -> Result<Pending, Ended> {
     // Tasks may send messages, and messages and futures may spawn tasks. So the tasks come first and last.
-    let had_tasks = has_tasks(instance, task);
-    ready!(own_messages::poll_notified(instance, task))?;
-    if had_tasks || futures::has_work(instance, task)? || has_tasks(instance, task) {
-        return Poll::Pending;
+    instance.scope().run_ready();
+    match own_messages::poll_notified(instance, task) {
+        Poll::Ready(handled) => handled?,
+        Poll::Pending => return Ok(Pending::Futures),
     }
-    own_messages::poll_mailbox(instance).map(Ok)
+    let futures = futures::look(instance, task)?;
+    let has_tasks = instance.scope().poll_work(task).is_pending();
+    Ok(if has_tasks && futures != Pending::Futures { Pending::Tasks } else { futures })
+}
+
+/// Tells the idle timer of a running instance whether it has work. Ready if the instance has ended meanwhile.
+#[cold]
+pub(super) fn answer_idle_timer(instance: &mut Instance, task: &mut Context<'_>) -> Poll<Ended> {
+    let answer = match look(instance, task) {
+        Ok(Pending::Futures | Pending::Tasks) => WorkCheck::HasWork,
+        Ok(Pending::Nothing | Pending::Address | Pending::Unseen) => WorkCheck::HasNone,
+        Err(ended) => return Poll::Ready(ended),
+    };
+    if instance.shared.work_check.get() == WorkCheck::Asked {
+        instance.shared.work_check.set(answer);
+    }
+    instance.poll(task)
 }

@@ -3,19 +3,17 @@
 //! As under actix's `Supervisor`, the actor keeps its value, its `Addr` and both mailboxes, and loses its
 //! futures and streams. So the instance goes on, and the other files see only an actor that pauses.
 
-use std::cell::RefCell;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context as TaskContext, Poll, ready};
 
-use actix::{ActorFuture, AsyncContext, Context, SpawnHandle};
+use actix::{AsyncContext, SpawnHandle};
 use flock_proto::Event;
 
 use crate::engine::bird::Bird;
 use crate::engine::bird::any_actor::Script;
 use crate::engine::bird::shared::Shared;
 use crate::engine::in_flight::mailbox_probe::MailboxProbe;
-use crate::engine::supervision::context::{ActorContext, IsAddressHeld, Pumping, Scripted, Typed};
+use crate::engine::supervision::context::{ActorContext, Pumping, Scripted, SharedFuture, Typed};
 use crate::engine::supervision::own_messages::Progress;
 use crate::engine::supervision::own_work::futures::FirstFuture;
 use crate::engine::supervision::pauses::Pauses;
@@ -26,10 +24,7 @@ const LAST_STARTS: u8 = 8;
 
 pub(super) struct Supervised<B: Bird> {
     actor: Typed<B>,
-    /// `None` until the instance is made.
-    pump: Option<SharedFuture<Pumping>>,
-    /// Whether the ending actor goes on without its pump.
-    is_pump_cancelled: bool,
+    is_pump_suspended: bool,
     /// Empty until Flock begins to end the instance.
     scripts: Vec<SharedFuture<Scripted>>,
     pauses: Pauses,
@@ -42,8 +37,7 @@ impl<B: Bird> Supervised<B> {
     pub(super) fn new(actor: Typed<B>) -> Self {
         Self {
             actor,
-            pump: None,
-            is_pump_cancelled: false,
+            is_pump_suspended: false,
             scripts: Vec::new(),
             pauses: Pauses::default(),
             last_starts: 0,
@@ -51,11 +45,15 @@ impl<B: Bird> Supervised<B> {
         }
     }
 
+    fn lacks_pump(&self) -> bool {
+        !self.is_pump_suspended && self.actor.pump.as_ref().is_some_and(|pump| !pump.is_spawned())
+    }
+
     /// Drops the actor's futures, and calls its `restarting`. The next poll calls `started`.
     fn reset(&mut self) {
-        self.pump.iter().for_each(|pump| _ = pump.0.borrow().shared.set_up.last.take());
+        self.actor.pump.iter().for_each(|pump| pump.0.borrow().shared.set_up.begin_again());
         if let Some(restart) = B::RESTART {
-            restart(&mut self.actor.0);
+            restart(&mut self.actor.future);
         }
     }
 
@@ -70,10 +68,10 @@ impl<B: Bird> Supervised<B> {
         if self.last_starts > LAST_STARTS || self.actor.poll(task).is_ready() {
             return false;
         }
-        let started = std::mem::take(self.actor.0.ctx());
+        let started = std::mem::take(self.actor.future.ctx());
         self.reset();
-        *self.actor.0.ctx() = started;
-        self.scripts.iter().rev().for_each(|script| self.actor.0.ctx().wait(script.share()));
+        *self.actor.future.ctx() = started;
+        self.scripts.iter().rev().for_each(|script| self.actor.future.ctx().wait(script.share()));
         true
     }
 }
@@ -87,24 +85,27 @@ impl<B: Bird> ActorContext for Supervised<B> {
             if self.is_paused() && !self.scripts.is_empty() {
                 if !self.start_for_last_turn(task) {
                     self.is_final = true;
-                    self.pump.iter().for_each(|pump| end_unsaved(&pump.0.borrow()));
+                    self.actor.pump.iter().for_each(|pump| end_unsaved(&pump.0.borrow()));
                     continue;
                 }
                 self.pauses.cancel();
             }
-            let Some(pump) = &self.pump else { return self.actor.poll(task) };
             if self.is_paused() {
                 ready!(self.pauses.poll(task));
-                pump.0.borrow().shared.in_flight().resumed();
+                self.actor
+                    .pump
+                    .iter()
+                    .for_each(|pump| pump.0.borrow().shared.in_flight().resumed());
             }
-            if !pump.is_spawned() && !self.is_pump_cancelled {
-                let handle = self.actor.0.ctx().spawn(pump.share());
-                pump.0.borrow().shared.set_up.pump.set(handle);
+            if self.lacks_pump() {
+                self.actor.spawn_pump();
             }
             if self.actor.poll(task).is_ready() {
-                self.pauses.begin(&mut pump.0.borrow_mut(), task);
+                if let Some(pump) = &self.actor.pump {
+                    self.pauses.begin(&mut pump.0.borrow_mut(), task);
+                }
                 self.reset();
-            } else if pump.is_spawned() || self.is_pump_cancelled {
+            } else if !self.lacks_pump() {
                 // Otherwise the actor has cancelled a handle from before its restart, which actix has reused.
                 return Poll::Pending;
             }
@@ -121,13 +122,13 @@ impl<B: Bird> ActorContext for Supervised<B> {
     }
 
     fn spawn(&mut self, pump: Pump, shared: Rc<Shared>) {
-        self.pump = Some(SharedFuture::new(Pumping { pump, shared }));
+        self.actor.spawn(pump, shared);
     }
 
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
         let script = SharedFuture::new(Scripted { script, shared });
         if !self.is_paused() {
-            self.actor.0.ctx().wait(script.share());
+            self.actor.future.ctx().wait(script.share());
         }
         self.scripts.push(script);
     }
@@ -138,6 +139,10 @@ impl<B: Bird> ActorContext for Supervised<B> {
 
     fn progress(&mut self) -> Progress {
         if self.is_paused() { Progress::Stopped } else { self.actor.progress() }
+    }
+
+    fn is_free(&mut self) -> bool {
+        !self.is_paused() && self.actor.is_free()
     }
 
     fn has_own_messages(&mut self, probe: &MailboxProbe) -> bool {
@@ -153,13 +158,25 @@ impl<B: Bird> ActorContext for Supervised<B> {
     }
 
     fn cancel(&mut self, future: SpawnHandle) {
-        let pump = self.pump.as_ref().map(|pump| pump.0.borrow().shared.set_up.pump.get());
-        self.is_pump_cancelled |= pump == Some(future);
         self.actor.cancel(future);
     }
 
-    fn release_address(&mut self) -> Option<IsAddressHeld> {
-        self.actor.release_address()
+    fn suspend_pump(&mut self) {
+        self.is_pump_suspended = true;
+        self.actor.suspend_pump();
+    }
+
+    fn resume_pump(&mut self) {
+        // The next poll spawns it.
+        self.is_pump_suspended = false;
+    }
+
+    fn spawn_marker(&mut self) -> SpawnHandle {
+        self.actor.spawn_marker()
+    }
+
+    fn is_address_held(&mut self) -> bool {
+        self.actor.is_address_held()
     }
 }
 
@@ -167,34 +184,4 @@ fn end_unsaved(Pumping { pump, shared }: &Pumping) {
     shared.engine.iter().for_each(|engine| engine.end_only_the_instance());
     let why = "it stopped itself again as soon as it was restarted".into();
     pump.entry.home.nest.event(Event::EndedUnsaved { bird: pump.entry.name.clone(), why });
-}
-
-/// One of Flock's actor futures, which must survive a restart.
-struct SharedFuture<F>(Rc<RefCell<F>>);
-
-impl<F> SharedFuture<F> {
-    fn new(future: F) -> Self {
-        Self(Rc::new(RefCell::new(future)))
-    }
-
-    fn share(&self) -> Self {
-        Self(self.0.clone())
-    }
-
-    fn is_spawned(&self) -> bool {
-        Rc::strong_count(&self.0) > 1
-    }
-}
-
-impl<B: Bird, F: ActorFuture<B> + Unpin> ActorFuture<B> for SharedFuture<F> {
-    type Output = F::Output;
-
-    fn poll(
-        self: Pin<&mut Self>,
-        bird: &mut B,
-        ctx: &mut Context<B>,
-        task: &mut TaskContext<'_>,
-    ) -> Poll<F::Output> {
-        Pin::new(&mut *self.0.borrow_mut()).poll(bird, ctx, task)
-    }
 }

@@ -78,6 +78,7 @@ fn topic(problem: &Problem, text: String) -> Topic {
         Problem::MessageNotRead { .. } => Kind::MessageNotRead.about(text),
         Problem::MessagesLost { .. } => Kind::Other.about("lost messages"),
         Problem::StateLost { .. } => Kind::Other.about("lost states"),
+        Problem::WorkLost { .. } => Kind::Other.about("lost work"),
         Problem::NoEligibleNest { .. } => Kind::NoEligibleNest.about(""),
         Problem::NotHatched { species, .. } => Kind::NotHatched.about(*species),
         Problem::OutboxStalled { parked: 0, .. } => Kind::OutboxStalled.about(""),

@@ -127,6 +127,15 @@ pub enum Problem {
         /// The last loss, with its bird and its cause.
         last: String,
     },
+    /// Birds on this nest have ended before their own work, such as a timer or a spawned future. They have crashed, or
+    /// the work took longer than a move or a sleep waits. The problem ends ten minutes after the last loss.
+    #[non_exhaustive]
+    WorkLost {
+        /// How many instances have ended in this way since the problem began.
+        instances: u64,
+        /// The last loss, with its bird and its cause.
+        last: String,
+    },
     /// The store fails or doesn't answer. Calls to durable birds wait or fail, and the nest keeps
     /// trying.
     StoreFails {
@@ -504,6 +513,11 @@ impl Flock {
                 .recently_lost_states
                 .get(plane.now())
                 .map(|(states, last)| Problem::StateLost { states, last }),
+            plane
+                .losses
+                .recent_work
+                .get(plane.now())
+                .map(|(instances, last)| Problem::WorkLost { instances, last }),
             storage
                 .and_then(|storage| storage.client.problem())
                 .map(|why| Problem::StoreFails { why }),

@@ -70,7 +70,7 @@ impl Birds {
         {
             return;
         }
-        let (handover, backup_holders) =
+        let (mut handover, backup_holders) =
             self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
             && record.halt.is_none()
@@ -82,6 +82,15 @@ impl Birds {
         let winner = match winner {
             Some(winner) if winner.halt.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
+                let must_hatch = |handover: &mut Handover| {
+                    io.me.hosting.rules(winner.species).hatches_to_stop
+                        && handover.carried.snapshot.is_some()
+                        && !handover.carried.copy
+                };
+                if let Some(handover) = handover.take_if(must_hatch) {
+                    self.hatch(io, winner, Why::Move, handover);
+                    return self.end_stopped(io, name);
+                }
                 if handover.is_some_and(|handover| !handover.unhatched) {
                     let (requests, cx) = &mut self.requests_with(io);
                     requests.finish_starts(cx, name, winner.birth);

@@ -110,6 +110,13 @@ impl BirdEntry {
         false
     }
 
+    /// Whether the bird takes no message from other nests, because it looks for another build or moves there.
+    pub(crate) fn awaits_other_build(&self) -> bool {
+        let is_waiting = |wait: &BuildWait| matches!(wait.progress, SearchProgress::Waiting(_));
+        self.home.builds.differ()
+            && lock(&self.state).build_wait_if_any().is_some_and(|wait| is_waiting(wait))
+    }
+
     /// Fails if a reminder or a job must wait, because a build that may read more of this message is up or has just
     /// gone. In the first case, the bird moves there.
     pub(crate) fn admit_work<B: AsRef<[u8]>>(

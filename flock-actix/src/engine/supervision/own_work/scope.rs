@@ -1,67 +1,136 @@
-//! The tasks that an instance of a `scoped` bird has spawned, and the actors that it has started.
+//! The tasks that an instance has spawned, and the actors that it has started.
+//!
+//! | end | set-up | work |
+//! |---|---|---|
+//! | a stop | goes on, as under actix | goes on |
+//! | any other | ends | goes on |
+//! | any end of a `scoped` bird | is aborted | is aborted, but its last tasks get the drain timeout unless it has crashed |
 
 use std::future::poll_fn;
+use std::mem::take;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use flock_proto::SpeciesId;
 use tokio::time::timeout;
 
-use crate::base::runtime::task_set::{Collecting, OnDrop, TaskSet};
-use crate::base::runtime::tasks::spawn_local;
+use crate::base::runtime::task_set::TaskSet;
+use crate::base::runtime::tasks::detach;
 use crate::cluster::delivery::bird_entry::BirdEntry;
-use crate::engine::bird::shared::Shared;
-use crate::engine::supervision::own_work::warnings::{self, Warning};
+use crate::cluster::delivery::ending::Ending;
+use crate::cluster::delivery::shutdown::LeaveDelay;
+use crate::engine::supervision::own_work::set_up::SetUpTasks;
 
-/// Dropping this aborts all tasks.
 pub(in crate::engine::supervision) struct Scope {
     entry: Arc<BirdEntry>,
-    set_up: TaskSet,
+    set_up: SetUpTasks,
     work: TaskSet,
     /// The work that has had its time. The hooks of the instance's end may still need its children.
     overdue: TaskSet,
+    /// `None` until the instance ends in order.
+    ending: Option<Ending>,
+    has_started: bool,
 }
 
 impl Scope {
     /// `set_up` has the tasks of the hatch.
-    pub(in crate::engine::supervision) fn new(entry: Arc<BirdEntry>, set_up: TaskSet) -> Box<Self> {
-        let [work, overdue] = [OnDrop::Abort; 2].map(TaskSet::new);
-        Box::new(Self { entry, set_up, work, overdue })
+    pub(in crate::engine::supervision) fn new(entry: Arc<BirdEntry>, set_up: SetUpTasks) -> Self {
+        let (work, overdue) = Default::default();
+        Self { entry, set_up, work, overdue, ending: None, has_started: false }
     }
 
-    /// Hold the guard while the actor is polled.
-    pub(in crate::engine::supervision) fn collect(&mut self, shared: &Shared) -> Collecting<'_> {
-        if shared.set_up.is_over() { self.work.collect() } else { self.set_up.collect() }
+    pub(in crate::engine::supervision) fn entry(&self) -> &BirdEntry {
+        &self.entry
+    }
+
+    /// `poll` must not panic.
+    #[inline]
+    pub(in crate::engine::supervision) fn collect_work<R>(
+        &mut self,
+        poll: impl FnOnce() -> R,
+    ) -> R {
+        self.work.collect(poll)
+    }
+
+    pub(in crate::engine::supervision) fn collect_set_up<R>(
+        &mut self,
+        species: SpeciesId,
+        poll: impl FnOnce() -> R,
+    ) -> R {
+        if std::mem::replace(&mut self.has_started, true) {
+            self.set_up.collect(poll)
+        } else {
+            self.set_up.collect_started(species, poll)
+        }
     }
 
     /// Ready when the tasks that are work have finished.
-    pub(in crate::engine::supervision) fn poll_work(&self, task: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll_work(&self, task: &Context<'_>) -> Poll<()> {
         self.work.poll_finished(task)
     }
 
-    /// Lets the work so far end with the instance, because another instance may begin at once.
+    pub(super) const fn set_up(&self) -> &SetUpTasks {
+        &self.set_up
+    }
+
+    /// Stops waiting for the work so far, because another instance may begin at once.
     pub(in crate::engine::supervision) fn give_up_work(&mut self) {
-        self.overdue = self.work.take();
+        self.overdue = take(&mut self.work);
     }
 
     /// Lets the children handle the messages that they can handle without waiting.
     pub(in crate::engine::supervision) fn run_ready(&self) {
-        for tasks in [&self.set_up, &self.overdue, &self.work] {
-            tasks.run_ready();
+        self.set_up.run_ready();
+        self.overdue.run_ready();
+        self.work.run_ready();
+    }
+
+    /// The first reason counts.
+    pub(in crate::engine::supervision) fn note_ending(&mut self, why: Ending) {
+        self.ending.get_or_insert(why);
+    }
+
+    /// Ends the scope together with its actor.
+    pub(in crate::engine::supervision) fn end(&mut self, drop_actor: impl FnOnce()) {
+        let is_scoped = self.set_up.is_scoped();
+        let is_shut_down = self.entry.home.is_closed();
+        if self.ending.is_some()
+            && !is_shut_down
+            && (is_scoped || self.ending != Some(Ending::Stop))
+        {
+            self.run_ready();
+            self.await_last_tasks();
+        }
+        if is_scoped {
+            // actix runs the `stopped` of a dropped child only while its parent still holds its address.
+            self.set_up.abort();
+            self.overdue.abort();
+            self.work.abort();
+            drop_actor();
+        } else if self.ending == Some(Ending::Stop) || is_shut_down {
+            self.set_up.detach();
+            drop_actor();
+        } else {
+            self.set_up.end(&self.entry, drop_actor);
         }
     }
 
-    /// Ends the scope of an actor that has stopped. Its last tasks get the drain timeout, such as the answer to the
-    /// call that has stopped it, and a task from `stopped`.
-    pub(in crate::engine::supervision) fn close(self) {
-        self.run_ready();
-        let Self { entry, work, .. } = self;
-        if work.had_tasks() && !entry.home.is_closed() {
-            spawn_local(async move {
-                let finished = poll_fn(|task| work.poll_finished(task));
-                if timeout(entry.home.settings.drain_timeout, finished).await.is_err() {
-                    warnings::warn(&entry, Warning::WorkOverdue);
-                }
-            });
+    /// Makes a leave wait for the tasks that began last, such as the answer to the call that has stopped the actor,
+    /// and a task from `stopped`.
+    fn await_last_tasks(&mut self) {
+        let mut work = take(&mut self.work);
+        if work.run_ready() {
+            return;
         }
+        let (entry, is_scoped) = (self.entry.clone(), self.set_up.is_scoped());
+        let delay = LeaveDelay::new(&entry.home);
+        detach(async move {
+            let finished = poll_fn(|task| work.poll_finished(task));
+            if timeout(entry.home.settings.drain_timeout, finished).await.is_err() && is_scoped {
+                work.abort();
+                entry.lose_work("has ended, and its last tasks took longer than `drain_timeout`");
+            }
+            drop(delay);
+        });
     }
 }

@@ -133,6 +133,12 @@ impl Problem {
                 ". Check those birds, which the log names, and remove the cause.",
             )
             .quoting(last),
+            Self::WorkLost { instances, last } => Wording::counted(
+                "work may lately have been cut off in ",
+                Count(*instances, "bird"),
+                ". Check those birds, which the log names, and remove the cause.",
+            )
+            .quoting(last),
             Self::StoreFails { why } => Wording::plain(
                 "the store fails, so calls to durable birds wait or fail. Check the database and \
                  the way to it. The nest needs no restart.",
