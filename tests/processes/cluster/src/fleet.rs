@@ -1,12 +1,15 @@
 //! A fleet of nests on default settings, in which an outside tally follows each message.
 //!
 //! - `nest_program`: what runs in a nest's process. It uses only what the manual shows.
-//! - `device`: the birds. `sender`: sends numbered messages to them, in every way.
+//! - `device`, `biller`: the birds. `habits`: how a device leaves work for later.
+//! - `sender`: sends numbered messages to them, in every way.
 //! - `tally`: the file in which all processes note what they handle, and its check.
 //!
 //! The test is `tests/fleet.rs`.
 
+mod biller;
 mod device;
+mod habits;
 pub mod nest_program;
 mod sender;
 pub mod tally;
@@ -41,11 +44,15 @@ pub enum Way {
     Passed,
     /// A cast that its device passes on to a plain actor on the sender's nest.
     Echo,
+    /// A cast whose device notes it a little later, by one of the habits of actix programs.
+    Deferred,
+    /// A cast that waits in the state of a biller until a timer or its `stopped` flushes that.
+    Buffered,
 }
 
 impl Way {
     /// All ways.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Cast,
         Self::TrySend,
         Self::Call,
@@ -57,6 +64,8 @@ impl Way {
         Self::CallOne,
         Self::Passed,
         Self::Echo,
+        Self::Deferred,
+        Self::Buffered,
     ];
 
     /// The ways in which one message goes straight to one named bird.

@@ -1,4 +1,4 @@
-//! The birds of the fleet, which start on demand and keep no state.
+//! The birds of the fleet, which start on demand and keep no state in a move.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::fleet::BUSY_DEVICES;
+use crate::fleet::habits::{Defer, Habits};
 use crate::fleet::tally::{Mark, Tally};
 
 pub(super) const GROUP: &str = "busy";
@@ -37,11 +38,12 @@ pub(super) struct Echo(
 
 pub(super) struct Device {
     id: u32,
-    tally: Arc<Tally>,
+    pub(super) tally: Arc<Tally>,
     groups: BirdGroups,
+    pub(super) habits: Habits,
 }
 
-bird!(Device as "device" { Reading, Notice, Pass, Echo });
+bird!(Device as "device" { Reading, Notice, Pass, Echo, Defer });
 
 impl ById for Device {
     const PREFIX: &str = "device-";
@@ -51,7 +53,8 @@ impl Bird for Device {
     type Args = u32;
 
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self { id, tally: bird.data::<Arc<Tally>>()?.clone(), groups: bird.groups() })
+        let tally = bird.data::<Arc<Tally>>()?.clone();
+        Ok(Self { id, tally, groups: bird.groups(), habits: Habits::default() })
     }
 }
 
@@ -62,6 +65,7 @@ impl Actor for Device {
         if self.id < BUSY_DEVICES {
             self.groups.join::<Notice>(GROUP, ctx).expect("the group has room");
         }
+        self.set_habits_up(self.id, ctx);
     }
 }
 

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::sleep;
 
+use crate::fleet::biller::Biller;
 use crate::fleet::device::Device;
 use crate::fleet::sender::Sender;
 use crate::fleet::tally::Tally;
@@ -54,7 +55,7 @@ pub async fn run() -> Result<()> {
         .with_writer(Arc::new(warnings))
         .init();
     let tally = Arc::new(Tally::open(&launch.tally)?);
-    let nest = Flock::builder("fleet").species::<Device>().data(tally.clone());
+    let nest = Flock::builder("fleet").species::<Device>().species::<Biller>().data(tally.clone());
     let flock =
         nest.bind(launch.bind).advertise(launch.advertise).seeds(launch.seeds).join().await?;
     let mut sender = Sender::new(flock.clone(), launch.number, launch.devices, tally);

@@ -11,7 +11,9 @@ use flock_actix::groups::Group;
 use flock_actix::{BirdRef, Call, Cast, Flock};
 use serde_bytes::ByteBuf;
 
+use crate::fleet::biller::{Biller, Charge};
 use crate::fleet::device::{Device, Echo, GROUP, Notice, Pass, Reading};
+use crate::fleet::habits::Defer;
 use crate::fleet::tally::{Mark, Tally};
 use crate::fleet::{BUSY_DEVICES, Report, Way};
 
@@ -110,6 +112,11 @@ impl Sender {
             Way::Echo => {
                 self.outcomes.add(1);
                 bird.do_send(Echo(reading, self.session.clone()));
+            }
+            Way::Deferred => bird.do_send(Defer(mark)),
+            Way::Buffered => {
+                let biller = self.flock.by_id::<Biller>(device % BUSY_DEVICES);
+                biller.expect("a valid name").do_send(Charge(mark));
             }
         }
     }

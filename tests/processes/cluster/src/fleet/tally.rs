@@ -68,7 +68,7 @@ pub fn check(marks: &[Mark], reports: &[Report]) -> Faults {
         let latest = latest.entry((sender, way, device)).or_insert(number);
         if !seen.insert((sender, way, number, copy)) {
             *faults.doubled.entry(way).or_default() += 1;
-        } else if number < *latest && way != Way::CallOne {
+        } else if number < *latest && !matches!(way, Way::CallOne | Way::Deferred) {
             *faults.late.entry(way).or_default() += 1;
         }
         *latest = number.max(*latest);
