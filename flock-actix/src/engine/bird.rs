@@ -147,16 +147,21 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 ///   whichever is shorter), it takes no message, and loses the timers and streams of `started`.
 /// - A leave waits only the drain timeout if nothing but a held `Addr` is left.
 /// - actix doesn't tell who holds an `Addr`. So one that `started` has given to a broker or kept in a field delays
-///   each move, too. Use a [`Recipient` that follows the bird](crate::recipient#a-recipient-that-follows-its-bird).
-/// - The next run of a timer that schedules itself is work. Use `run_interval`, or cancel it in [`Bird::will_end`].
-/// - A child from the set-up first handles its mailbox, beside the next instance. If it doesn't stop by itself then, it
-///   ends the drain timeout after its last message, or after 15 s if it was busy.
+///   each move, too, and nothing reports a reply that comes too late. Use a
+///   [`Recipient` that follows the bird](crate::recipient#a-recipient-that-follows-its-bird).
+/// - If a task of the set-up may hold the `Addr`, the last pause begins as soon as only the `Addr` is left.
+/// - What a future of `started` begins is work, such as the next run of a timer that schedules itself, and all that the
+///   handler of its `ctx.notify` spawns. Begin endless things in `started` itself or in its `ctx.wait`, or cancel them in
+///   [`Bird::will_end`].
+/// - A child from the set-up first handles its mailbox, beside the next instance. If it doesn't stop by itself then, it is
+///   aborted: the drain timeout after its last message, or after 15 s if it was busy. Its `stopped` then runs, but can't spawn.
+///   Flock doesn't see the mailbox of a child that has been busy ever since its start, and aborts it like a task.
 /// - Tasks from `tokio::spawn`, actors on other arbiters and `SystemService`s belong to no instance.
 ///
 /// An `ArbiterService` or a library's connection may also begin in a set-up, and must outlive it. That can be so for the
 /// species' first instance on a thread, and for whatever is spawned after an `.await`. Flock leaves such a task alone if
-/// birds send it messages. Otherwise it ends when a timer or a socket next wakes it. So a service that has timers, and
-/// gets no message, must start outside of `started`.
+/// birds send it messages after its start. Otherwise it ends when anything else wakes it, such as its timer. A service that a
+/// child starts may end with that child. To be sure that a service stays, see [`scoped`](crate::bird!#scoped-actors).
 ///
 /// `stopping` and `stopped` run at the end of each instance, and [`Ending::current`] tells why. They don't run in a move
 /// if [`#[derive(Migrate)]`](macro@crate::in_memory::Migrate) carries all of the actor's state.

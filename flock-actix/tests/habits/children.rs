@@ -184,6 +184,16 @@ async fn a_leave_waits_until_a_child_has_handled_its_mailbox() {
 }
 
 #[simulated::test(virtual_only)]
+async fn a_child_handles_the_casts_that_have_waited_for_the_hatch_of_its_parent() {
+    let (flock, world, birds) = gateways(2, Starts::BusyChild).await;
+    birds[0].do_send(Boom);
+    birds[0].do_send(GatewayGiveJobsMessage { count: 30 });
+    sleep(WORK).await;
+    flock.nest(0).leave().await.unwrap();
+    assert_eq!(world.done.load(SeqCst), 30);
+}
+
+#[simulated::test(virtual_only)]
 async fn a_handlers_task_outlasts_the_wait_of_a_move() {
     let (flock, world, birds) = gateways(1, Starts::BusyChild).await;
     birds[0].spawn_long_task().await.unwrap();

@@ -29,6 +29,10 @@ impl Till {
         ctx.run_later(WORK, |till, _| *till.total.write() += 1);
     }
 
+    pub(crate) fn spawn_task(&self) {
+        actix::spawn(sleep(3 * WORK));
+    }
+
     /// The name must not clash with `BirdRef`'s own method.
     pub(crate) fn try_send(&self) -> u64 {
         *self.total.read()
@@ -75,7 +79,8 @@ async fn a_durable_supervised_member_commits_its_late_work_before_it_moves_and_n
     let till = flock.nest(1).bird::<Till>(&name_on_first::<Till>(&flock, "till")).unwrap();
     till.send(Retire).await.unwrap();
     till.add_later().await.unwrap();
-    move_away(&flock, 1).await;
+    till.spawn_task().await.unwrap();
+    assert!((3 * WORK..4 * WORK).contains(&move_away(&flock, 1).await));
     assert_eq!(till.try_send().await, Ok(1));
     assert_eq!(warnings_about("till-"), [""; 0]);
 }

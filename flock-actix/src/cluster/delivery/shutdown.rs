@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use flock_proto::{BirdName, Input};
 use tokio::sync::watch;
@@ -95,10 +96,13 @@ impl Shutdown {
         self.left_behind.subscribe()
     }
 
-    /// Resolves when all [`LeftBehind`]s are dropped.
+    /// Resolves when all [`LeftBehind`]s and [`LeaveDelay`]s are dropped. The core ignores the latter if no nest stays.
     pub(crate) async fn tell_left_behind(&self, birds: &[BirdName]) {
         self.left_behind.send_replace(Some(Arc::new(birds.iter().cloned().collect())));
         self.left_behind.closed().await;
+        while self.is_delayed() && !*self.cut_short.borrow() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
     }
 
     pub(crate) fn note_left(&self) {

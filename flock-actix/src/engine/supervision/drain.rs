@@ -1,4 +1,4 @@
-//! Lets an ending instance finish its calls in progress. Each call gets at least the drain timeout.
+//! Lets an ending instance finish its calls in progress. Each call gets the drain timeout, within the bound of the whole wait.
 //!
 //! Usually the instance takes no further message, and waits. But one long poll would then hold up all other callers
 //! of a bird that moves. So if the calls don't finish within a short pause, a moving bird goes on answering. The
@@ -116,7 +116,7 @@ impl<'a> Drain<'a> {
         }
         self.in_flight.interrupt_calls();
         if !matches!(why, Ending::Stop | Ending::Idle) {
-            self.instance.scope().give_up_work();
+            self.instance.scope().give_up_work(matches!(drained, Ok(true)));
         }
         if self.moves {
             let entry = self.entry();

@@ -312,6 +312,8 @@ fn poll_set_up(
         return Ok(polled);
     }
     shared.set_up.is_over.set(true);
+    // Only a child that has looked at its mailbox shows that it gets a message.
+    scope.run_ready();
     shared.set_up.has_shared_address.set(context.is_address_held());
     scope.collect_work(|| caught(|| context.poll(cx)))
 }

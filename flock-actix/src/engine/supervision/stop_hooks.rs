@@ -14,6 +14,7 @@ use bytes::Bytes;
 use flock_proto::{BirdState, EndWhy, Event, Suspension};
 
 use crate::base::runtime::panics::caught;
+use crate::base::runtime::task_set::TaskSet;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::orders::InstanceEnd;
@@ -22,6 +23,7 @@ use crate::engine::bird::{Bird, Hatching};
 use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::hatch::hatching;
 use crate::engine::supervision::history::History;
+use crate::engine::supervision::own_work::scope::await_last_tasks;
 
 /// Gets the bird's arguments and its snapshot.
 pub(super) type RunStopHooks = fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<(), String>;
@@ -54,7 +56,7 @@ impl Restarter {
     /// Whether an instance that ends in this way, and has its snapshot, skips its hooks.
     pub(super) fn defers_stop_hooks(&self, end: &InstanceEnd, why: Ending) -> bool {
         let may_go_on = match (end, why) {
-            (InstanceEnd::Departed(Suspension::Move, _), Ending::Move) => true,
+            (InstanceEnd::Departed(Suspension::Move | Suspension::Heal, _), Ending::Move) => true,
             // No other nest can take the bird yet, but there is one.
             (InstanceEnd::Departed(Suspension::LastNest, _), Ending::Shutdown) => {
                 !self.plane().is_last_nest() && !self.plane().is_closed()
@@ -101,7 +103,10 @@ impl Restarter {
         };
         let hatching = hatching(self, None);
         let run = || run(self.plane(), &self.args, bytes, &hatching);
-        if let Err(why) = why.during(|| self.running().run(run)) {
+        let mut tasks = TaskSet::default();
+        let stopped = tasks.collect(|| why.during(|| self.running().run(run)));
+        await_last_tasks(tasks, self.entry(), self.blueprint.is_scoped);
+        if let Err(why) = stopped {
             let why = format!("its `stopped` couldn't run: {why}");
             self.plane().nest.event(Event::EndedUnsaved { bird: self.name().clone(), why });
         }

@@ -167,8 +167,11 @@ impl<B: Bird> ActorContext for Supervised<B> {
     }
 
     fn resume_pump(&mut self) {
-        // The next poll spawns it.
         self.is_pump_suspended = false;
+        // The next poll would spawn it, too, but that would look like a future of the actor.
+        if !self.is_paused() && self.lacks_pump() {
+            self.actor.spawn_pump();
+        }
     }
 
     fn spawn_marker(&mut self) -> SpawnHandle {

@@ -73,9 +73,12 @@ impl Scope {
         &self.set_up
     }
 
-    /// Stops waiting for the work so far, because another instance may begin at once.
-    pub(in crate::engine::supervision) fn give_up_work(&mut self) {
-        self.overdue = take(&mut self.work);
+    /// Stops waiting for the work so far, if that has had its time. That of a `scoped` bird always ends with the instance,
+    /// because another may begin at once.
+    pub(in crate::engine::supervision) fn give_up_work(&mut self, has_waited: bool) {
+        if has_waited || self.set_up.is_scoped() {
+            self.overdue = take(&mut self.work);
+        }
     }
 
     /// Lets the children handle the messages that they can handle without waiting.
@@ -99,7 +102,7 @@ impl Scope {
             && (is_scoped || self.ending != Some(Ending::Stop))
         {
             self.run_ready();
-            self.await_last_tasks();
+            await_last_tasks(take(&mut self.work), &self.entry, is_scoped);
         }
         if is_scoped {
             // actix runs the `stopped` of a dropped child only while its parent still holds its address.
@@ -114,23 +117,28 @@ impl Scope {
             self.set_up.end(&self.entry, drop_actor);
         }
     }
+}
 
-    /// Makes a leave wait for the tasks that began last, such as the answer to the call that has stopped the actor,
-    /// and a task from `stopped`.
-    fn await_last_tasks(&mut self) {
-        let mut work = take(&mut self.work);
-        if work.run_ready() {
-            return;
-        }
-        let (entry, is_scoped) = (self.entry.clone(), self.set_up.is_scoped());
-        let delay = LeaveDelay::new(&entry.home);
-        detach(async move {
-            let finished = poll_fn(|task| work.poll_finished(task));
-            if timeout(entry.home.settings.drain_timeout, finished).await.is_err() && is_scoped {
-                work.abort();
-                entry.lose_work("has ended, and its last tasks took longer than `drain_timeout`");
-            }
-            drop(delay);
-        });
+/// Makes a leave wait for the tasks that an actor has begun last, such as the answer to the call that has stopped it, and
+/// a task from `stopped`. Those of a `scoped` bird are aborted if they take too long.
+pub(in crate::engine::supervision) fn await_last_tasks(
+    mut tasks: TaskSet,
+    entry: &Arc<BirdEntry>,
+    is_scoped: bool,
+) {
+    if tasks.run_ready() {
+        return;
     }
+    let (entry, delay) = (entry.clone(), LeaveDelay::new(&entry.home));
+    detach(async move {
+        let finished = poll_fn(|task| tasks.poll_finished(task));
+        let is_overdue = timeout(entry.home.settings.drain_timeout, finished).await.is_err();
+        if is_scoped {
+            tasks.abort();
+        }
+        if is_overdue && (is_scoped || entry.home.shutdown.work_limit().is_some()) {
+            entry.lose_work("has ended, and its last tasks took longer than `drain_timeout`");
+        }
+        drop(delay);
+    });
 }

@@ -2,14 +2,16 @@
 //!
 //! Most belong to the instance. But an `ArbiterService` or a library's connection is a task, too, and other birds go on
 //! using it. Tasks look alike, so this module goes by what distinguishes a shared one: it starts only once on a thread.
-//! A task is surely the instance's own if both of these hold:
+//! A task is surely the instance's own if all of these hold:
 //!
 //! - Other instances of the species have spawned as many on this thread: see [`is_usual`].
 //! - The task was spawned before the first `.await` that had to wait. A library spawns its task once it has connected.
+//! - No other bird has woken it, or this isn't the species' first instance with tasks on this thread. A task takes along
+//!   those that it spawns itself, so the first instance's child may hold a service.
 //!
 //! `set_up_task` judges the others by who wakes them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::panic::resume_unwind;
@@ -20,11 +22,13 @@ use flock_proto::SpeciesId;
 
 use crate::base::runtime::task_set::collect_apart;
 use crate::cluster::delivery::bird_entry::BirdEntry;
-use crate::engine::supervision::own_work::set_up_task::SetUpTask;
+use crate::engine::supervision::own_work::set_up_task::{Owner, SetUpTask};
 
 thread_local! {
     /// For each species and each number of tasks, how many instances have spawned that many without waiting.
     static INSTANCES: RefCell<BTreeMap<(SpeciesId, usize), u8>> = RefCell::default();
+    /// How many instances have spawned any.
+    static OWNERS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// No species is expected to start this many different services.
@@ -48,13 +52,27 @@ pub(in crate::engine::supervision) struct SetUpTasks {
     has_waited: bool,
 }
 
-#[derive(Default)]
 struct Spawned {
+    owner: Owner,
     /// The tasks that were spawned without waiting, and the others.
     early: Vec<Rc<SetUpTask>>,
     late: Vec<Rc<SetUpTask>>,
     /// Set once the early tasks are counted.
     species: Option<SpeciesId>,
+    is_first: bool,
+}
+
+impl Spawned {
+    fn new(bird: u64) -> Box<Self> {
+        let owner = Owner { bird, instance: OWNERS.replace(OWNERS.get() + 1) };
+        Box::new(Self {
+            owner,
+            early: Vec::new(),
+            late: Vec::new(),
+            species: None,
+            is_first: false,
+        })
+    }
 }
 
 impl SetUpTasks {
@@ -74,11 +92,12 @@ impl SetUpTasks {
     pub(in crate::engine::supervision) fn collect<R>(&mut self, run: impl FnOnce() -> R) -> R {
         let (result, sets) = collect_apart(run);
         for set in sets {
-            let Spawned { early, late, .. } = &mut **self.spawned.get_or_insert_default();
+            let spawned = self.spawned.get_or_insert_with(|| Spawned::new(self.bird));
+            let Spawned { owner, early, late, .. } = &mut **spawned;
             // A supervised actor spawns its tasks again with each restart.
             late.retain(|task| !task.is_finished());
             let tasks = if self.has_waited { late } else { early };
-            tasks.push(SetUpTask::start(set, self.bird));
+            tasks.push(SetUpTask::start(set, *owner));
         }
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
@@ -93,11 +112,13 @@ impl SetUpTasks {
         self.has_waited = false;
         let result = self.collect(run);
         self.has_waited = true;
-        let tasks = self.spawned.as_mut().map_or(0, |spawned| {
-            spawned.species = Some(species);
-            spawned.early.len()
-        });
         INSTANCES.with_borrow_mut(|instances| {
+            let tasks = self.spawned.as_mut().map_or(0, |spawned| {
+                spawned.species = Some(species);
+                spawned.is_first =
+                    instances.range((species, 1)..=(species, usize::MAX)).next().is_none();
+                spawned.early.len()
+            });
             let count = instances.entry((species, tasks)).or_default();
             *count = count.saturating_add(1);
         });
@@ -107,9 +128,11 @@ impl SetUpTasks {
     /// Each task, and whether it is surely the instance's own.
     fn tasks(&self) -> impl Iterator<Item = (&Rc<SetUpTask>, bool)> {
         self.spawned.iter().flat_map(|spawned| {
-            let are_repeated = self.is_scoped
-                || spawned.species.is_some_and(|species| is_usual(species, spawned.early.len()));
-            let early = spawned.early.iter().map(move |task| (task, are_repeated));
+            let is_usual = spawned.species.is_some_and(|it| is_usual(it, spawned.early.len()));
+            let is_own =
+                move |task: &SetUpTask| is_usual && !(spawned.is_first && task.is_shared());
+            let early =
+                spawned.early.iter().map(move |task| (task, self.is_scoped || is_own(task)));
             early.chain(spawned.late.iter().map(|task| (task, self.is_scoped)))
         })
     }

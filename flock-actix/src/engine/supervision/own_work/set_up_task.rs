@@ -5,7 +5,7 @@
 //! | its bird | It was sent something, and may need time for that. |
 //! | the drop of its bird's actor | The actor held its last address or sender, and its mailbox is empty. |
 //! | another bird | It may be a service. |
-//! | a timer, a socket or another thread | It acts by itself, and so would run beside the next instance's. |
+//! | a timer, a socket or other code | It acts by itself, and so would run beside the next instance's. |
 //!
 //! A task that may be shared isn't aborted with its instance. It stays for good if birds use it, and is aborted when it
 //! would first act by itself.
@@ -25,6 +25,19 @@ use crate::base::runtime::{activity, lock};
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::shutdown::LeaveDelay;
 
+thread_local! {
+    /// The instance whose set-up task is running.
+    static RUNNING: Cell<Option<Owner>> = const { Cell::new(None) };
+}
+
+/// Identifies an instance on this thread.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Owner {
+    /// The hash of the bird's name.
+    pub(super) bird: u64,
+    pub(super) instance: u64,
+}
+
 pub(super) struct SetUpTask {
     /// The task, with those that it has spawned. `None` once they have finished or are aborted.
     set: RefCell<Option<LocalSet>>,
@@ -35,8 +48,7 @@ pub(super) struct SetUpTask {
 
 /// The waker of the set.
 struct Watcher {
-    /// The hash of the bird's name.
-    bird: u64,
+    owner: Owner,
     wakes: Mutex<Wakes>,
 }
 
@@ -62,10 +74,10 @@ enum Parent {
 }
 
 impl SetUpTask {
-    pub(super) fn start(set: LocalSet, bird: u64) -> Rc<Self> {
+    pub(super) fn start(set: LocalSet, owner: Owner) -> Rc<Self> {
         let task = Rc::new(Self {
             set: Some(set).into(),
-            watcher: Arc::new(Watcher { bird, wakes: Mutex::default() }),
+            watcher: Arc::new(Watcher { owner, wakes: Mutex::default() }),
             ends_unless_used: Cell::new(false),
             on_finish: Cell::default(),
         });
@@ -81,6 +93,10 @@ impl SetUpTask {
         self.set.borrow().is_none()
     }
 
+    pub(super) fn is_shared(&self) -> bool {
+        lock(&self.watcher.wakes).is_shared
+    }
+
     pub(super) fn is_unused(&self) -> bool {
         !self.is_finished() && lock(&self.watcher.wakes).last_message.is_none()
     }
@@ -92,7 +108,12 @@ impl SetUpTask {
             std::mem::take(&mut wakes.acts_by_itself) && !wakes.is_shared
         };
         let waker = self.watcher.clone().into();
-        let poll = |set: &mut LocalSet| task_set::poll_set(set, Running::SetUpTask, &waker);
+        let poll = |set: &mut LocalSet| {
+            let outer = RUNNING.replace(Some(self.watcher.owner));
+            let is_finished = task_set::poll_set(set, Running::SetUpTask, &waker);
+            RUNNING.set(outer);
+            is_finished
+        };
         if (is_orphan && self.ends_unless_used.get())
             || self.set.borrow_mut().as_mut().is_some_and(poll)
         {
@@ -128,7 +149,7 @@ impl SetUpTask {
         }
         let settings = &entry.home.settings;
         let until = match last_message {
-            None if is_own || is_released => return self.abort(),
+            None if is_own => return self.abort(),
             None => return self.end_unless_used(),
             // Its mailbox is empty, but the future of its last message may still run.
             Some(sent) if is_released => sent + settings.drain_timeout,
@@ -170,20 +191,20 @@ impl Wake for Watcher {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let bird = activity::bird();
-        let is_by_bird = match task_set::running() {
-            Running::SetUpTask => false,
+        let (bird, running) = (activity::bird(), task_set::running());
+        let is_by_bird = match running {
+            Running::SetUpTask => RUNNING.get() != Some(self.owner),
             Running::Work | Running::SetUp => true,
             Running::Other => bird.is_some(),
         };
+        // A handler's task counts as this bird's, because its bird is unknown.
+        let is_by_own_bird =
+            running != Running::SetUpTask && bird.is_none_or(|bird| bird == self.owner.bird);
         let mut wakes = lock(&self.wakes);
         match wakes.parent {
             Parent::IsDropped => wakes.is_released = true,
             _ if !is_by_bird => wakes.acts_by_itself = true,
-            // A handler's task counts as this bird's, because its bird is unknown.
-            Parent::Runs if bird.is_none_or(|bird| bird == self.bird) => {
-                wakes.last_message = Some(Instant::now());
-            }
+            Parent::Runs if is_by_own_bird => wakes.last_message = Some(Instant::now()),
             Parent::Runs | Parent::HasEnded => wakes.is_shared = true,
         }
         let driver = wakes.driver.clone();

@@ -223,7 +223,13 @@ impl<'a> WorkWait<'a> {
         });
         tokio::select! {
             biased;
-            done = done => return done,
+            done = done => {
+                // The callers wait in loops, and must not keep the thread if each look finds something else.
+                if self.pending != Pending::Nothing {
+                    tokio::task::coop::consume_budget().await;
+                }
+                return done;
+            }
             () = shutdown.no_time_for_work() => {}
             () = shutdown.cut_short() => {}
             () = tokio::time::sleep_until(until) => return Ok(()),
