@@ -93,7 +93,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Birds of species {{ $labels.species }} have crashed too often. `flockctl birds --state grounded` names them. Fix the cause, and run `flockctl revive NAME`."
+          summary: "Birds of species {{ $labels.species }} have crashed too often. `flockctl birds --state grounded` names them. Fix the cause. `flockctl revive NAME` revives a bird at once."
       - alert: FlockBirdsUnplaced
         expr: sum by (job) (flock_unplaced_birds) > 0
         for: 2m

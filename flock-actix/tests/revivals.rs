@@ -8,7 +8,7 @@ use flock_actix::testing::TestFlock;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::common::{HOUR, start_on};
-use crate::lobby::{Moving, Visit, crash, lobbies};
+use crate::lobby::{Moving, Visit, crash, lobbies, on_demand_name};
 
 const PAUSE: Duration = Duration::from_secs(20);
 const MARGIN: Duration = Duration::from_secs(2);
@@ -71,4 +71,95 @@ async fn a_pause_of_zero_revives_nothing() {
     crash::<Moving>(flock.nest(0), &name).await;
     sleep(PAUSE).await;
     assert!(matches!(count(flock.nest(0), &name).await, Err(CallError::Grounded { .. })));
+}
+
+/// Grounds the bird, and returns after how many seconds it answers again.
+async fn pause_after_crash(nest: &Flock, name: &str) -> u64 {
+    crash::<Moving>(nest, name).await;
+    let grounded = Instant::now();
+    while let Err(error) = count(nest, name).await {
+        assert!(matches!(error, CallError::Grounded { .. }), "{error}");
+        assert!(grounded.elapsed() < 20 * PAUSE, "the bird stays grounded");
+        sleep(Duration::from_millis(200)).await;
+    }
+    grounded.elapsed().as_secs()
+}
+
+#[simulated::test(virtual_only)]
+async fn by_default_the_pause_doubles_up_to_five_minutes_and_begins_anew_after_a_recovery() {
+    let flock = TestFlock::with(1, |nest| nest.species::<Moving>().restarts(0, HOUR)).await;
+    let (name, _) = start_on::<Moving>(&flock, 0, || 0).await;
+    for (healthy_for, expected) in
+        [(0, 5), (0, 10), (0, 20), (0, 40), (60, 80), (0, 160), (0, 300), (0, 300), (302, 5)]
+    {
+        sleep(Duration::from_secs(healthy_for)).await;
+        let pause = pause_after_crash(flock.nest(0), &name).await;
+        assert!((expected..=expected + 1).contains(&pause), "{pause} s, not {expected} s");
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn six_panics_and_a_deploy_leave_no_bird_closed() {
+    let mut flock = lobbies(|nest| nest).await;
+    let (name, _) = start_on::<Moving>(&flock, 2, || 0).await;
+    for _ in 0..6 {
+        crash::<Moving>(flock.nest(0), &name).await;
+    }
+    assert!(matches!(count(flock.nest(0), &name).await, Err(CallError::Grounded { .. })));
+    for nest in 0..3 {
+        flock.deploy(nest, |nest| nest.species::<Moving>()).await;
+    }
+    sleep(Duration::from_secs(5) + MARGIN).await;
+    assert_eq!(count(flock.nest(0), &name).await, Ok(0));
+}
+
+fn enter(nest: &Flock, name: &str, guests: std::ops::Range<u32>) {
+    let bird = nest.bird::<Moving>(name).expect("a name");
+    guests.for_each(|guest| bird.do_send(Visit::Enter(guest..guest + 1)));
+}
+
+#[simulated::test(virtual_only)]
+async fn casts_wait_for_a_grounded_bird_even_if_its_nest_leaves() {
+    for leaves in [false, true] {
+        let flock = lobbies(|nest| nest.restarts(0, HOUR).revive_after(PAUSE)).await;
+        let (name, bird) = start_on::<Moving>(&flock, 2, || 0).await;
+        // These are in the mailbox when the bird is grounded.
+        bird.do_send(Visit::Panic);
+        enter(flock.nest(2), &name, 0..10);
+        for round in 1..=5 {
+            sleep(Duration::from_millis(700)).await;
+            enter(flock.nest(round as usize % 3), &name, round * 10..round * 10 + 10);
+            assert!(matches!(count(flock.nest(0), &name).await, Err(CallError::Grounded { .. })));
+        }
+        if leaves {
+            let began = Instant::now();
+            flock.nest(2).leave().await.expect("it leaves");
+            assert!(began.elapsed() < MARGIN, "the casts don't delay the leave");
+        }
+        sleep(PAUSE).await;
+        assert_eq!(count(flock.nest(0), &name).await, Ok(60));
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn the_casts_of_a_grounded_bird_that_is_stopped_never_reach_the_next_of_its_name() {
+    for is_on_demand in [false, true] {
+        let flock = lobbies(|nest| nest.restarts(0, HOUR)).await;
+        let nest = flock.nest(0);
+        let name = if is_on_demand {
+            on_demand_name(&flock)
+        } else {
+            start_on::<Moving>(&flock, 2, || 0).await.0
+        };
+        assert_eq!(count(nest, &name).await, Ok(0));
+        crash::<Moving>(nest, &name).await;
+        enter(nest, &name, 0..10);
+        nest.stop(&name).await.expect("it stops");
+        if !is_on_demand {
+            nest.start::<Moving>(&name, 0).await.expect("it starts");
+        }
+        assert_eq!(count(nest, &name).await, Ok(0));
+        sleep(MARGIN).await;
+        assert_eq!(count(nest, &name).await, Ok(0));
+    }
 }

@@ -193,10 +193,18 @@ async fn a_grounded_bird_causes_a_warning_in_the_log() {
     flock.eventually(PATIENCE, || async { told() }).await;
 }
 
+/// Nests whose birds stay grounded after this many restarts.
+async fn never_reviving(nests: usize, restarts: u32) -> TestFlock {
+    TestFlock::with(nests, move |nest| {
+        let nest = nest.species::<Counter>().restarts(restarts, Duration::from_secs(60));
+        nest.revive_after(Duration::ZERO)
+    })
+    .await
+}
+
 #[simulated::test]
 async fn a_grounded_bird_can_be_revived_from_any_nest_and_gets_its_restarts_back() {
-    let flock =
-        TestFlock::with(3, |n| n.species::<Counter>().restarts(1, Duration::from_secs(60))).await;
+    let flock = never_reviving(3, 1).await;
     let robin = flock.nest(0).start::<Counter>("robin", 7).await.expect("it starts");
     for nest in flock.nests() {
         assert_eq!(nest.revive("robin").await, Err(RequestError::NotGrounded));
@@ -221,8 +229,7 @@ async fn a_grounded_bird_can_be_revived_from_any_nest_and_gets_its_restarts_back
 
 #[simulated::test]
 async fn one_call_revives_all_grounded_birds() {
-    let flock =
-        TestFlock::with(2, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
+    let flock = never_reviving(2, 0).await;
     let birds = names("robin", 20);
     let starts = birds.iter().map(|name| (name.clone(), 0));
     flock.nest(0).start_many::<Counter>(starts).await.into_result().expect("they start");
@@ -243,8 +250,7 @@ async fn one_call_revives_all_grounded_birds() {
 
 #[simulated::test]
 async fn a_grounded_bird_stays_grounded_when_its_nest_dies_and_its_name_can_be_stopped() {
-    let mut flock =
-        TestFlock::with(3, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
+    let mut flock = never_reviving(3, 0).await;
     let (name, robin) = start_on::<Counter>(&flock, 2, || 0).await;
     assert_eq!(robin.send(Boom).await, Err(CallError::Crashed));
     let known = || async {

@@ -51,7 +51,8 @@ use crate::cluster::control::core_handle::Core;
 use crate::cluster::control::events::EventHub;
 use crate::cluster::control::nest_actor::NestActor;
 use crate::cluster::control::observer::ClusterObserver;
-use crate::cluster::control::{directory, epoch_server, revivals};
+use crate::cluster::control::revivals::Revivals;
+use crate::cluster::control::{directory, epoch_server};
 use crate::cluster::delivery::builds::identity;
 use crate::cluster::delivery::receive::FrameReceiver;
 use crate::cluster::delivery::species::Species;
@@ -417,12 +418,9 @@ impl Builder {
         }
         executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce(clock)));
         epoch_server::start(core.clone(), &plane);
-        if let Some(pause) = self.chosen.revive_after {
-            executors.at(None).spawn(core.clone().until_closed(revivals::run(
-                core.clone(),
-                plane.clone(),
-                pause,
-            )));
+        if let Some(revivals) = Revivals::new(self.chosen.revive_after) {
+            let revivals = revivals.run(core.clone(), plane.clone());
+            executors.at(None).spawn(core.clone().until_closed(revivals));
         }
         // Not in a simulation: the process's real memory use would make its runs differ.
         if storage.is_some() && self.host.has_threads() {

@@ -159,7 +159,7 @@ impl Flock {
         })
     }
 
-    /// Restarts a grounded bird.
+    /// Restarts a grounded bird now, without waiting for its [pause](crate::Builder::revive_after).
     ///
     /// Await the returned request. It resolves when the bird has hatched and can be called.
     ///

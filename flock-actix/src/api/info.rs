@@ -24,7 +24,7 @@ pub struct BirdInfo {
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
     /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
-    /// often and is no longer restarted.
+    /// often, and waits for its revival.
     pub grounded: Option<String>,
 }
 
@@ -39,7 +39,7 @@ pub struct Whereabouts {
     /// The bird's creation id. A later bird of the same name has a different id.
     pub birth: flock_proto::Dot,
     /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
-    /// often and is no longer restarted.
+    /// often, and waits for its revival.
     pub grounded: Option<String>,
     /// Why the last attempt to hatch failed, while the nest is still retrying. Only the bird's own
     /// nest knows the reason; other nests report `None`.

@@ -413,10 +413,10 @@ pub enum CallError {
     /// mailbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
-    /// The bird crashed too often. It isn't restarted until [`Flock::revive`](crate::Flock::revive)
-    /// is called. Nothing was handled.
+    /// The bird crashed too often. It revives after a [pause](crate::Builder::revive_after), or when
+    /// [`Flock::revive`](crate::Flock::revive) is called. Nothing was handled.
     #[error(
-        "the bird crashed too often and is grounded until `Flock::revive` is called or `revive_after` has passed; the last crash: {}",
+        "the bird crashed too often and is grounded until it is revived; the last crash: {}",
         Shown(reason)
     )]
     Grounded {

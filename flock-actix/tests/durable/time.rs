@@ -29,7 +29,8 @@ impl Timers {
         let log = Log::default();
         let shared = log.clone();
         let flock = TestFlock::with(nests, move |nest| {
-            more(nest.species::<Timer>().species::<Rooster>().data(shared.clone()))
+            let nest = nest.species::<Timer>().species::<Rooster>().revive_after(Duration::ZERO);
+            more(nest.data(shared.clone()))
         });
         let flock = flock.await;
         Self { tomorrow: flock.nest(0).clock().now() + DAY, flock, log }

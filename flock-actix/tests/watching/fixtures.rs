@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -12,10 +13,10 @@ use crate::client::{TOKEN, poll};
 use crate::common::{Boom, Counter, PATIENCE, Ponder};
 
 /// Enables the live page, protected by a token. Birds are grounded (suspended) after their second
-/// crash.
+/// crash, and stay so.
 pub(crate) fn watched(nest: Builder) -> Builder {
     let nest = nest.species::<Counter>().species::<Troubled>().restarts(1, 10 * PATIENCE);
-    nest.http("127.0.0.1:0").http_token(TOKEN)
+    nest.revive_after(Duration::ZERO).http("127.0.0.1:0").http_token(TOKEN)
 }
 
 /// Starts a flock with counters named `user-0000`, `user-0001`, …

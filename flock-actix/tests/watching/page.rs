@@ -267,7 +267,7 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
     browser.wait_for("#found", HOSTILE);
     browser.click("#found td a");
     browser.wait_for("#bird-view h2", HOSTILE);
-    browser.wait_for("#bird-view", "somebody to revive it");
+    browser.wait_for("#bird-view", "its revival");
     browser.wait_for("#banners", "grounded 1 bird");
     browser.screenshot("bird");
     act(browser, "Revive");

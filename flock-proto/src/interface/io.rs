@@ -411,7 +411,7 @@ pub enum Why {
     NestLost,
     /// The bird was passivated because it was idle, and now a call or a reminder needs it.
     Wake,
-    /// The bird was grounded, and a user revived it.
+    /// The bird was grounded, and has been revived.
     Revive,
 }
 

@@ -133,16 +133,9 @@ impl Nest {
         birds
     }
 
-    /// The birds that this nest owns, and that it has known to be grounded for at least `time`.
-    pub fn grounded_for(
-        &self,
-        now: Time,
-        time: std::time::Duration,
-    ) -> impl Iterator<Item = &BirdName> {
-        let grounded = self.birds.parts().grounded.iter();
-        let due =
-            grounded.filter(move |(_, since)| now.since(**since) >= time).map(|(name, _)| name);
-        due.filter(|name| self.owner_of(name) == Some(self.id()))
+    /// The grounded birds of all nests, and when this nest learnt of each.
+    pub fn grounded(&self) -> impl Iterator<Item = (&BirdName, Time)> {
+        self.birds.parts().grounded.iter().map(|(name, since)| (name, *since))
     }
 
     /// Where the instance of a bird is. Only the name's owner knows of instances on other nests.

@@ -72,7 +72,6 @@ impl Builder {
         chosen.shed_after =
             chosen.shed_after.filter(|wait| !wait.is_zero()).map(|wait| wait.max(MIN_SHED_AFTER));
         plane.shed_after = chosen.shed_after;
-        chosen.revive_after.take_if(|pause| pause.is_zero());
         chosen.insecure.get_or_insert(false);
         plane.allow_renames = chosen.allow_renames.clone().unwrap_or_default();
         plane.app_version =

@@ -47,12 +47,19 @@ pub(crate) enum BirdPhase {
     ///
     /// This is needed only if the member list alone doesn't lead to that nest. After most moves, the phase is `Gone`.
     Moved(Arc<(NestId, Time)>),
-    /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
-    /// expires at the stored time, and the next call then looks the bird up again.
+    /// The bird crashed too often, and waits for its revival. Calls fail with the stored reason, and casts wait. At the
+    /// stored time, the bird is looked up again.
     Grounded(Box<(String, Time)>),
     /// The entry has been removed from the table.
     #[default]
     Gone,
+}
+
+impl BirdPhase {
+    /// Whether the entry's messages wait for a bird that has no instance here, and that the core is asked for.
+    pub(super) const fn awaits_bird(&self) -> bool {
+        matches!(self, Self::Waiting(_) | Self::BackingOff(_) | Self::Grounded(_))
+    }
 }
 
 /// An instance of a bird that is running or about to start.
@@ -286,7 +293,8 @@ impl State {
             return false;
         }
         match &mut self.phase {
-            BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone => return false,
+            BirdPhase::Moved(_) | BirdPhase::Gone => return false,
+            BirdPhase::Grounded(_) => return envelope.counts_if_lost(),
             BirdPhase::BackingOff(until) if envelope.info().is_call => *until = Time::default(),
             BirdPhase::Ending => self.note_message_while_ending(),
             _ => {}

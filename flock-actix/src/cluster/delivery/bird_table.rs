@@ -79,10 +79,7 @@ impl BirdTable {
             if state.phase == BirdPhase::Gone || !applies(state) {
                 return Vec::new();
             }
-            let was_waiting = matches!(
-                std::mem::replace(&mut state.phase, phase),
-                BirdPhase::Waiting(_) | BirdPhase::BackingOff(_)
-            );
+            let was_waiting = std::mem::replace(&mut state.phase, phase).awaits_bird();
             if state.phase == BirdPhase::Gone {
                 state.instance = None;
                 if let Ok(slot) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
@@ -90,10 +87,7 @@ impl BirdTable {
                     slot.remove();
                 }
             }
-            let is_away = matches!(
-                state.phase,
-                BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone
-            );
+            let is_away = matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Gone);
             if !is_away || state.inbox.is_empty() {
                 return Vec::new();
             }

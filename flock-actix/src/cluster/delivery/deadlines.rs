@@ -23,6 +23,9 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The longest pause before a bird is started again for its casts. Up to that, the pause is half of their age.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
+/// How long to cache that a bird is grounded.
+const GROUNDED_FOR: Duration = Duration::from_secs(1);
+
 /// The time allowed for a hatch error to travel back to a caller on another nest. While a bird
 /// can't hatch, such calls are failed this much ahead of their deadline. The caller then sees the
 /// hatch error instead of a timeout.
@@ -99,7 +102,7 @@ impl DataPlane {
     /// checks.
     fn check_inactive_entry(self: &Arc<Self>, entry: &Arc<BirdEntry>, now: Time) -> bool {
         let (phase, is_gated) = entry.with(|state| (state.phase.clone(), state.is_gated()));
-        if let BirdPhase::Departed | BirdPhase::Waiting(_) | BirdPhase::BackingOff(_) = phase {
+        if phase == BirdPhase::Departed || phase.awaits_bird() {
             fail_overdue(entry, now, &CallError::TimedOut);
         }
         match &phase {
@@ -109,7 +112,7 @@ impl DataPlane {
                 let error = CallError::NotHatched { reason: reason.as_ref().clone() };
                 fail_overdue(entry, now + RETURN_TRIP, &error);
             }
-            BirdPhase::Waiting(_) | BirdPhase::BackingOff(_) if self.is_for_other_nest(entry) => {
+            _ if phase.awaits_bird() && self.is_for_other_nest(entry) => {
                 self.table.remove(entry, |state| state.phase == phase && !state.is_gated());
             }
             BirdPhase::Waiting(asked) if now.since(*asked) >= ASK_EVERY => {
@@ -117,9 +120,7 @@ impl DataPlane {
             }
             BirdPhase::BackingOff(until) if now >= *until => self.look_up_again(entry),
             BirdPhase::Moved(moved) if now >= moved.1 => entry.close_gate(None),
-            BirdPhase::Grounded(why) if now >= why.1 => {
-                self.table.remove(entry, |state| state.phase == phase)
-            }
+            BirdPhase::Grounded(why) if now >= why.1 => self.look_up_again(entry),
             BirdPhase::Hatching | BirdPhase::Running | BirdPhase::Ending => return false,
             _ => {}
         }
@@ -138,9 +139,7 @@ impl DataPlane {
         let (now, mut oldest) = (self.now(), None);
         let is_for_other_nest = self.is_for_other_nest(entry);
         self.table.remove(entry, |state| {
-            if !matches!(state.phase, BirdPhase::Waiting(_) | BirdPhase::BackingOff(_))
-                || state.is_gated()
-            {
+            if !state.phase.awaits_bird() || state.is_gated() {
                 return false;
             }
             state.phase = BirdPhase::Waiting(now);
@@ -172,6 +171,26 @@ impl DataPlane {
         });
         self.track_inactive(entry);
         entry.fail_all(failed, error);
+    }
+
+    /// Fails the calls to a grounded bird. Its casts wait for the revival. Does nothing unless `applies`, which is called
+    /// with the entry locked, returns `true`.
+    pub(super) fn ground(
+        &self,
+        entry: &Arc<BirdEntry>,
+        reason: String,
+        applies: impl FnOnce(&mut State) -> bool,
+    ) {
+        let phase = BirdPhase::Grounded(Box::new((reason.clone(), self.now() + GROUNDED_FOR)));
+        let failed = entry.with(|state| {
+            if state.phase == BirdPhase::Gone || !applies(state) {
+                return Vec::new();
+            }
+            state.phase = phase;
+            state.withdraw(|inbox| inbox.take_if(|message| !message.counts_if_lost()))
+        });
+        self.track_inactive(entry);
+        entry.fail_all(failed, &CallError::Grounded { reason });
     }
 
     /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the

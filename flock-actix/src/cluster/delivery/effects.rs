@@ -1,7 +1,6 @@
 //! Applies the core's decisions about routes, and shuts the data plane down.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use flock_proto::{BirdName, Course, Needs, NestState, Route, View};
 
@@ -11,10 +10,6 @@ use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::call_info::NEVER_STARTS;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::order::queues::{Fate, ROUTE_WITHIN};
-
-/// How long to cache that a bird is grounded (not restarted after too many crashes). Calls to the
-/// bird are rejected during this time.
-pub(super) const GROUNDED_FOR: Duration = Duration::from_secs(1);
 
 impl DataPlane {
     /// Applies `Effect::Route`: forwards or fails the calls that wait for this name. Does nothing
@@ -47,10 +42,7 @@ impl DataPlane {
             // the entry isn't needed.
             Route::To(_) | Route::Leaving | Route::Outdated => (BirdPhase::Gone, Fate::Reroute),
             Route::AskRingOwner(owner) => (BirdPhase::Gone, Fate::StartOrForward(owner)),
-            Route::Grounded { reason } => {
-                let phase = BirdPhase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
-                (phase, Fate::Fail(CallError::Grounded { reason }))
-            }
+            Route::Grounded { reason } => return self.ground(&entry, reason, takes_route),
             // Casts wait on the nest that the ring names, because later casts arrive there, too.
             Route::NoEligibleNest => match first_hop {
                 Some(owner) if owner == self.me() => return self.await_eligible_nest(&entry),
@@ -107,7 +99,7 @@ impl DataPlane {
         // exists when this nest owns a name but the bird runs on another nest. It is stale if the
         // name may have a new owner, or if that other nest is no longer a member.
         for entry in self.inactive_entries.entries() {
-            if let BirdPhase::BackingOff(_) = entry.phase() {
+            if let BirdPhase::BackingOff(_) | BirdPhase::Grounded(_) = entry.phase() {
                 self.look_up_again(&entry);
             }
             let BirdPhase::Moved(moved) = entry.phase() else { continue };

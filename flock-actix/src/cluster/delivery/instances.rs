@@ -15,7 +15,6 @@ use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle}
 use crate::cluster::delivery::call_info::NEVER_STARTS;
 use crate::cluster::delivery::checkpoint_requests::CheckpointRequests;
 use crate::cluster::delivery::commands::{Command, Commands};
-use crate::cluster::delivery::effects::GROUNDED_FOR;
 use crate::cluster::delivery::order::queues::Fate;
 
 use crate::cluster::delivery::epoch::Loss;
@@ -252,11 +251,7 @@ impl Instances<'_> {
                 Fate::Reroute,
             ),
             InstanceEnd::Crashed(reason) => {
-                let phase =
-                    BirdPhase::Grounded(Box::new((reason.clone(), self.0.now() + GROUNDED_FOR)));
-                let error = CallError::Grounded { reason: reason.clone() };
-                let crashes = crashes.len() as u32;
-                (phase, Input::Grounded { name, fence, reason, crashes }, Fate::Fail(error))
+                return self.grounded(entry, fence, reason, crashes.len() as u32);
             }
         };
         let is_end = matches!(input, Input::Ended { .. });
@@ -278,6 +273,18 @@ impl Instances<'_> {
                 state.next().is_none()
             },
         );
+        self.after_end(entry, fence, pending_end);
+    }
+
+    /// Removes an instance that has crashed too often. Its casts stay in the mailbox.
+    fn grounded(self, entry: &Arc<BirdEntry>, fence: Fence, reason: String, crashes: u32) {
+        let mut pending_end = None;
+        self.0.ground(entry, reason.clone(), |state| {
+            let name = entry.name.clone();
+            self.0.nest.submit(Input::Grounded { name, fence, reason, crashes });
+            pending_end = state.remove_instance();
+            state.next().is_none()
+        });
         self.after_end(entry, fence, pending_end);
     }
 

@@ -375,7 +375,7 @@ impl DataPlane {
             let Err((back, phase)) = entry.receive(envelope) else { return Routed::Taken(None) };
             envelope = back;
             match phase {
-                BirdPhase::Grounded(why) => {
+                BirdPhase::Grounded(why) if !envelope.counts_if_lost() => {
                     return self.fail(name, envelope, CallError::Grounded { reason: why.0 });
                 }
                 BirdPhase::Moved(to) => {

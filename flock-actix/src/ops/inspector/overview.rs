@@ -86,8 +86,8 @@ impl Reports {
             let wording = Wording::counted(
                 "crashes have grounded ",
                 Count(*grounded, "bird"),
-                ", which `flockctl birds --state grounded` lists. Fix the cause, and run \
-                 `flockctl revive NAME`",
+                ", which `flockctl birds --state grounded` lists. Fix the cause. \
+                 `flockctl revive NAME` revives a bird at once",
             );
             problems.push((nest, Symptom::new(Kind::BirdsGrounded.about(""), wording)));
         }

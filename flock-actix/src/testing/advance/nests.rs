@@ -98,7 +98,7 @@ impl<'a> Nests<'a> {
 
     pub(super) fn check_work(&self) -> Result<(), String> {
         let is_busy = |state: &mut State| match state.phase {
-            BirdPhase::Retrying(_) | BirdPhase::BackingOff(_) => false,
+            BirdPhase::Retrying(_) | BirdPhase::BackingOff(_) | BirdPhase::Grounded(_) => false,
             BirdPhase::Hatching => true,
             _ => !state.inbox.is_empty(),
         };

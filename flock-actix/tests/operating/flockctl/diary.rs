@@ -83,6 +83,7 @@ pub(super) async fn scream(nest: &Flock, id: &str, text: &str) {
 /// A nest with a page, on which a bird is grounded at its first crash.
 pub(super) fn operated(nest: Builder) -> Builder {
     let nest = nest.species::<Counter>().species::<Diary>().restarts(0, PATIENCE);
+    let nest = nest.revive_after(std::time::Duration::ZERO);
     nest.http("127.0.0.1:0").http_token(TOKEN).app_version("4.2")
 }
 

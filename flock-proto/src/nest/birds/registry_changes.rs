@@ -43,8 +43,12 @@ impl Birds {
         let Change { name, hash, before, after, cause, fence, stopped_at, conflict, .. } = change;
         if after.is_some_and(|bird| bird.is_halted) && !self.registry.is_stopping(hash, &name) {
             self.grounded.get_or_insert_with(&name, || io.now());
-        } else if before.is_some_and(|bird| bird.is_halted) {
-            self.grounded.remove(&name);
+        } else if before.is_some_and(|bird| bird.is_halted)
+            && self.grounded.remove(&name).is_some()
+            && self.owns(io, &name, hash)
+        {
+            // Casts may wait for the bird. After a stop, they must not reach the next bird of this name.
+            self.callers.insert(name.clone(), None);
         }
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't

@@ -373,7 +373,9 @@ impl Users {
                 .idle_after::<Tenant>(IDLE_AFTER),
             None => nest,
         };
-        nest.species::<Steady>()
+        // The checks at rest need birds that stay grounded.
+        nest.revive_after(Duration::ZERO)
+            .species::<Steady>()
             .species::<Fussy>()
             .species::<Hoarder>()
             .species::<Lodger>()

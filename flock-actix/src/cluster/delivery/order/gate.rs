@@ -159,8 +159,8 @@ impl BirdEntry {
     /// If the entry has messages that aren't in a mailbox yet: the species that the first is for.
     pub(super) fn held_species(&self) -> Option<SpeciesId> {
         self.with(|state| {
-            let is_held = matches!(state.phase, BirdPhase::Waiting(_) | BirdPhase::BackingOff(_));
-            let first = state.inbox.first().filter(|_| is_held || state.is_gated())?;
+            let is_held = state.phase.awaits_bird() || state.is_gated();
+            let first = state.inbox.first().filter(|_| is_held)?;
             Some(first.info().species)
         })
     }

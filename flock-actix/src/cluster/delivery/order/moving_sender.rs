@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::cluster::delivery::last_words::is_sent_by_bird;
 use crate::cluster::delivery::order::rounds::Rounds;
 use crate::cluster::delivery::order::{LOOK_AGAIN, PATIENCE};
@@ -74,9 +75,14 @@ impl DataPlane {
         });
         let mut names: Vec<_> =
             held.into_iter().map(|(name, _)| name).chain(self.queues.names()).collect();
+        // The casts to a grounded bird have arrived, although they wait.
+        let is_grounded = |name: &str| {
+            let entry = self.table.find(name, hash64(name));
+            entry.is_some_and(|entry| matches!(entry.phase(), BirdPhase::Grounded(_)))
+        };
         while !self.is_closed() && (!names.is_empty() || self.queues.is_switching()) {
             sleep(LOOK_AGAIN).await;
-            names.retain(|name| self.holds(name) || self.queues.has(name));
+            names.retain(|name| (self.holds(name) && !is_grounded(name)) || self.queues.has(name));
         }
         let view = self.view();
         let links = view.members().iter().flat_map(|member| self.links_to(member.id, None));

@@ -78,6 +78,7 @@ async fn the_json_api_has_all_released_routes_and_fields() {
 fn watched(nest: Builder) -> Builder {
     let nest = nest.species::<Room>().species::<Trouble>().label("hotel").zone("east");
     let nest = nest.restarts(1, 10 * PATIENCE).drain_timeout(10 * PATIENCE);
+    let nest = nest.revive_after(std::time::Duration::ZERO);
     nest.http("127.0.0.1:0").http_token(TOKEN)
 }
 
