@@ -136,6 +136,8 @@ type Describe = Arc<dyn Fn(Builder) -> Builder + Send + Sync>;
 ///
 /// The nests that have a [durable](crate::Stored) species share a [store in memory](Self::store),
 /// unless their builders set another one.
+///
+/// Dropping a `TestFlock` ends its nests at once, as if they were killed. A clone of a handle keeps its nest running.
 pub struct TestFlock {
     nests: Vec<Option<Flock>>,
     describe: Describe,
@@ -237,7 +239,8 @@ impl TestFlock {
             self.nests().filter_map(Flock::address).map(|a| a.to_string()).collect();
         // The first nest has no other nest to find, so it forms a flock at once.
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { START_WITHIN };
-        let mut builder = Flock::builder("test").name(name).seeds(seeds).form_after(wait);
+        let mut builder =
+            Flock::builder("test").name(name).seeds(seeds).form_after(wait).kill_on_drop();
         // Each nest stands for a process, with its own services.
         builder.system = None;
         builder.settings.encodes_all = true;

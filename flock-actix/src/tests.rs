@@ -6,7 +6,7 @@
 //! - `lifecycle`: birds that crash, restart or end.
 //! - `batches`: birds that start together.
 //! - `commands`: orders to end an instance or to merge a state into it.
-//! - `dropping`: a nest that is dropped without leaving.
+//! - `dropping`: a nest whose last handle is dropped.
 //! - `slow_shutdown`: birds that still run while their nest shuts down.
 //! - `retries`: hatches that fail for a while.
 //! - `rehatching`: birds that hatch again after another instance may have run.

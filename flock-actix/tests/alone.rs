@@ -64,7 +64,7 @@ async fn dropped_nests_close_their_files() {
     let open_files = || fs::read_dir("/proc/self/fd").expect("this is Linux").count();
     let before = open_files();
     for _ in 0..10 {
-        let nest = lone("dropped").join().await.expect("a nest");
+        let nest = lone("dropped").kill_on_drop().join().await.expect("a nest");
         // So many that some are still ending when the nest has closed.
         let robins = names("robin", 2000).into_iter().map(|name| (name, 0));
         nest.start_many::<Counter>(robins).await.into_result().expect("all start");

@@ -120,7 +120,7 @@ async fn a_stream_lets_its_bird_sleep_and_tells_a_slow_reader_of_a_gap() {
 async fn a_bird_that_no_nest_can_run_is_reported_as_unknown() {
     let flock = counters(1).await;
     let host = Flock::builder("test").name("host").seeds([crate::common::seed(flock.nest(0))]);
-    let host = host.species::<Moving>().join().await.expect("it joins");
+    let host = host.species::<Moving>().kill_on_drop().join().await.expect("it joins");
     host.start::<Moving>("hall", 0).await.expect("it starts");
     let mut losses = watch(flock.nest(0), "hall");
     drop(host);

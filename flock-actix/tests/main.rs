@@ -20,6 +20,7 @@ mod common;
 mod derived_state;
 mod directory;
 mod draining;
+mod dropped_handles;
 mod due;
 mod ending;
 mod gated;

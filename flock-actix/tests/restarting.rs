@@ -89,7 +89,7 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
 async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_state() {
     let port = free_address();
     let nest = |name: &str| -> Builder { Flock::builder("again").name(name).species::<Counter>() };
-    let first = || nest("nest-1").bind(port.to_string()).join();
+    let first = || nest("nest-1").bind(port.to_string()).kill_on_drop().join();
     let one = first().await.expect("up");
     let two = nest("nest-2").seeds([port.to_string()]).join().await.expect("up");
     let mut kept = None;

@@ -137,6 +137,7 @@ pub struct Builder {
     views: Vec<fn() -> Definition>,
     /// For each durable species, makes the reader with which [`check`](Self::check) decodes its stored values.
     readers: Vec<fn(&[String]) -> Reader>,
+    kills_on_drop: bool,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
@@ -187,6 +188,7 @@ impl Builder {
             readers: Vec::new(),
             directory: None,
             duplicate: None,
+            kills_on_drop: false,
             idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
             config: Config { resolve_for: RESOLVE_TIME, ..Config::default() },
@@ -288,6 +290,7 @@ impl Builder {
         let paused_jobs = self.read_pauses(store.clone(), &threads.executors).await;
         let (joining, joined) = oneshot::channel();
         let is_in_simulator = self.host.is_in_simulator();
+        let kills_on_drop = self.kills_on_drop;
         let resources = Resources {
             name,
             advertised,
@@ -310,6 +313,9 @@ impl Builder {
             flock.parts().withdraw().await;
             // Waits until the ports are free, so that the caller can try again at once.
             flock.shut_down().await;
+        }
+        if joined.is_ok() && !kills_on_drop {
+            flock.leave_on_drop();
         }
         joined.map(|()| flock)
     }

@@ -41,8 +41,8 @@ impl Flock {
     /// [`OutcomeUnknown`](crate::calls::CallError::OutcomeUnknown), and the thread runs until the process
     /// ends. You should therefore exit the process after this call.
     ///
-    /// Dropping this future doesn't stop the nest from leaving, as long as a handle to the nest
-    /// exists. Calling `leave` again returns the same outcome, even after the nest has left. If you
+    /// Dropping this future doesn't stop the nest from leaving.
+    /// Calling `leave` again returns the same outcome, even after the nest has left. If you
     /// await the future on one of the nest's [own threads](Self::arbiters), it resolves just before
     /// that thread ends.
     ///

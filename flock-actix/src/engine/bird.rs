@@ -319,7 +319,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// [`Flock::leave`](crate::Flock::leave) return, only after the future has resolved. A nest lets
     /// 32 idle birds of a species save at a time, and 256 others.
     ///
-    /// It isn't called after a panic, if the nest is killed or dropped, or if the bird calls
+    /// It isn't called after a panic, if the nest is killed, or if the bird calls
     /// `ctx.stop()`: actix gives nobody access to an actor that has stopped itself. Save before you
     /// call `ctx.stop()`, or let the bird stop itself with `Flock::stop`.
     ///

@@ -3,6 +3,7 @@
 //!
 //! - `parts`: the running parts of a nest, and the order in which they shut down.
 //! - `leave`: how a nest leaves its flock.
+//! - `shutdown_guard`: what happens when the last handle is dropped.
 //! - `router`: the actor that calls birds for other actors.
 //! - `services`: the feeds and the storage, for code that has only the data plane.
 
@@ -10,6 +11,7 @@ pub(crate) mod leave;
 pub(crate) mod parts;
 pub(crate) mod router;
 pub(crate) mod services;
+mod shutdown_guard;
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,12 +22,21 @@ use crate::cluster::transport::Links;
 use crate::engine::durability::Storage;
 use crate::engine::flock::parts::NestParts;
 use crate::engine::flock::services::NestServices;
+use crate::engine::flock::shutdown_guard::ShutdownGuard;
 
 /// A handle to a nest and, through it, to the whole flock. It is cheap to clone, and works on any
 /// thread and under any async runtime.
 ///
-/// When the last handle is dropped, the nest shuts down as if its process had been killed. Its
-/// birds then hatch again on other nests. To hand the birds over first, call [`Flock::leave`].
+/// # Dropping the last handle
+/// The nest then [leaves](Flock::leave) its flock. The drop blocks its thread until that is done, for at most
+/// [`leave_timeout`](crate::Builder::leave_timeout). On a thread that runs birds or jobs, it doesn't block, and the nest
+/// leaves in the background. The handles that birds get don't count.
+///
+/// **End `main` with `flock.leave().await?` nevertheless.** A blocked thread can't run its `SystemService`s, its actors or
+/// its connection pools, which the birds may need to finish. And the process doesn't wait for a drop on another thread,
+/// such as a worker of a web server. A signal that the program doesn't handle, and `std::process::exit`, drop nothing.
+///
+/// # Example
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -58,23 +69,18 @@ pub struct Flock {
     shutdown_guard: Option<Arc<ShutdownGuard>>,
 }
 
-/// Shuts the nest down when it is dropped. All handles that keep the nest running share one
-/// `ShutdownGuard`.
-struct ShutdownGuard(Arc<NestParts>);
-
-impl Drop for ShutdownGuard {
-    fn drop(&mut self) {
-        self.0.shut_down();
-    }
-}
-
 impl Flock {
     /// Makes the first handle to a nest. The nest runs until this handle and its clones are
     /// dropped.
     pub(crate) fn new(parts: NestParts) -> Self {
         let parts = Arc::new(parts);
         let _ = NestServices::of(&parts.plane).parts.set(Arc::downgrade(&parts));
-        Self { shutdown_guard: Some(Arc::new(ShutdownGuard(parts.clone()))), parts }
+        Self { shutdown_guard: Some(Arc::new(ShutdownGuard::new(parts.clone()))), parts }
+    }
+
+    /// From now on, the nest leaves in order when its last handle is dropped. Until then, it ends at once.
+    pub(crate) fn leave_on_drop(&self) {
+        self.shutdown_guard.iter().for_each(|guard| guard.leave_on_drop());
     }
 
     /// Makes a handle that doesn't keep the nest running.

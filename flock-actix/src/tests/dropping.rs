@@ -1,4 +1,4 @@
-//! A nest that is dropped without leaving its flock must free everything.
+//! A nest whose last handle is dropped must free everything, whether it leaves or is killed.
 
 use std::sync::Arc;
 
@@ -34,6 +34,7 @@ impl Bird for Keeper {
 async fn a_nest_that_is_dropped_with_living_birds_frees_its_memory() {
     for nest in 0..10 {
         let flock = Flock::builder("dropped").species::<Probe>().species::<Keeper>();
+        let flock = if nest % 2 == 0 { flock.kill_on_drop() } else { flock };
         let flock = flock.store(MemoryStore::new()).local().await.expect("up");
         flock.start::<Keeper>("keeper", ()).await.expect("it starts");
         for bird in 0..20 {

@@ -102,7 +102,8 @@ async fn another_nest_goes_on_where_a_fill_has_stopped(site: &Site) {
     let (nest, Site::Memory(store)) = (site.nest(no_views).await, site) else { unreachable!() };
     place_all(&nest, 0..1000).await;
     store.set_delay(Duration::from_millis(50));
-    let first = site.builder().name("first").view::<ByCustomer>().local().await.unwrap();
+    let first = site.builder().name("first").view::<ByCustomer>().kill_on_drop();
+    let first = first.local().await.unwrap();
     eventually(async || missing::<ByCustomer>(&nest).await < 800).await;
     drop(first);
     let left = missing::<ByCustomer>(&nest).await;

@@ -161,7 +161,7 @@ impl Builder {
     }
 
     /// Sets how long this nest may take to hand its birds over when it
-    /// [leaves](crate::Flock::leave). Default: 30 s.
+    /// [leaves](crate::Flock::leave). Dropping the last handle blocks for at most this long. Default: 30 s.
     pub const fn leave_timeout(mut self, wait: Duration) -> Self {
         self.chosen.leave_timeout = Some(wait);
         self

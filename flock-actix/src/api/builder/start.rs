@@ -44,6 +44,13 @@ impl Builder {
         self
     }
 
+    /// Makes the nest end at once when its last handle is dropped, as if its process had been killed. By default, it
+    /// [leaves in order](Flock#dropping-the-last-handle). This is mainly for tests.
+    pub const fn kill_on_drop(mut self) -> Self {
+        self.kills_on_drop = true;
+        self
+    }
+
     /// Starts the nest and joins the flock. The future resolves when the nest is up and has taken
     /// its share of the bird names. If the nest is set to
     /// [take its share later](Self::rebalancing), the future doesn't wait for that.
@@ -56,7 +63,7 @@ impl Builder {
     /// A nest without seeds founds a flock immediately. But if it has a fixed port, it first
     /// listens for 1.5 s. This gives the former peers of a restarted nest time to dial it.
     ///
-    /// Dropping the future shuts the nest down. So does dropping the last [`Flock`] handle later.
+    /// Dropping the future ends the nest at once. Dropping the last [`Flock`] handle later makes it leave.
     ///
     /// # With a store
     /// The addresses in the store serve as seeds until they are 6 s old. If nothing answers there, this

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::base::runtime::host::Host;
 use crate::base::runtime::tasks;
-use crate::base::runtime::threads::cores;
+use crate::base::runtime::threads::{cores, mark_nest_thread};
 
 /// On a small machine, one job that blocks its thread must leave some for the others.
 const MIN_THREADS: usize = 4;
@@ -20,6 +20,7 @@ static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread()
         .worker_threads(threads)
         .thread_name("flock jobs")
+        .on_thread_start(mark_nest_thread)
         .enable_all()
         .build()
 });

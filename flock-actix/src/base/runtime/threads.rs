@@ -165,6 +165,15 @@ pub(crate) fn is_worker() -> bool {
     IS_WORKER.get()
 }
 
+/// Whether this is the control thread, the data thread or a worker of any nest, or a thread for jobs.
+pub(crate) fn is_nest_thread() -> bool {
+    IS_NEST_THREAD.get()
+}
+
+pub(super) fn mark_nest_thread() {
+    IS_NEST_THREAD.set(true);
+}
+
 impl Executors {
     /// Spawns all tasks on the runtime of the calling thread, for tests.
     #[cfg(test)]
@@ -417,6 +426,7 @@ thread_local! {
     static NUMBER: Cell<u32> = Cell::new(NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
     /// The id of the `System` to which this thread belongs, if it shares another.
     static OWN_SYSTEM: Cell<Option<usize>> = const { Cell::new(None) };
+    static IS_NEST_THREAD: Cell<bool> = const { Cell::new(false) };
     /// Set only on workers that have their own data links.
     static IS_WORKER: Cell<bool> = const { Cell::new(false) };
     /// A nest (`Executors::number`), and the lane of this thread's calls there. Set on those workers, and while a

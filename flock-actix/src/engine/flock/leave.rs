@@ -1,7 +1,7 @@
 //! How a nest leaves its flock.
 //!
-//! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
-//! running even if that caller stops waiting, and all callers get the same outcome.
+//! The first call to `Flock::leave`, or the drop of the last handle, spawns a task on the nest's control thread. The
+//! task keeps running even if that caller stops waiting, and all callers get the same outcome.
 //!
 //! Birds that are unused, and awake only because of `stay_awake`, go to sleep first. The last nest of a flock ends its
 //! birds. Then:
@@ -76,9 +76,9 @@ impl Leave {
     ) -> watch::Receiver<Option<Result<Departure, RequestError>>> {
         let begin = || {
             let (sender, outcome) = watch::channel(None);
-            let nest = parts.clone();
+            let nest = ShutDownOnDrop(parts.clone());
             parts.threads.executors.control.spawn(async move {
-                let left = nest.hand_over().await;
+                let left = nest.0.hand_over().await;
                 sender.send_replace(Some(left));
                 // Wait until all callers have read the outcome, because a caller may run on one of
                 // the threads that are about to stop. Callers drop their receivers after reading,
@@ -90,11 +90,21 @@ impl Leave {
                     }
                 };
                 let _ = tokio::time::timeout(CLOSING_TIMEOUT, received).await;
-                nest.shut_down();
+                drop(nest);
             });
             outcome
         };
         self.0.get_or_init(begin).clone()
+    }
+}
+
+/// Shuts the nest down even if the task of its leave is dropped, as at the end of a simulation. There may be no handle
+/// left to do that.
+struct ShutDownOnDrop(Arc<NestParts>);
+
+impl Drop for ShutDownOnDrop {
+    fn drop(&mut self) {
+        self.0.shut_down();
     }
 }
 

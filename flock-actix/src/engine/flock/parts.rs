@@ -89,6 +89,12 @@ impl NestParts {
         self.server.closed().await;
     }
 
+    /// Whether [`ended`](Self::ended) would resolve at once.
+    pub(super) fn has_ended(&self) -> bool {
+        let threads = &self.threads.ended;
+        (*threads.borrow() || threads.has_changed().is_err()) && self.server.is_closed()
+    }
+
     /// Removes this nest's row from the store, if it has one. Peers refuse the nest from then on.
     pub(crate) async fn withdraw(&self) {
         if let Some(storage) = &self.storage {

@@ -246,7 +246,8 @@ impl Node {
 
     /// A further nest for this host. It shares the flock's diaries, but neither knows of the other.
     pub(super) fn stranger(&self) -> Option<Builder> {
-        let nest = Flock::builder(FLOCK).in_turmoil(self.0.state.borrow().host.as_ref()?);
+        let nest =
+            Flock::builder(FLOCK).kill_on_drop().in_turmoil(self.0.state.borrow().host.as_ref()?);
         let nest = nest.name("unknown").insecure().bind(format!("0.0.0.0:{}", PORT + 1));
         let nest = nest.advertise(format!("{}:{}", self.name(), PORT + 1));
         Some(nest.store(self.store()?.for_a_stranger()).species::<Diary>())
@@ -346,7 +347,7 @@ impl Users {
 
     fn builder(&self) -> Builder {
         let (name, seeds) = (self.node.name(), self.node.0.seeds.clone());
-        let nest = Flock::builder(FLOCK);
+        let nest = Flock::builder(FLOCK).kill_on_drop();
         let nest = match &self.node.0.setup.key {
             Some(key) => nest.key(key.clone()),
             None => nest.insecure(),

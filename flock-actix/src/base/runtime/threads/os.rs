@@ -22,7 +22,7 @@ use tokio::sync::{oneshot, watch};
 use crate::base::runtime::callers;
 use crate::base::runtime::host::Host;
 use crate::base::runtime::threads::{
-    Control, Executor, Executors, IS_WORKER, LANE, Lane, Threads, Worker,
+    Control, Executor, Executors, IS_WORKER, LANE, Lane, Threads, Worker, mark_nest_thread,
 };
 
 /// How long shutdown waits for the threads to exit. A thread that takes longer is considered
@@ -52,6 +52,7 @@ fn run_control(
     ended: watch::Receiver<bool>,
     ready: oneshot::Sender<Threads>,
 ) {
+    mark_nest_thread();
     let runner = System::new();
     let control = Executor::of(runner.runtime().tokio_runtime().handle().clone());
     runner.block_on(async { callers::leave_out() });
@@ -120,6 +121,7 @@ impl BirdThreads {
         let (tell, worker_ended) = watch::channel(false);
         let tell = Arc::new(tell);
         for thread in workers.iter().chain([&data]) {
+            thread.spawn_fn(mark_nest_thread);
             let end = ExitNotifier(tell.clone());
             thread.spawn(async move {
                 // When the thread exits, this task is dropped. Dropping `end` then sets
