@@ -79,20 +79,17 @@ async fn pause_after_crash(nest: &Flock, name: &str) -> u64 {
     let grounded = Instant::now();
     while let Err(error) = count(nest, name).await {
         assert!(matches!(error, CallError::Grounded { .. }), "{error}");
-        assert!(grounded.elapsed() < 20 * PAUSE, "the bird stays grounded");
+        assert!(grounded.elapsed() < 2 * PAUSE, "the bird stays grounded");
         sleep(Duration::from_millis(200)).await;
     }
     grounded.elapsed().as_secs()
 }
 
 #[simulated::test(virtual_only)]
-async fn by_default_the_pause_doubles_up_to_five_minutes_and_begins_anew_after_a_recovery() {
-    let flock = TestFlock::with(1, |nest| nest.species::<Moving>().restarts(0, HOUR)).await;
-    let (name, _) = start_on::<Moving>(&flock, 0, || 0).await;
-    for (healthy_for, expected) in
-        [(0, 5), (0, 10), (0, 20), (0, 40), (60, 80), (0, 160), (0, 300), (0, 300), (302, 5)]
-    {
-        sleep(Duration::from_secs(healthy_for)).await;
+async fn by_default_the_pause_begins_at_five_seconds_and_doubles() {
+    let flock = lobbies(|nest| nest.restarts(0, HOUR)).await;
+    let (name, _) = start_on::<Moving>(&flock, 2, || 0).await;
+    for expected in [5, 10, 20] {
         let pause = pause_after_crash(flock.nest(0), &name).await;
         assert!((expected..=expected + 1).contains(&pause), "{pause} s, not {expected} s");
     }

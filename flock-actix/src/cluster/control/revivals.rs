@@ -92,3 +92,34 @@ fn own_birds(nest: &Nest, birds: Vec<BirdName>) -> Vec<BirdName> {
     };
     birds.into_iter().filter(is_own).take(MAX_AT_ONCE).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::control::revivals::*;
+
+    /// Grounds a bird after each of these many seconds of health, and returns its pauses in seconds.
+    fn pauses<const N: usize>(fixed: Option<Duration>, healthy_for: [u64; N]) -> [u64; N] {
+        let (mut revivals, mut now) = (Revivals::new(fixed).expect("it is on"), Time::default());
+        let name = BirdName::new("crow").expect("a name");
+        healthy_for.map(|seconds| {
+            now += Duration::from_secs(seconds);
+            assert!(revivals.due(now, Vec::new()).is_empty());
+            let since = now;
+            while revivals.due(now, vec![(name.clone(), since)]).is_empty() {
+                now += LOOK_EVERY;
+            }
+            now.since(since).as_secs()
+        })
+    }
+
+    #[test]
+    fn the_default_pause_doubles_up_to_five_minutes_and_begins_anew_after_a_recovery() {
+        let healthy_for = [1, 1, 1, 1, 299, 1, 1, 1, 300, 1];
+        assert_eq!(pauses(None, healthy_for), [5, 10, 20, 40, 80, 160, 300, 300, 5, 10]);
+    }
+
+    #[test]
+    fn a_pause_that_is_set_stays_the_same() {
+        assert_eq!(pauses(Some(Duration::from_secs(400)), [1; 3]), [400; 3]);
+    }
+}
