@@ -151,7 +151,7 @@ async fn a_quorum_can_be_a_fixed_number_of_nests() {
 async fn a_new_nest_learns_why_it_cannot_join_a_minority() {
     let nest = |name: &str, seeds: Vec<String>| {
         let nest = Flock::builder("pods").name(name).seeds(seeds).policy(Policy::Majority);
-        nest.expect(3)
+        nest.expect(3).kill_on_drop()
     };
     let one = nest("pod-1", Vec::new()).join().await.expect("up");
     let seeds = || vec![seed(&one)];

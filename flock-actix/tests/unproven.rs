@@ -113,7 +113,7 @@ async fn two_stores_stay_apart_if_a_nest_without_a_store_joins_both_flocks() {
     let store = MemoryStore::new();
     let production = up(host("production", &store)).await;
     let copy = copy_of(&store).await;
-    let staging = up(host("staging", &copy)).await;
+    let staging = up(host("staging", &copy).kill_on_drop()).await;
     let gateway = gateway(&[&production, &staging]).await;
     let sizes = async || (production.nests().await.len(), staging.nests().await.len());
     wait_until("one flock", async || sizes().await == (3, 3)).await;

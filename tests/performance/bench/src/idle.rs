@@ -62,7 +62,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 
 async fn measure(birds: usize, at_once: usize, progress: &Progress) -> anyhow::Result<Figures> {
     let me = std::process::id();
-    let flock = Flock::builder("flock-bench").species::<Sleeper>().local().await?;
+    let flock = Flock::builder("flock-bench").kill_on_drop().species::<Sleeper>().local().await?;
     // Warm up with some birds first, so that one-time costs such as loading code aren't measured.
     start(&flock, "first", 0..1000).await?;
     let (machine, before, cpu) = (Machine::now()?, status_kb(me, "VmRSS:")?, cpu_of(me)?);

@@ -68,7 +68,7 @@ impl Handler<Edit> for List {
 }
 
 fn nest(database: &Database) -> Builder {
-    Flock::builder("lists").store(database.url()).species::<List>()
+    Flock::builder("lists").kill_on_drop().store(database.url()).species::<List>()
 }
 
 /// Makes one call for each of the `numbers`, to the list with the id `id_of(number)`. Each caller

@@ -67,7 +67,8 @@ pub fn run() -> Result<()> {
 }
 
 async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> Result<Flock> {
-    let nest = Flock::builder("faults").name(settings.name.as_str()).bind("127.0.0.1:0");
+    let nest =
+        Flock::builder("faults").kill_on_drop().name(settings.name.as_str()).bind("127.0.0.1:0");
     // No number of ordered panics may ground a bird.
     let nest =
         nest.store(link.clone()).restarts(1000, Duration::from_secs(1)).species::<Resident>();

@@ -42,7 +42,8 @@ impl<O: Serialize + DeserializeOwned> Child<O> {
     ) -> Result<()> {
         let (system, mut lines) = (actix::System::new(), io::stdin().lines());
         let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
-        let flock = system.block_on(describe(Flock::builder(FLOCK).store(url)).join())?;
+        let flock =
+            system.block_on(describe(Flock::builder(FLOCK).kill_on_drop().store(url)).join())?;
         println!("joined");
         for line in lines {
             println!("{}", system.block_on(execute(&flock, serde_json::from_str(&line?)?))?);

@@ -49,7 +49,7 @@ pub(crate) fn arguments() -> Result<(String, u64)> {
 }
 
 pub(crate) fn nest(name: &str) -> Builder {
-    Flock::builder("counted").name(name).bind("127.0.0.1:0")
+    Flock::builder("counted").kill_on_drop().name(name).bind("127.0.0.1:0")
 }
 
 pub(crate) async fn play(scene: &str, calls: u64) -> Result<()> {

@@ -45,7 +45,7 @@ struct Rates {
 pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Result<()> {
     let mut nests = Vec::new();
     for _ in 0..plan.nests {
-        let nest = Flock::builder("keys").store(url).bind("127.0.0.1:0");
+        let nest = Flock::builder("keys").kill_on_drop().store(url).bind("127.0.0.1:0");
         nests.push(nest.species::<Counter>().join().await?);
     }
     let counters = Counters { nests, last_id: Cell::new(0) };

@@ -101,7 +101,8 @@ impl Plan {
     async fn start_nests(&self) -> Result<Vec<Flock>> {
         let mut nests = Vec::new();
         for _ in 0..self.nests {
-            let nest = Flock::builder("service").store(&self.url).bind("127.0.0.1:0");
+            let nest =
+                Flock::builder("service").kill_on_drop().store(&self.url).bind("127.0.0.1:0");
             let mut nest = birds::add_to(nest, IDLE_AFTER).shed_after(SHED_AFTER);
             if self.part == Part::Soak {
                 nest = nest.keep_keys_for(birds::BRIEF_LIFE);

@@ -98,7 +98,11 @@ impl Bank {
         let branches = plan.scale;
         let mut nests = Vec::new();
         for _ in 0..plan.nests {
-            let mut nest = Flock::builder("pgbench").store(url).bind("127.0.0.1:0").stay_awake();
+            let mut nest = Flock::builder("pgbench")
+                .kill_on_drop()
+                .store(url)
+                .bind("127.0.0.1:0")
+                .stay_awake();
             nest = nest.species::<Account>().species::<Teller>().species::<Branch>();
             if plan.has_accounts && branches > 1 {
                 // `stay_awake` keeps only 250,000 birds on each nest.
