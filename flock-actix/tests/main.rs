@@ -69,6 +69,7 @@ mod router;
 mod runtimes;
 mod shared_system;
 mod snapshot_size;
+mod stale_instances;
 mod standby;
 mod supervised;
 mod supervision;

@@ -196,7 +196,7 @@ async fn a_watch_of_the_loser_goes_on_with_the_winner_and_its_losses_report_the_
     flock.one_life_each(1, PATIENCE).await;
     let kept = counter(flock.nest(2), "robin").send(Add(0)).deadline(PATIENCE).await;
     let (_, losses, _) = sides.iter_mut().find(|(.., total)| *total != kept).expect("one has lost");
-    assert_eq!(in_time(losses.next()).await, Some(Loss::Heal));
+    assert!(matches!(in_time(losses.next()).await, Some(Loss::Heal | Loss::Superseded)));
     for (watch, ..) in &mut sides {
         assert_eq!(watch.as_mut().now_or_never(), None, "the name still has a bird");
     }

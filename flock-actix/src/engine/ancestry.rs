@@ -5,8 +5,10 @@
 //! The common ancestor of two states is the snapshot at which the first of them left their last common branch.
 //! Without such a branch, each state is compared with the result of its own `hatch`.
 //!
-//! States are compared by their digests. Counting messages instead would mistake reads for changes.
+//! States are compared by their digests. Counting messages instead would mistake reads for changes. But if both
+//! states have changed, one that has handled messages since beats one that only its timers have changed.
 
+use flock_proto::Time;
 use serde::{Deserialize, Serialize};
 
 use crate::base::codec::{self, Difference, StateDigest};
@@ -21,6 +23,8 @@ pub(crate) struct Ancestry {
     args: u64,
     /// How many snapshots the last branch has had.
     snapshots: u64,
+    /// When the state's last message was handled, in microseconds since 1970. 0 if it has had none.
+    last_message: u64,
     /// The oldest comes first.
     branches: Vec<Branch>,
 }
@@ -28,6 +32,8 @@ pub(crate) struct Ancestry {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Branch {
     id: u64,
+    /// When the instance began, in microseconds since 1970.
+    began: u64,
     /// The snapshot of the previous branch that was restored. `None` if `hatch` has built the state.
     parent: Option<Point>,
     /// The state before the first message, if known. `restore` may have changed its content or order.
@@ -43,18 +49,23 @@ struct Point {
 
 impl Ancestry {
     /// The ancestry of a state that `hatch` builds. `id` must be unique.
-    pub(crate) fn hatched(id: u64, args: &[u8]) -> Self {
-        let branches = vec![Branch { id, parent: None, first: None }];
-        Self { args: codec::digest(args), snapshots: 0, branches }
+    pub(crate) fn hatched(id: u64, now: Time, args: &[u8]) -> Self {
+        let branches = vec![Branch { id, began: now.as_micros(), parent: None, first: None }];
+        Self { args: codec::digest(args), snapshots: 0, last_message: 0, branches }
     }
 
     /// The ancestry of a state that is restored from `snapshot`, whose ancestry this is.
-    pub(crate) fn restored(self, id: u64, args: &[u8], snapshot: &[u8]) -> Self {
+    pub(crate) fn restored(self, id: u64, now: Time, args: &[u8], snapshot: &[u8]) -> Self {
         let parent = Point { number: self.snapshots, digest: Some(StateDigest::of(snapshot)) };
         let mut branches = self.branches;
-        branches.push(Branch { id, parent: Some(parent), first: None });
+        branches.push(Branch { id, began: now.as_micros(), parent: Some(parent), first: None });
         branches.drain(..branches.len().saturating_sub(MAX_BRANCHES));
-        Self { args: codec::digest(args), snapshots: 0, branches }
+        Self { args: codec::digest(args), snapshots: 0, last_message: self.last_message, branches }
+    }
+
+    /// Notes that the instance handles a message from a caller.
+    pub(crate) const fn note_message(&mut self, now: Time) {
+        self.last_message = now.as_micros();
     }
 
     /// Notes the instance's state before its first message.
@@ -68,6 +79,19 @@ impl Ancestry {
     pub(crate) fn next_snapshot(&mut self) -> Self {
         self.snapshots += 1;
         self.clone()
+    }
+
+    /// When the first of its branches began that `other` lacks, or 0 if there is none.
+    fn parted_from(&self, other: &Self) -> u64 {
+        let is_shared = |branch: &Branch| other.branches.iter().any(|other| other.id == branch.id);
+        let own = self.branches.iter().rev().take_while(|branch| !is_shared(branch));
+        own.last().map_or(0, |branch| branch.began)
+    }
+
+    /// Whether this state has had no message while both instances ran, and the rival has had a later one.
+    fn was_idle_beside(&self, rival: &Self) -> bool {
+        let parted = self.parted_from(rival).max(rival.parted_from(self));
+        self.last_message < parted.min(rival.last_message)
     }
 
     fn root(&self) -> Option<&Branch> {
@@ -108,9 +132,12 @@ impl CandidateState {
         let difference = Difference::between(self.digest, rival.digest);
         let is_outdated =
             self.was_frozen && rival_change == Difference::Content && rival.continues(self);
+        let was_idle = rival_change == own_change
+            && rival_change != Difference::None
+            && self.ancestry.was_idle_beside(&rival.ancestry);
         let rival_wins = self.is_comparable(rival)
             && difference != Difference::None
-            && (rival_change > own_change || is_outdated);
+            && (rival_change > own_change || is_outdated || was_idle);
         let lost = if rival_wins { own_change } else { rival_change };
         Verdict { rival_wins, lost: lost.min(difference) }
     }

@@ -476,9 +476,13 @@ pub enum Never {}
 /// that nest's clock was running ahead. The cost: after a nest dies, the restart of these birds is
 /// delayed by [`clock_skew`](crate::Builder::clock_skew).
 ///
-/// `bird!(Room as "room", rehatches { Join });` is for birds whose state comes from elsewhere: from your own
+/// A bird that is neither `durable` nor [`Migrate`] ends and hatches again when its nest learns that another instance of
+/// it has run, as after a partition. With `bird!(Tally as "tally", keeps_instance { Count });` it goes on instead, and
+/// never sees what the other has done. That word has no effect on other birds.
+///
+/// `bird!(Room as "room", rehatches { Join });` is stricter, for birds whose state comes from elsewhere: from your own
 /// database, or from sessions that register again. Such a bird ends and hatches again whenever another instance of it
-/// may have run: after a partition, or after its process was frozen. It can't be `durable`, which includes this.
+/// *may* have run: after each partition, and after its process was frozen. It can't be `durable`, which includes this.
 ///
 /// With `Migrate` and `rehatches`, the state moves in a deploy, and is dropped after a partition, a freeze or the loss of a
 /// quorum. [`Migrate::merge`] is never called, and the species can have no [standby checkpoints](Migrate::STANDBY).
@@ -591,6 +595,9 @@ macro_rules! bird {
     };
     (@option rehatches) => {
         const REHATCHES: bool = true;
+    };
+    (@option keeps_instance) => {
+        const KEEPS_INSTANCE: bool = true;
     };
     (@option supervised) => {
         const RESTART: ::core::option::Option<$crate::__private::Restart<Self>> =

@@ -49,7 +49,8 @@ struct Room {
     bans: BTreeSet<(usize, u64)>,
 }
 
-#[species("room", id = u32, in_memory, handlers(Ban, Boom))]
+// It doesn't pause after a heal, so its mailbox stays short.
+#[species("room", id = u32, in_memory, keeps_instance, handlers(Ban, Boom))]
 impl Room {
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
         let shared = bird.data::<Shared>()?.clone();

@@ -236,8 +236,8 @@ pub enum Event {
         is_erased: bool,
     },
     /// Another instance of a durable bird has written its row. The instance on this nest drops what
-    /// it hadn't committed, and the bird hatches again from the store. Also reported if a bird of a
-    /// species that `rehatches` does so, because another instance may have run.
+    /// it hadn't committed, and the bird hatches again from the store. Also reported if a bird in
+    /// memory hatches again, because another instance may have run.
     Superseded(BirdName),
     /// A durable bird that is asleep should run, but didn't wake. This nest tries again.
     NotWoken {

@@ -695,8 +695,8 @@ pub enum Effect {
         /// The instance's fencing token.
         fence: Fence,
     },
-    /// Another instance has ended that may have run at the same time as this one. If its fencing
-    /// token was greater, [`Effect::SetFence`] comes first.
+    /// Another instance has run beside this one: it has ended or was handed over, or its record has arrived. If its
+    /// fencing token was greater, [`Effect::SetFence`] comes first. One rival may be reported several times.
     Rivalled {
         /// The bird's name.
         name: BirdName,
@@ -711,7 +711,8 @@ pub enum Effect {
         /// The nest that has run the instance.
         by: NestId,
     },
-    /// Raise a running instance's fencing token above the token of a duplicate instance.
+    /// Raise a running instance's fencing token above those of any duplicate instances. After a heal, all instances get
+    /// this, also those without a rival.
     SetFence {
         /// The bird's name.
         name: BirdName,

@@ -174,9 +174,10 @@ impl Fences {
         }
     }
 
+    /// Raises the tokens of all local birds, without knowing which of them had a rival.
     pub(super) fn raise_all(&mut self, io: &mut Io, instances: &mut Instances) {
         for name in instances.birds.keys().cloned().collect::<Vec<_>>() {
-            self.raise(io, instances, &name, Fence(0));
+            self.renew(io, instances, &name, Fence(0));
         }
     }
 
@@ -204,10 +205,10 @@ impl Fences {
         // repeated reports of the same end.
         let is_news = !instances.was_accepted(name, from, fence)
             && self.heard_ends.insert(name, InstanceId(from, fence), io.now());
-        self.ensure_fence_above(io, instances, name, fence);
-        if let Some(bird) = instances.bird(name).filter(|bird| is_news && bird.is_alive()) {
-            io.emit(Effect::Rivalled { name: name.clone(), fence: bird.fence });
+        if is_news && instances.bird(name).is_some_and(|bird| bird.fence >= fence) {
+            report_rival(io, instances, name);
         }
+        self.ensure_fence_above(io, instances, name, fence);
     }
 
     /// Raises the local instance's fencing token if it is below `fence`, the token of an ended
@@ -227,8 +228,7 @@ impl Fences {
         }
     }
 
-    /// Gives the local instance a new fencing token. The new token exceeds the current token,
-    /// `other`, and every token recorded for this name.
+    /// Tells the local instance of a rival whose token was `other`, and gives it a greater one.
     pub(super) fn raise(
         &mut self,
         io: &mut Io,
@@ -236,6 +236,13 @@ impl Fences {
         name: &BirdName,
         other: Fence,
     ) {
+        self.renew(io, instances, name, other);
+        report_rival(io, instances, name);
+    }
+
+    /// Gives the local instance a new fencing token. The new token exceeds the current token,
+    /// `other`, and every token recorded for this name.
+    fn renew(&mut self, io: &mut Io, instances: &mut Instances, name: &BirdName, other: Fence) {
         let bird = instances.bird(name).filter(|bird| bird.is_alive());
         let Some(old) = bird.map(|bird| bird.fence) else {
             return;
@@ -286,6 +293,13 @@ impl Fences {
 
     pub(super) fn lost_instance(&self, name: &BirdName) -> Option<&EndedInstance> {
         self.lost.get(name)
+    }
+}
+
+/// Tells the local instance, if there is one, that another instance has run.
+pub(super) fn report_rival(io: &mut Io, instances: &Instances, name: &BirdName) {
+    if let Some(bird) = instances.bird(name).filter(|bird| bird.is_alive()) {
+        io.emit(Effect::Rivalled { name: name.clone(), fence: bird.fence });
     }
 }
 

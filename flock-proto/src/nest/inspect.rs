@@ -138,6 +138,11 @@ impl Nest {
         self.birds.parts().grounded.iter().map(|(name, since)| (name, *since))
     }
 
+    /// Whether another nest has reported an instance of this bird, and not yet its end. Only the name's owner knows that.
+    pub fn runs_elsewhere(&self, name: &BirdName) -> bool {
+        self.birds.runs_elsewhere(name)
+    }
+
     /// Where the instance of a bird is. Only the name's owner knows of instances on other nests.
     pub fn locate(&self, name: &BirdName) -> Location {
         self.birds.locate(&self.io, name)

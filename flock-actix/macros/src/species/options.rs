@@ -92,7 +92,7 @@ impl SpeciesOptions {
             "prefix" => set_once(&mut self.prefix, option.value()?.parse()?, word)?,
             "formerly" => self.former_names.push(read_name(option.value()?)?),
             "in_memory" => set_once(&mut self.in_memory, (), word)?,
-            "migrates" | "rehatches" | "fenced" | "supervised" | "scoped" => {
+            "migrates" | "rehatches" | "keeps_instance" | "fenced" | "supervised" | "scoped" => {
                 self.flags.push(word.clone())
             }
             "handlers" => self.handlers.extend(read_list(option.input)?),
@@ -103,8 +103,8 @@ impl SpeciesOptions {
             _ => refuse(
                 word,
                 "unknown option; use `id = Type`, `prefix = \"…\"`, `args = Type`, `handlers(…)`, \
-                 `jobs(…)`, `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches`, `fenced`, \
-                 `supervised` or `scoped`",
+                 `jobs(…)`, `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches`, \
+                 `keeps_instance`, `fenced`, `supervised` or `scoped`",
             )?,
         }
         Ok(())

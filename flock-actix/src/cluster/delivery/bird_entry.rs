@@ -83,6 +83,8 @@ pub(crate) struct BirdEntry {
     /// register its waker. While this is false, the task polls for commands without taking the
     /// lock.
     pub(super) needs_poll: AtomicBool,
+    /// Set if the instance must find out whether it has a rival, before it goes on. Only set while `state` is locked.
+    pub(super) may_have_rival: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
     /// Set while the instance is waiting for a message after finding the mailbox empty. Only written
@@ -316,6 +318,7 @@ impl BirdEntry {
     pub(crate) fn new(home: &Arc<DataPlane>, name: BirdName, phase: BirdPhase) -> Arc<Self> {
         Arc::new(Self {
             needs_poll: AtomicBool::default(),
+            may_have_rival: AtomicBool::default(),
             gone: AtomicBool::default(),
             awaits_message: AtomicBool::default(),
             hold_state: AtomicU8::default(),
@@ -359,6 +362,18 @@ impl BirdEntry {
             waker.wake();
         }
         result
+    }
+
+    /// Sets `may_have_rival`. This doesn't wake the instance, so an idle one has no work with it.
+    pub(super) fn suspect_rival(&self) {
+        let _state = lock(&self.state);
+        self.may_have_rival.store(true, Ordering::Release);
+        self.needs_poll.store(true, Ordering::Release);
+    }
+
+    /// Returns `may_have_rival`, and clears it.
+    pub(crate) fn take_suspicion(&self) -> bool {
+        self.may_have_rival.swap(false, Ordering::AcqRel)
     }
 
     pub(crate) fn count_restart(&self, cause: Restart, reason: &str) {

@@ -82,7 +82,8 @@ impl Commands {
             return Poll::Ready(Some(command));
         }
         // Commands are added under the same lock, so this can't miss one.
-        self.entry.needs_poll.store(false, Ordering::Relaxed);
+        let may_have_rival = self.entry.may_have_rival.load(Ordering::Relaxed);
+        self.entry.needs_poll.store(may_have_rival, Ordering::Relaxed);
         state.wake_next(cx.waker());
         Poll::Pending
     }

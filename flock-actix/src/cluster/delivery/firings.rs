@@ -12,6 +12,7 @@ use flock_proto::wire::ReminderEntry;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
+use crate::cluster::delivery::call_info::CallInfo;
 
 /// Counts one fired reminder. Drop it after the nest's core has been told the outcome.
 pub(crate) struct Firing {
@@ -59,6 +60,11 @@ impl State {
 }
 
 impl BirdEntry {
+    /// Whether this message is a fired reminder.
+    pub(crate) fn is_firing(&self, info: &CallInfo) -> bool {
+        info.origin == self.home.me() && self.with(|state| state.firings().contains(&info.message))
+    }
+
     /// Ready when all fired reminders are reported. The phase must be `Ending`.
     pub(crate) fn poll_firings(&self, cx: &Context<'_>) -> Poll<()> {
         let mut state = lock(&self.state);

@@ -185,13 +185,23 @@ impl Instances<'_> {
     pub(crate) fn set_fence(self, name: &BirdName, old: Fence, new: Fence) {
         if let Some(instance) = self.instance(name, old) {
             instance.fence.store(new.0, Ordering::Release);
-            self.rivalled(name, new);
+            self.on_rival(name, new, false);
         }
     }
 
+    /// Applies `Effect::Rivalled`.
     pub(crate) fn rivalled(self, name: &BirdName, fence: Fence) {
+        self.on_rival(name, fence, true);
+    }
+
+    /// Another instance of the bird has run, or may have.
+    fn on_rival(self, name: &BirdName, fence: Fence, is_certain: bool) {
         let Some(entry) = self.0.table.find(name.as_str(), name.hash64()) else { return };
-        if entry.species().is_some_and(|species| species.rehatches) {
+        let Some(species) = entry.species() else { return };
+        if species.yields_to_rivals {
+            entry.suspect_rival();
+        }
+        if species.rehatches || (species.yields_to_rivals && is_certain) {
             entry.with(|state| state.send_command(fence, Command::Rehatch));
         } else {
             entry.begin_epoch(Some(Loss::Heal));

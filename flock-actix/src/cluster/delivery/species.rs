@@ -44,6 +44,8 @@ pub(crate) struct Species {
     pub(crate) fenced: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,
+    /// Whether a bird hatches again once this nest knows that another instance has run. False if it `rehatches`.
+    pub(crate) yields_to_rivals: bool,
     pub(crate) fields: FieldRules,
     pub(crate) types: Types,
     /// Whether a method handles any of its messages, so that turns can be undone in place.

@@ -8,14 +8,19 @@ fn encoded(state: &[u32]) -> Vec<u8> {
     codec::encode_plainly(&state.to_vec()).unwrap()
 }
 
+/// The time at which the instance with this id begins.
+const fn at(id: u64) -> Time {
+    Time::from_micros(id)
+}
+
 fn hatched(id: u64) -> Ancestry {
-    let mut ancestry = Ancestry::hatched(id, b"");
+    let mut ancestry = Ancestry::hatched(id, at(id), b"");
     ancestry.begins_with(&encoded(&[]));
     ancestry
 }
 
 fn restored(from: &mut Ancestry, id: u64, state: &[u32]) -> Ancestry {
-    from.next_snapshot().restored(id, b"", &encoded(state))
+    from.next_snapshot().restored(id, at(id), b"", &encoded(state))
 }
 
 fn with(ancestry: &mut Ancestry, state: &[u32]) -> CandidateState {
@@ -51,7 +56,7 @@ fn a_new_order_beats_no_change_and_never_loses_silently() {
 
 #[test]
 fn a_state_of_unknown_origin_or_of_other_arguments_never_wins() {
-    for mut rival in [Ancestry::default(), Ancestry::hatched(2, b"other")] {
+    for mut rival in [Ancestry::default(), Ancestry::hatched(2, at(2), b"other")] {
         assert_eq!(with(&mut hatched(1), &[]).against(&with(&mut rival, &[1])), CONFLICT);
     }
 }
@@ -74,4 +79,30 @@ fn a_frozen_instance_loses_only_to_changes_that_build_on_its_checkpoint() {
     assert_eq!(frozen.against(&with(new, &[1, 3])), Verdict { rival_wins: true, ..CONFLICT });
     assert_eq!(frozen.against(&with(new, &[1])), KEPT);
     assert_eq!(frozen.against(&with(&mut hatched(3), &[3])), CONFLICT);
+}
+
+#[test]
+fn of_two_changed_states_the_one_with_messages_wins() {
+    let old = &mut hatched(1);
+    old.note_message(at(2));
+    for new in [&mut restored(old, 10, &[1]), &mut hatched(10)] {
+        let mut old = old.clone();
+        old.note_message(at(3));
+        let winners = |old: &mut Ancestry, new: &mut Ancestry| {
+            let (old, new) = (with(old, &[1, 2]), with(new, &[1, 3]));
+            (new.against(&old).rival_wins, old.against(&new).rival_wins)
+        };
+        assert_eq!(winners(&mut old, new), (true, false), "only timers have changed the new one");
+        new.note_message(at(12));
+        assert_eq!(winners(&mut old, new), (false, true), "only timers have changed the old one");
+        old.note_message(at(11));
+        assert_eq!(winners(&mut old, new), (false, false), "the owner keeps its state");
+    }
+}
+
+#[test]
+fn reads_do_not_make_an_unchanged_state_win() {
+    let (old, new) = (&mut hatched(1), &mut hatched(10));
+    new.note_message(at(11));
+    assert_eq!(with(old, &[1]).against(&with(new, &[])), KEPT);
 }

@@ -31,8 +31,7 @@ pub enum HatchWhy {
     /// it. A [durable](crate::Stored) bird also wakes after all nests were down.
     Wake,
     /// The previous instance on this nest was out of date. Another instance has changed the state of
-    /// this durable bird, or may have run while the species [`rehatches`](crate::bird!) or
-    /// [migrates](crate::in_memory::Migrate::merge).
+    /// this durable bird, or [may have run](crate::bird!) beside this bird in memory.
     Superseded,
 }
 

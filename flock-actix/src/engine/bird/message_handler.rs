@@ -70,6 +70,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const FENCED: bool = false;
     /// True if a bird hatches again whenever another instance of it may have run.
     const REHATCHES: bool = false;
+    /// True if an instance without `Migrate` goes on although another one has run.
+    const KEEPS_INSTANCE: bool = false;
     /// True if an instance owns its futures, tasks and children.
     const SCOPED: bool = false;
     /// Set if the species is `supervised`.

@@ -82,6 +82,10 @@ pub(crate) fn species<B: Bird>() -> Species {
         is_built_in: false,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
+        yields_to_rivals: !(B::DURABLE
+            || B::MIGRATION.is_some()
+            || B::REHATCHES
+            || B::KEEPS_INSTANCE),
         fields: handlers.fields,
         types: Types {
             build: identity::of(TypeId::of::<B>(), &handlers.names()),

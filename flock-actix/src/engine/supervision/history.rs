@@ -82,14 +82,15 @@ impl Restarter {
         let mut epoch = None;
         if self.blueprint.standby.is_some() {
             let id = self.plane().unique_id();
+            let now = self.plane().settings.system_clock.calendar();
             instance.shared.in_flight().ancestry.replace(match source {
                 Source::Snapshot(state) => {
                     let history = History::of(&state);
                     epoch = history.epoch;
-                    history.ancestry.restored(id, &self.args, &state.bytes)
+                    history.ancestry.restored(id, now, &self.args, &state.bytes)
                 }
                 Source::Hatch(first) => {
-                    let mut ancestry = Ancestry::hatched(id, &self.args);
+                    let mut ancestry = Ancestry::hatched(id, now, &self.args);
                     first.inspect(|first| ancestry.begins_with(first));
                     ancestry
                 }

@@ -1,6 +1,8 @@
-//! Keeps a bird that `rehatches` from going on with a state that another instance may have outdated.
+//! Keeps a bird in memory from going on with a state that another instance may have outdated.
 //!
-//! A running instance ends when the core reports a rival, or when its process was frozen. If the species also
+//! An instance without `Migrate` ends when the core reports a rival. After a heal it pauses until the core can tell.
+//!
+//! If the species `rehatches`, an instance ends after each heal, and when its process was frozen. If it also implements
 //! `Migrate`, its snapshots need the same care:
 //!
 //! - An outdated instance hands over a placeholder instead of its snapshot. So the next nest learns of that instance,
@@ -8,15 +10,42 @@
 //! - A snapshot is restored only if it is no placeholder, and if no other state came with it.
 //! - A state that arrives later ends the running instance, and is dropped.
 
+use std::task::{Context, Poll, ready};
+
 use flock_proto::Event;
 
 use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::epoch::Loss;
 use crate::engine::supervision::bird_task::Restarter;
+use crate::engine::supervision::heal_wait::RivalWait;
 use crate::engine::supervision::history::History;
 
 impl Restarter {
+    /// Whether an outdated instance ends in order, and the next one comes from `hatch`.
+    pub(super) const fn begins_anew(&self) -> bool {
+        !self.blueprint.is_durable && !self.blueprint.merges()
+    }
+
+    /// Pending while the instance must not run, because it may have a rival. Ready with `true` if it must end.
+    pub(super) fn poll_rival(&mut self, task: &mut Context<'_>) -> Poll<bool> {
+        if self.entry().take_suspicion() {
+            let wait = RivalWait::new(self.flock.parts().core.clone(), self.entry().clone());
+            self.rare().rival_wait = Some(Box::new(wait));
+        }
+        let Some(wait) = self.rare.as_mut().and_then(|rare| rare.rival_wait.as_mut()) else {
+            return Poll::Ready(false);
+        };
+        let has_rival = ready!(wait.poll(task));
+        self.rare().rival_wait = None;
+        if has_rival {
+            return Poll::Ready(true);
+        }
+        // The bird's task must first fetch the commands that have arrived.
+        task.waker().wake_by_ref();
+        Poll::Pending
+    }
+
     /// Whether an instance that ends for this reason must not pass on its snapshot.
     pub(super) fn outdates_snapshot(&self, why: Ending) -> bool {
         self.blueprint.rehatches && matches!(why, Ending::Superseded | Ending::NoQuorum)

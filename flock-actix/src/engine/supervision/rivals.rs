@@ -1,7 +1,8 @@
 //! Handles the states of a bird's other instances, after a partition or a freeze.
 //!
-//! A species with its own `merge` gets each such state. Otherwise this instance's state survives, with two
-//! exceptions: only the rival has changed its state, or the rival has gone on from a checkpoint while this nest was frozen.
+//! A species with its own `merge` gets each such state. Otherwise this instance's state survives, with three
+//! exceptions: only the rival has changed its state, only the rival has had messages, or the rival has gone on from a
+//! checkpoint while this nest was frozen.
 //!
 //! An actor can't be replaced while it runs. So if a rival's state may win, the instance ends as for a
 //! move. Its last snapshot decides, and the next instance is restored from the winner.

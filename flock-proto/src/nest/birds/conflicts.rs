@@ -63,6 +63,11 @@ impl Birds {
         }
     }
 
+    /// See [`Nest::runs_elsewhere`](crate::Nest::runs_elsewhere).
+    pub(crate) fn runs_elsewhere(&self, name: &BirdName) -> bool {
+        self.elsewhere.listed(name).next().is_some()
+    }
+
     /// Decides whether the local instance of this name stays, moves to the name's owner, or ends
     /// because another record won. `is_only_record` is true if the name has only one registry
     /// record, which belongs to this instance.

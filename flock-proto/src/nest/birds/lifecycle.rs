@@ -7,6 +7,7 @@
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::birds::Birds;
+use crate::nest::fencing::report_rival;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
@@ -48,6 +49,7 @@ impl Birds {
                     // other side of a partition. Clear the halt, so that this instance keeps
                     // running.
                     self.rewrite(io, name, None);
+                    report_rival(io, &self.instances, name);
                 }
                 if !matches!(phase, InstancePhase::Departing(_)) {
                     self.consider_living(io, name, hash, birth, is_only_record);

@@ -6,6 +6,7 @@ use crate::nest::demand::Demand;
 use crate::nest::demand::sleep::Sleeper;
 use crate::nest::io::Io;
 use crate::registry::{Record, StartedBy};
+use crate::wire::InstanceKey;
 use crate::{BirdName, Cause, Fence, NestId, Time, Why, wire};
 
 impl Birds {
@@ -16,9 +17,9 @@ impl Birds {
         self.reminders.unmark(io, &name);
         self.merges.keep_after_idle(io, &name, &mut bird.lineage);
         self.standby.repeat_forgets(io, &name);
-        if io.now() < self.demand.healed_at
-            || Demand::is_cut(io.peers(), &self.registry, &self.replication)
-        {
+        let is_cut = io.now() < self.demand.healed_at
+            || Demand::is_cut(io.peers(), &self.registry, &self.replication);
+        if is_cut {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
             self.fences.note_lost_fence(io.now(), &io.config, bird.key(&name));
@@ -26,10 +27,29 @@ impl Birds {
         if called {
             self.callers.insert(name.clone(), None);
         }
-        let sleeper =
-            Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
+        // A durable bird learns of its rivals from the store.
+        let last_fence =
+            (is_cut && !io.me.hosting.rules(bird.species).durable).then_some(bird.fence);
+        let sleeper = Sleeper {
+            record: bird.record(&name),
+            until: Time::NEVER,
+            orphan_until: None,
+            last_fence,
+        };
         self.demand.asleep.insert(name.clone(), sleeper);
         self.forget_instance(io, bird.key(&name), Vec::new(), true);
+    }
+
+    /// Call this when a partition heals. The other side must learn of the instances that have gone to sleep meanwhile,
+    /// however long ago that was.
+    pub(super) fn recall_idle_ends(&mut self, io: &Io) {
+        for (name, sleeper) in self.demand.asleep.iter() {
+            if let Some(fence) = sleeper.last_fence {
+                let instance =
+                    InstanceKey { name: name.clone(), birth: sleeper.record.birth, fence };
+                self.fences.note_lost_fence(io.now(), &io.config, instance);
+            }
+        }
     }
 
     /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
@@ -47,6 +67,7 @@ impl Birds {
         let is_removable =
             is_recreated && (!self.reminders.has_reminders(name) || planted(Bug::IdleDeletes));
         let sleeper = self.demand.asleep.get(name);
+        let last_fence = sleeper.and_then(|sleeper| sleeper.last_fence);
         let orphan_until = match sleeper {
             Some(sleeper) => sleeper.orphan_until,
             None => is_removable.then(|| io.now() + idle_after),
@@ -89,7 +110,8 @@ impl Birds {
             }
             self.demand.removals_wait = true;
         }
-        let sleeper = Sleeper { record: record.clone(), until: Time::NEVER, orphan_until };
+        let sleeper =
+            Sleeper { record: record.clone(), until: Time::NEVER, orphan_until, last_fence };
         self.demand.asleep.insert(name.clone(), sleeper);
         None
     }

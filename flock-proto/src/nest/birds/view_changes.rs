@@ -49,6 +49,7 @@ impl Birds {
         self.moves.note_away(self.instances.has_birds_to_move());
         if arrivals.from_partition {
             self.moves.on_partition_ended();
+            self.recall_idle_ends(io);
         }
         if arrivals.from_partition && arrivals.has_rivals {
             self.duplicates_until = io.now() + io.config.aftermath;

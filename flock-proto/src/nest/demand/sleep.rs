@@ -18,7 +18,7 @@ use crate::nest::owners::owner_in;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::registry::{Record, Registry};
-use crate::{BirdName, Time};
+use crate::{BirdName, Fence, Time};
 
 /// How long idle birds stay registered after a partition. Gossip reports a returning nest as alive
 /// before that nest has sent its reminders.
@@ -33,6 +33,8 @@ pub(crate) struct Sleeper {
     pub(crate) until: Time,
     /// Set if the bird is an orphan: the time at which it counts as idle.
     pub(crate) orphan_until: Option<Time>,
+    /// The token of the bird's last instance, if that has ended here while nests were missing.
+    pub(crate) last_fence: Option<Fence>,
 }
 
 impl Demand {
