@@ -32,7 +32,7 @@ use crate::engine::supervision::checkpointer::Checkpointer;
 use crate::engine::supervision::failures::Failures;
 use crate::engine::supervision::hatch::Hatch;
 use crate::engine::supervision::hatch_reports;
-use crate::engine::supervision::heal_wait::HealWait;
+use crate::engine::supervision::heal_wait::{HealWait, RivalWait};
 use crate::engine::supervision::history::History;
 use crate::engine::supervision::instance::{Fault, Hatched, Instance};
 use crate::engine::supervision::other_builds;
@@ -117,9 +117,7 @@ impl Running {
             InstanceEnd::Stopped(..) | InstanceEnd::Departed(..) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await
             }
-            InstanceEnd::Outdated
-                if restarter.blueprint.rehatches || instance.restarts_in_order() =>
-            {
+            InstanceEnd::Outdated if restarter.begins_anew() || instance.restarts_in_order() => {
                 restarter.wind_down(instance, end).await
             }
             InstanceEnd::Outdated if restarter.blueprint.standby.is_some() => {
@@ -177,12 +175,16 @@ pub(super) struct Rare {
     pub(super) is_superseded: bool,
     /// For a species that rehatches: how often the process had been frozen when the last hatch began.
     pub(super) freezes: FreezeCount,
+    /// Set while the instance is paused after a heal.
+    pub(super) rival_wait: Option<Box<RivalWait>>,
 }
 
 impl Rare {
     #[inline]
     fn has_updates(&self) -> bool {
-        !self.merges.is_empty() || self.stored.as_ref().is_some_and(|stored| stored.delays_move())
+        !self.merges.is_empty()
+            || self.rival_wait.is_some()
+            || self.stored.as_ref().is_some_and(|stored| stored.delays_move())
     }
 }
 
@@ -503,6 +505,9 @@ impl Restarter {
             self.merge_into(instance);
             if end.is_ready() {
                 return end;
+            }
+            if ready!(self.poll_rival(cx)) {
+                return Poll::Ready(InstanceEnd::Outdated);
             }
         }
         if self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry()) {

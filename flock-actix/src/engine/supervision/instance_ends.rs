@@ -83,7 +83,7 @@ impl Restarter {
         };
         let end = match retried {
             Ok(()) | Err(InstanceEnd::Outdated) => {
-                if self.blueprint.rehatches && retried.is_err() {
+                if self.begins_anew() && retried.is_err() {
                     self.note_superseded();
                 }
                 if retried.is_err() {

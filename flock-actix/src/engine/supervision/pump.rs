@@ -195,6 +195,9 @@ impl Pump {
             }
             if let Some(size) = &mut self.snapshot_size {
                 size.on_message();
+                if let Some(wait) = &mut self.heal_wait {
+                    wait.on_message(&self.entry, shared, &envelope);
+                }
             }
             if may_have_waited
                 && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))
