@@ -144,7 +144,8 @@ pub trait Migrate: Bird {
     ///
     /// # Without this method
     /// If only one instance has changed its snapshot since they parted, that state survives. If both
-    /// have, the instance on the name's owner keeps its state, and the nest warns with
+    /// have, one that has handled messages since then beats one that only timers and reminders have changed.
+    /// Otherwise the instance on the name's owner keeps its state. The nest then warns with
     /// [`Event::StateLost`](crate::watching::Event::StateLost). If the other state wins, this instance ends as
     /// [`Superseded`](crate::birds::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
     ///
