@@ -247,7 +247,8 @@ impl Drop for Flawed {
     }
 }
 
-bird!(Probe as "probe" {
+// The core of these tests is a fake, and can't tell a bird whether it has a rival.
+bird!(Probe as "probe", keeps_instance {
     Add, Later, ActLater, Atomic, Boom, ActBoom, AtomicBoom, Stop, ReadFence, Note, Echo, Flawed,
 });
 

@@ -29,6 +29,9 @@ use crate::engine::bird::shared::Shared;
 /// Below the default deadline of a call. The other instance may itself be waiting for this bird.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 
+/// How long the core may take to answer after [`MAX_WAIT`]. Both together stay below that deadline.
+const LAST_LOOK_WITHIN: Duration = Duration::from_secs(1);
+
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// How exactly the time of a bird's last message is known. Nests take longer to declare each other dead.
@@ -133,9 +136,12 @@ pub(super) struct RivalWait(BoxFuture<'static, bool>);
 impl RivalWait {
     pub(super) fn new(core: Arc<Core>, entry: Arc<BirdEntry>) -> Self {
         Self(Box::pin(async move {
+            if timeout(MAX_WAIT, rivals_ended(&core, &entry)).await.is_ok() {
+                return false;
+            }
             let name = entry.name.clone();
-            timeout(MAX_WAIT, rivals_ended(&core, &entry)).await.is_err()
-                && core.inspect(move |nest| nest.runs_elsewhere(&name)).await == Some(true)
+            let has_rival = core.inspect(move |nest| nest.runs_elsewhere(&name));
+            timeout(LAST_LOOK_WITHIN, has_rival).await == Ok(Some(true))
         }))
     }
 
