@@ -3,6 +3,7 @@
 //!
 //! - `control`: the frames for membership, registry, ownership and users' requests.
 //! - `carried`: snapshots of birds' states, sent in hand-overs and checkpoints.
+//! - `transfers`: large states, which are sent in parts.
 //! - `requests`: requests to start, stop or revive birds, and their answers.
 //! - `reminders`: reminders, and the frames that replicate them.
 //! - `decode`: reads MessagePack, and decodes the bodies of control frames.
@@ -17,6 +18,7 @@ mod decode;
 mod reminders;
 mod requests;
 mod trace;
+mod transfers;
 mod walk;
 
 pub use crate::wire::carried::{CarriedSnapshots, InstanceId, Saved, Snapshot, SnapshotId};
@@ -35,4 +37,5 @@ pub use crate::wire::requests::{
     Responses,
 };
 pub use crate::wire::trace::TraceContext;
+pub use crate::wire::transfers::{TransferAck, TransferEnd, TransferPart};
 pub use crate::wire::walk::{MAX_DEPTH, MAX_VALUES, check_payload};

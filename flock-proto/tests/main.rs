@@ -10,6 +10,7 @@ mod direct;
 mod fences;
 mod groundings;
 mod hints;
+mod large_states;
 mod leaving;
 mod many;
 mod membership;

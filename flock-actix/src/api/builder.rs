@@ -352,9 +352,7 @@ impl Builder {
             seeds: seeds.clone(),
         };
         let seed = self.host.seed(&advertised);
-        let mut config = self.config.clone();
-        config.carried_bytes = config.carried_bytes.max(3 * self.settings.snapshot_bytes);
-        let nest = Nest::new(me, config, seed, clock.now());
+        let nest = Nest::new(me, self.config.clone(), seed, clock.now());
         let context = Context::<NestActor>::new();
         let core = Arc::new(Core::new(context.address(), clock, self.events));
         let storage = store.map(|store| {

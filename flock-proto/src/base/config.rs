@@ -243,13 +243,17 @@ pub struct Config {
     pub clock_skew: Duration,
     /// How many birds may be moving to one other nest at a time.
     pub depart_window: usize,
-    /// Maximum bytes of state that may be moving to one other nest at a time. A larger single state
-    /// is sent alone.
+    /// Maximum bytes of state that may be moving to one other nest at a time, apart from
+    /// [large](Self::large_bytes) ones. One state may always move.
     pub depart_bytes: usize,
-    /// Maximum bytes of state that move with one bird. This includes states of duplicate instances
-    /// that the bird has yet to merge. States beyond the limit are lost, and the loss is reported
-    /// as [`Event::StateLost`](crate::Event::StateLost).
-    pub carried_bytes: usize,
+    /// States of more bytes are sent in parts, of which this many bytes may be on their way to one
+    /// nest. A heartbeat waits behind them for 10 ms on a link of 1 Gbit/s.
+    pub large_bytes: usize,
+    /// Maximum bytes of large states whose birds may have stopped for a move at a time. One such
+    /// bird may always move, and the others keep running meanwhile.
+    ///
+    /// The limit doesn't apply after a partition, or after a third of [`leave_for`](Self::leave_for).
+    pub large_moves_bytes: usize,
     /// Maximum bytes of checkpoints that this nest holds for birds on other nests. Beyond the
     /// limit, new checkpoints are refused, and the previous ones are kept.
     ///
@@ -266,6 +270,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// How many of these bytes of state travel within their frame: all, or none if they are large.
+    pub(crate) const fn bytes_in_frame(&self, bytes: usize) -> usize {
+        if bytes > self.large_bytes { 0 } else { bytes }
+    }
+
     /// Returns the heartbeat interval and the link timeout for a flock of this many nests. A link
     /// that receives nothing within the timeout counts as broken.
     pub fn heartbeat_times(&self, nests: u32) -> (Duration, Duration) {
@@ -334,7 +343,8 @@ impl Default for Config {
             clock_skew: Duration::from_millis(500),
             depart_window: 256,
             depart_bytes: 1 << 20,
-            carried_bytes: 4 << 20,
+            large_bytes: 1 << 20,
+            large_moves_bytes: 64 << 20,
             standby_bytes: 256 << 20,
             listed_at_once: 4096,
             gained_at_once: 4096,

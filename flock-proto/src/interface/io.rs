@@ -292,6 +292,13 @@ pub enum Input {
         /// The bird's name.
         name: BirdName,
     },
+    /// The state of a running bird is [large](crate::Config::large_bytes).
+    LargeState {
+        /// The bird's name.
+        name: BirdName,
+        /// The size that its snapshot would have.
+        bytes: usize,
+    },
     /// The current state of a running bird. Another nest stores this state, and the bird continues
     /// from it if this nest dies.
     Checkpoint {
@@ -354,6 +361,7 @@ impl Input {
                 | Self::Grounded { .. }
                 | Self::Departed { .. }
                 | Self::SlowToDepart { .. }
+                | Self::LargeState { .. }
                 | Self::Divert { .. }
                 | Self::Checkpoint { .. }
         )

@@ -29,6 +29,15 @@ impl Nest {
                 self.birds.on_ranges(&mut self.io, from, &ranges, self.joining.acks())
             }
             Frame::Seal(seal) => self.on_seal(from, seal),
+            Frame::TransferPart(part) => self.io.on_transfer_part(from, &part),
+            Frame::TransferAck(ack) => {
+                self.io.on_transfer_ack(from, ack, |to, frame| self.birds.still_sends(to, frame));
+            }
+            Frame::TransferEnd(end) => {
+                if let Some(frame) = self.io.on_transfer_end(from, &end) {
+                    self.birds.on_frame(&mut self.io, header, frame);
+                }
+            }
             frame => self.birds.on_frame(&mut self.io, header, frame),
         }
     }

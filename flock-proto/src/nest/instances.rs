@@ -176,7 +176,7 @@ impl Instances {
     /// Whether too many bytes of state are already in transit to this owner.
     pub(super) fn is_too_much(&self, config: &Config, name: &BirdName, owner: NestId) -> bool {
         let size = self.suspended.get(name).map_or(0, |handover| handover.carried.size());
-        let under_way = self.suspended.under_way_to(owner);
+        let (size, under_way) = (config.bytes_in_frame(size), self.suspended.under_way_to(owner));
         size > 0 && under_way > 0 && under_way + size > config.depart_bytes
     }
 

@@ -4,6 +4,7 @@
 //! - `peers.rs`, `hosts.rs`: what this nest knows about the nests of its flock.
 //! - `proofs.rs`: which of them may have another store.
 //! - `frames.rs`: sending, receiving and relaying frames.
+//! - `transfers.rs`: sending large states in parts.
 //! - `links.rs`, `dials.rs`: the open links, and the addresses that are being dialled.
 //! - `clocks.rs`, `flock_time.rs`: the time for timestamps and fencing tokens.
 //! - `counters.rs`: what the nest counts.
@@ -20,6 +21,7 @@ mod proofs;
 #[cfg(test)]
 pub(super) mod testing;
 pub(super) mod timers;
+mod transfers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ use crate::nest::io::clocks::Clocks;
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::{Peers, own_profile};
 use crate::nest::io::timers::{Timer, Timers};
+use crate::nest::io::transfers::Transfers;
 use crate::wire::{Frame, SystemClock};
 use crate::{Answer, Config, Effect, Event, Hlc, Me, NestId, NestState, ReqId, Rng, Time, View};
 
@@ -47,6 +50,7 @@ pub(crate) struct Io {
     now: Time,
     clocks: Clocks,
     peers: Peers,
+    transfers: Transfers,
     effects: Vec<Effect>,
 }
 
@@ -63,6 +67,7 @@ impl Io {
             counters: Counters::default(),
             #[cfg(feature = "testing")]
             test_calendar: (0, None),
+            transfers: Transfers::default(),
             effects: Vec::new(),
             me,
             config,

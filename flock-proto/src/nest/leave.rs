@@ -11,7 +11,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::registry::Vector;
-use crate::{BirdName, NestId, NestState, ReqId, Time};
+use crate::{BirdName, Event, NestId, NestState, ReqId, Time};
 
 /// The state of this nest while it is leaving the flock.
 ///
@@ -68,6 +68,11 @@ impl Leave {
         let mut left_behind = self.cut_short.unwrap_or_default();
         left_behind
             .extend(instances.names().chain(instances.offers().map(|offer| offer.0)).cloned());
+        let unsent = instances.suspended.keys().filter(|name| io.is_transferring(name));
+        for bird in unsent.cloned().collect::<Vec<_>>() {
+            let why = "its nest had to leave before the state was sent; raise `leave_timeout`";
+            io.report(Event::StateLost { bird, why: why.into() });
+        }
         birds.parts().reminders.report_lost_reminders(io);
         (self.req, left_behind.into_iter().collect())
     }
@@ -87,6 +92,7 @@ impl Leave {
             return parts.instances.is_birdless() && (all_agree || parts.instances.is_empty());
         }
         parts.instances.is_empty()
+            && io.frames_in_transfer().next().is_none()
             && parts.requests.is_idle()
             && parts.reminders.lacking_reminders(io.peers()).is_empty()
             && parts.registry.last_dot().seq <= parts.replication.pushed()

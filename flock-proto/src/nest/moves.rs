@@ -7,7 +7,9 @@
 //!
 //! Up to 256 birds and 1 MiB of states move to one nest at a time. Further birds keep running until
 //! they can move. The limit on states applies after a bird has stopped, so calls to such a bird
-//! wait.
+//! wait. Large states don't count, because they are sent in parts. `moves/large.rs` limits them.
+
+mod large;
 
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
+use crate::nest::io::timers::Timer;
+use crate::nest::moves::large::LargeMoves;
 use crate::nest::owners::owner_of;
 use crate::registry::Registry;
 use crate::{BirdName, Config, NestId, NestState, Time};
@@ -73,6 +77,7 @@ pub(crate) struct Departures {
     /// Birds that have stopped here and wait to be sent, grouped by new owner. They wait because
     /// too many bytes of state are already on their way to that owner.
     held_back: NestMap<NameSet>,
+    pub(super) large: LargeMoves,
     /// True if a partition ended and birds may still run on both sides. Such birds move without a
     /// rate limit.
     is_healing: bool,
@@ -94,7 +99,8 @@ impl Departures {
     }
 
     pub(super) fn move_counts(&self) -> (usize, usize) {
-        (self.moving.len(), self.queue.values().map(NameSet::len).sum())
+        let queues = self.queue.values().chain([&self.large.waiting]);
+        (self.moving.len(), queues.map(NameSet::len).sum())
     }
 
     pub(super) fn count_done(&self, io: &mut Io, name: &BirdName) {
@@ -114,6 +120,9 @@ impl Departures {
             self.queue.entry(owner).or_default().insert(name.clone());
             return false;
         }
+        if !self.large.admit(name, self.limit_of_large(io)) {
+            return false;
+        }
         self.in_flight.entry(owner).or_default().insert(name.clone());
         self.note_departure(io);
         let reason = self.move_reason(io.peers());
@@ -124,6 +133,11 @@ impl Departures {
     /// Takes a queued bird that the limits now let move, round-robin by destination.
     #[inline]
     pub(super) fn next_queued(&mut self, io: &Io) -> Option<BirdName> {
+        if !self.large.waiting.is_empty()
+            && let Some(name) = self.large.next_waiting(self.limit_of_large(io))
+        {
+            return Some(name);
+        }
         let owners = self.queue.keys().copied().filter(|&owner| self.may_depart(io, owner));
         self.turn = owners.min_by_key(|&owner| (owner <= self.turn, owner))?;
         pop(&mut self.queue, self.turn)
@@ -133,12 +147,14 @@ impl Departures {
     pub(super) fn clear_queues(&mut self) {
         self.queue.clear();
         self.held_back.clear();
+        self.large.waiting = NameSet::default();
     }
 
     /// Forgets all moves, before this nest rejoins the flock.
     pub(super) fn clear(&mut self) {
         self.in_flight.clear();
         self.moving.clear();
+        self.large.forget_moves();
         self.queue.clear();
     }
 
@@ -148,6 +164,7 @@ impl Departures {
     }
 
     pub(super) fn free_slot(&mut self, name: &BirdName) {
+        self.large.release(name);
         for (_, names) in &mut self.in_flight {
             names.remove(name);
         }
@@ -190,6 +207,12 @@ impl Departures {
             && !self.held_back.contains_key(&owner)
     }
 
+    /// How many bytes of large states may move at a time.
+    fn limit_of_large(&self, io: &Io) -> usize {
+        let is_late = io.timers.get(Timer::Leave) <= io.now() + io.config.leave_for / 3 * 2;
+        if self.is_healing || is_late { usize::MAX } else { io.config.large_moves_bytes }
+    }
+
     /// The earliest time at which the rate limit lets another bird leave.
     fn next_departure(&self, now: Time, peers: &Peers) -> Time {
         let late = now.as_micros().saturating_sub(LATE.as_micros() as u64);
@@ -221,7 +244,7 @@ impl Departures {
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
     pub(super) fn sizes(&self) -> [(&'static str, usize); 2] {
         let count = |names: &NestMap<NameSet>| names.values().map(NameSet::len).sum();
-        [("departing", count(&self.in_flight)), ("queued", count(&self.queue))]
+        [("departing", count(&self.in_flight)), ("queued", self.move_counts().1)]
     }
 
     /// Queues a suspended bird, because too many bytes of state are on their way to its owner.
@@ -282,6 +305,21 @@ mod tests {
         moves.finish(&bird("a"));
         let order: Vec<_> = std::iter::from_fn(|| moves.next_queued(&io)).collect();
         assert_eq!((order.len(), &order[1]), (3, &bird("d")));
+    }
+
+    #[test]
+    fn large_birds_take_turns_until_a_leave_runs_short_of_time() {
+        let mut io = Io::with_peers(1, Config { large_moves_bytes: 10, ..Config::default() });
+        io.timers.set(Timer::Leave, io.now() + io.config.leave_for);
+        let mut moves = Departures::default();
+        ["a", "b", "c"].iter().for_each(|name| moves.large.note_size(bird(name), 11));
+        let begun = ["a", "b", "c", "small"].map(|name| moves.begin(&io, &bird(name), NestId(1)));
+        assert_eq!((begun, moves.next_queued(&io)), ([true, false, false, true], None));
+        moves.finish(&bird("a"));
+        let next = moves.next_queued(&io).expect("a bird");
+        assert!(moves.begin(&io, &next, NestId(1)) && moves.next_queued(&io).is_none());
+        io.pass(io.config.leave_for / 3);
+        assert!(moves.next_queued(&io).is_some());
     }
 
     #[test]

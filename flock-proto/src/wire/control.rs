@@ -202,6 +202,12 @@ frames! {
     /// Lists the states that a bird had merged when it went idle, so that no nest merges them
     /// again.
     55 Saved(super::Saved),
+    /// A part of the large states of a `Depart`, `Ended` or `Checkpoint` frame.
+    56 TransferPart(super::TransferPart),
+    /// The answer to `TransferPart`.
+    57 TransferAck(super::TransferAck),
+    /// The frame itself, once the receiver has all parts of its states.
+    58 TransferEnd(super::TransferEnd),
 }
 
 impl Frame {

@@ -166,6 +166,7 @@ impl Birds {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
         self.fences.note_highest_fence(io, name, bird.fence);
+        self.moves.large.forget_size(name);
         if !self.diversions.asked.is_empty() {
             self.diversions.asked.remove(name);
         }

@@ -1,9 +1,10 @@
 //! Passes each frame about birds or the registry to its component.
 
+use crate::NestId;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
-use crate::wire::{Frame, Header};
+use crate::wire::{Depart, Frame, Header};
 
 impl Birds {
     pub(crate) fn on_frame(&mut self, io: &mut Io, header: &Header, frame: Frame) {
@@ -64,7 +65,23 @@ impl Birds {
             | Frame::JoinAck(_)
             | Frame::KeptOut(_)
             | Frame::Ranges(_)
-            | Frame::Seal(_) => {}
+            | Frame::Seal(_)
+            | Frame::TransferPart(_)
+            | Frame::TransferAck(_)
+            | Frame::TransferEnd(_) => {}
+        }
+    }
+
+    /// Whether a frame that has waited for the transfer of its states is still up to date.
+    pub(crate) fn still_sends(&self, to: NestId, frame: &Frame) -> bool {
+        match frame {
+            Frame::Depart(Depart { instance, .. }) => {
+                let handover = self.instances.handover(&instance.name);
+                self.instances.is_my_handover(instance)
+                    && handover.is_some_and(|handover| handover.is_sent_to(to))
+            }
+            Frame::Checkpoint(checkpoint) => self.standby.is_under_way(to, checkpoint),
+            _ => true,
         }
     }
 }

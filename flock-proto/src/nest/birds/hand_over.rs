@@ -38,7 +38,6 @@ use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
-use crate::nest::snapshots::merge::Merges;
 use crate::wire::{CarriedSnapshots, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
 use crate::{BirdName, BirdState, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, Route};
 
@@ -72,7 +71,7 @@ impl Birds {
         state: Option<BirdState>,
     ) -> bool {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return false };
-        let carried = self.merges.carried_by(io, &self.standby, &name, &mut bird, state);
+        let carried = self.merges.carried_by(&self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
         let Instance { birth, fence, has_ended_for_good, .. } = bird;
         let handover = Handover {
@@ -107,7 +106,7 @@ impl Birds {
                 self.moves.hold_back(owner, name);
                 return;
             }
-            self.instances.suspended.offer(name, owner);
+            self.instances.suspended.offer(&io.config, name, owner);
             self.send_depart(io, name, owner);
         }
     }
@@ -428,7 +427,7 @@ impl Birds {
             if !other.has_ended_for_good {
                 offer.absorb(other);
             }
-            Merges::cap(io, name, &mut offer.carried);
+            offer.carried.drop_included();
             self.dirty.insert(name.clone());
         }
         self.instances.suspended.insert(name.clone(), offer);

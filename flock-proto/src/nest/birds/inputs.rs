@@ -56,6 +56,11 @@ impl Birds {
             }
             Input::Divert { name, fence, to } => self.on_divert(name, fence, to),
             Input::SlowToDepart { name } => self.on_slow_to_depart(io, &name),
+            Input::LargeState { name, bytes } => {
+                if self.instances.bird(&name).is_some() {
+                    self.moves.large.note_size(name, bytes);
+                }
+            }
             Input::Checkpoint { name, fence, number, snapshot } => {
                 self.standby.on_checkpoint_taken(
                     io,

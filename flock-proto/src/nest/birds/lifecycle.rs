@@ -11,7 +11,6 @@ use crate::nest::fencing::report_rival;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
-use crate::nest::snapshots::merge::Merges;
 use crate::registry::{Record, Registration};
 use crate::wire::{CarriedSnapshots, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
@@ -298,7 +297,7 @@ impl Birds {
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
             handover.fence = self.fences.issue(io, name, handover.fence);
-            Merges::cap(io, name, &mut handover.carried);
+            handover.carried.drop_included();
             self.instances.suspended.insert(name.clone(), handover);
         }
         if self.unplaced.insert(name.clone()) {

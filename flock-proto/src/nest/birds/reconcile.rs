@@ -119,6 +119,7 @@ impl Birds {
 
     /// Repeats checkpoints, and drops what has expired. Runs once a second.
     pub(crate) fn maintain(&mut self, io: &mut Io) {
+        io.maintain_transfers(|to, frame| self.still_sends(to, frame));
         self.standby.retry_checkpoints(io, &self.instances);
         self.copies.expire_backups(io.now(), io.view());
         self.demand.expire(io.now(), &mut self.dirty);

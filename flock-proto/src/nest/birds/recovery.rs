@@ -4,7 +4,6 @@ use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::io::Io;
 use crate::nest::snapshots::checkpoint_store::HeldCopy;
-use crate::nest::snapshots::merge::Merges;
 use crate::{BirdName, Why};
 
 impl Birds {
@@ -39,7 +38,7 @@ impl Birds {
             let is_new =
                 |held: &HeldCopy| state.is_none_or(|state| !state.has(&held.snapshot.id()));
             copies.retain(|held| held.birth == waiting.birth && is_new(held));
-            self.add_to_handover(io, name, copies);
+            self.add_to_handover(name, copies);
         } else if let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop() {
             let mut handover = Handover::of_copy(birth, fence, snapshot);
             for held in copies {
@@ -55,7 +54,7 @@ impl Birds {
 
     /// Adds checkpoints to a bird that already waits here for its owner, and offers the bird anew.
     /// This happens if its nest was taken for dead, returned, and then died.
-    fn add_to_handover(&mut self, io: &mut Io, name: &BirdName, copies: Vec<HeldCopy>) {
+    fn add_to_handover(&mut self, name: &BirdName, copies: Vec<HeldCopy>) {
         if copies.is_empty() {
             return;
         }
@@ -63,7 +62,7 @@ impl Birds {
         for held in copies.into_iter().rev() {
             held.add_to(&mut handover, Why::NestLost);
         }
-        Merges::cap(io, name, &mut handover.carried);
+        handover.carried.drop_included();
         self.instances.suspended.insert(name.clone(), handover);
     }
 }

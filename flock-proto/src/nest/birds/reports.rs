@@ -146,7 +146,7 @@ impl Birds {
             return Vec::new();
         }
         let left: Vec<Snapshot> =
-            self.merges.carried_by(io, &self.standby, name, bird, state).into_all().collect();
+            self.merges.carried_by(&self.standby, name, bird, state).into_all().collect();
         self.merge_if_owner(io, name, &left);
         left
     }

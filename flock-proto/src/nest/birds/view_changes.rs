@@ -201,6 +201,7 @@ impl Birds {
         if seals {
             self.send_seal(io, id);
         }
+        io.resend_parts(id);
         self.resend_departs(io, id);
         self.standby.resend_checkpoints(io, &self.instances, id);
         self.standby.forgets.resend(io, id);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
 use crate::wire::{CarriedSnapshots, Depart, InstanceKey, Snapshot};
-use crate::{BirdName, Dot, Fence, NestId};
+use crate::{BirdName, Config, Dot, Fence, NestId};
 
 /// The hand-over data of an ended instance, from which the bird continues on another nest. Both the
 /// sender and the receiver of a hand-over store it.
@@ -24,13 +24,24 @@ pub(crate) struct Handover {
     pub(crate) has_ended_for_good: bool,
     /// The nest to which the bird was offered, if that nest hasn't answered yet.
     pub(crate) sent_to: Option<NestId>,
+    /// What that offer counts in [`Handovers::under_way_to`].
+    pub(crate) sent_bytes: usize,
 }
 
 impl Handover {
     /// Creates hand-over data that hasn't been offered to any nest.
     pub(crate) fn new(birth: Dot, fence: Fence, carried: CarriedSnapshots) -> Self {
         let (crashes, unhatched, has_ended_for_good, sent_to) = (Vec::new(), false, false, None);
-        Self { birth, fence, crashes, carried, unhatched, has_ended_for_good, sent_to }
+        Self {
+            birth,
+            fence,
+            crashes,
+            carried,
+            unhatched,
+            has_ended_for_good,
+            sent_to,
+            sent_bytes: 0,
+        }
     }
 
     /// Creates hand-over data from the checkpoint of a bird whose nest is gone.
@@ -122,11 +133,12 @@ impl Handovers {
         }
     }
 
-    pub(crate) fn offer(&mut self, name: &BirdName, to: NestId) {
+    pub(crate) fn offer(&mut self, config: &Config, name: &BirdName, to: NestId) {
         self.take_back(name);
         if let Some(handover) = self.all.get_mut(name) {
             handover.sent_to = Some(to);
-            *self.under_way.entry(to).or_default() += handover.carried.size();
+            handover.sent_bytes = config.bytes_in_frame(handover.carried.size());
+            *self.under_way.entry(to).or_default() += handover.sent_bytes;
         }
     }
 
@@ -135,14 +147,14 @@ impl Handovers {
         let Some(handover) = self.all.get_mut(name) else { return };
         let Some(to) = handover.sent_to.take() else { return };
         if let Some(bytes) = self.under_way.get_mut(&to) {
-            *bytes = bytes.saturating_sub(handover.carried.size());
+            *bytes = bytes.saturating_sub(handover.sent_bytes);
             if *bytes == 0 {
                 self.under_way.remove(&to);
             }
         }
     }
 
-    /// The total bytes of state in unanswered hand-over offers to `nest`.
+    /// The total bytes of state in unanswered hand-over offers to `nest`, apart from large ones.
     pub(super) fn under_way_to(&self, nest: NestId) -> usize {
         self.under_way.get(&nest).copied().unwrap_or(0)
     }

@@ -58,6 +58,9 @@ impl Io {
         if to == self.id() {
             return;
         }
+        if frame.state_bytes() > self.config.large_bytes {
+            return self.transfer(to, frame.clone());
+        }
         let link = self.peers.links.get(&to);
         // A link that drops frames silently takes seconds to notice, the more the larger the flock.
         // Requests can't wait that long, so they also go through relays once a link is quiet.
@@ -73,13 +76,16 @@ impl Io {
         };
         for over in link.map(|_| to).into_iter().chain(relays.into_iter().flatten()) {
             self.note_frame_sent(over);
-            let frame =
-                frame.encode(Header { hops: 0, stamp: self.stamp(), author: self.id(), dest: to });
+            let frame = frame.encode(self.header(to));
             if is_replication(&frame) {
                 self.counters.replication_sent += frame.len() as u64;
             }
             self.emit(Effect::Send { to: over, frame });
         }
+    }
+
+    pub(super) fn header(&mut self, dest: NestId) -> Header {
+        Header { hops: 0, stamp: self.stamp(), author: self.id(), dest }
     }
 
     pub(crate) fn send_to_all(&mut self, to: impl IntoIterator<Item = NestId>, frame: &Frame) {

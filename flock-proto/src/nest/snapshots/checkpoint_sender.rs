@@ -283,7 +283,7 @@ impl Standby {
     fn send_checkpoint(&mut self, io: &mut Io, name: &BirdName, to: NestId) {
         let Some(kept) = self.kept.get_mut(name) else { return };
         let Some(checkpoint) = kept.latest.clone() else { return };
-        let size = checkpoint.snapshot.state.len();
+        let size = io.config.bytes_in_frame(checkpoint.snapshot.state.len());
         let lane = self.lanes.entry(to).or_default();
         if lane.bytes > 0 && lane.bytes + size > io.config.depart_bytes {
             lane.waiting.insert(name.clone());
@@ -295,6 +295,15 @@ impl Standby {
         lane.under_way.insert(name.clone(), sent);
         kept.holders.insert(to);
         io.send(to, &Frame::Checkpoint(checkpoint));
+    }
+
+    /// Whether this nest waits for nest `to` to acknowledge this checkpoint.
+    pub(crate) fn is_under_way(&self, to: NestId, checkpoint: &Checkpoint) -> bool {
+        let name = &checkpoint.instance.name;
+        let sent = self.lanes.get(&to).and_then(|lane| lane.under_way.get(name));
+        let latest = self.kept.get(name).and_then(|kept| kept.latest.as_ref());
+        sent.is_some_and(|sent| sent.number == checkpoint.number)
+            && latest.is_some_and(|latest| latest.snapshot.instance == checkpoint.snapshot.instance)
     }
 
     pub(crate) fn on_checkpointed(
@@ -404,6 +413,13 @@ impl Standby {
     /// requested checkpoint in time, or couldn't take it, repeats the request. Runs once a second.
     pub(crate) fn retry_checkpoints(&mut self, io: &mut Io, instances: &Instances) {
         let now = io.now();
+        // The wait for an acknowledgement begins when the state has been transferred.
+        for frame in io.frames_in_transfer() {
+            let Frame::Checkpoint(Checkpoint { instance, .. }) = frame else { continue };
+            for (_, lane) in &mut self.lanes {
+                lane.under_way.get_mut(&instance.name).into_iter().for_each(|sent| sent.at = now);
+            }
+        }
         let is_late = |lane: &Lane| lane.under_way.values().any(|s| s.at + ANSWER_WITHIN <= now);
         let late = self.lanes.iter().filter(|(_, lane)| is_late(lane));
         for to in late.map(|(to, _)| *to).collect::<Vec<_>>() {

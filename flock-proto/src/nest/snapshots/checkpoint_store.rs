@@ -35,6 +35,10 @@ impl HeldCopy {
         self.runner == from && self.rank() <= (forget.instance.fence, forget.number)
     }
 
+    fn is_replaced_by(&self, new: &Snapshot) -> bool {
+        new.has(&self.snapshot.id()) || self.snapshot.instance == new.instance
+    }
+
     pub(crate) const fn rank(&self) -> (Fence, u64) {
         (self.fence, self.number)
     }
@@ -82,8 +86,7 @@ impl Copies {
 
     /// Stores a copy, and drops the older copies that it replaces.
     pub(crate) fn put(&mut self, name: &BirdName, held: HeldCopy) {
-        let new = &held.snapshot;
-        self.take(name, |old| new.has(&old.snapshot.id()) || old.snapshot.instance == new.instance);
+        self.take(name, |old| old.is_replaced_by(&held.snapshot));
         self.bytes += held.snapshot.state.len();
         let runner = held.runner;
         let copies = self.held.get_or_insert_with(name, Vec::new);
@@ -138,11 +141,13 @@ impl Copies {
     /// no room for it.
     fn store_copy(&mut self, config: &Config, name: &BirdName, held: HeldCopy) -> bool {
         let snapshot_id = held.snapshot.id();
-        let mut known = self.held.get(name).into_iter().flatten();
-        if known.any(|known| known.snapshot.has(&snapshot_id)) {
+        let known = || self.held.get(name).into_iter().flatten();
+        if known().any(|known| known.snapshot.has(&snapshot_id)) {
             return true;
         }
-        let has_room = self.bytes + held.snapshot.state.len() <= config.standby_bytes;
+        let replaced = known().filter(|old| old.is_replaced_by(&held.snapshot));
+        let freed: usize = replaced.map(|old| old.snapshot.state.len()).sum();
+        let has_room = self.bytes - freed + held.snapshot.state.len() <= config.standby_bytes;
         if has_room {
             self.put(name, held);
         }

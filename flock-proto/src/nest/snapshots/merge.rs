@@ -18,7 +18,7 @@ use crate::registry::Record;
 #[cfg(feature = "sim")]
 use crate::registry::Registry;
 use crate::wire::{CarriedSnapshots, InstanceId, Saved, Snapshot};
-use crate::{BirdName, BirdState, Config, Effect, Event, Fence, Time};
+use crate::{BirdName, BirdState, Config, Effect, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
 #[derive(Debug)]
@@ -40,7 +40,6 @@ impl Merges {
     /// as reported by the driver.
     pub(crate) fn carried_by(
         &mut self,
-        io: &mut Io,
         standby: &Standby,
         name: &BirdName,
         bird: &mut Instance,
@@ -55,28 +54,8 @@ impl Merges {
         };
         carried.others.extend(self.take_leftovers(name));
         carried.standby |= standby.is_kept(name);
-        Self::cap(io, name, &mut carried);
-        carried
-    }
-
-    /// Drops redundant snapshots, and then others until `carried` fits into `Config::carried_bytes`.
-    /// Unmerged snapshots of other instances are dropped before the bird's own.
-    pub(crate) fn cap(io: &mut Io, name: &BirdName, carried: &mut CarriedSnapshots) {
         carried.drop_included();
-        let mut lost = 0;
-        while carried.size() > io.config.carried_bytes {
-            lost += 1;
-            if carried.others.pop().is_none() {
-                carried.snapshot = None;
-            }
-        }
-        if lost > 0 {
-            let why = format!(
-                "the states that a bird carries are limited to {} bytes",
-                io.config.carried_bytes
-            );
-            io.report(Event::StateLost { bird: name.clone(), why });
-        }
+        carried
     }
 
     /// Returns the state from which a new instance is restored, and the states that it must merge.

@@ -10,7 +10,8 @@ use flock_proto::wire::{
     Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart,
     Ended, Forget, Frame, Heartbeat, InstanceId, InstanceKey, JoinAck, KeptOut, Listed, Ops,
     OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
-    Roster, Seal, SealPart, Snapshot, SnapshotId, Suspected, Swim, SystemClock,
+    Roster, Seal, SealPart, Snapshot, SnapshotId, Suspected, Swim, SystemClock, TransferAck,
+    TransferEnd, TransferPart,
 };
 use flock_proto::wire::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
@@ -251,6 +252,9 @@ pub fn control_frames() -> Vec<Frame> {
             past: vec![snapshot().id()],
             remaining: Duration::from_secs(9),
         }),
+        Frame::TransferPart(TransferPart { transfer: 1, offset: 0, bytes: "part".into() }),
+        Frame::TransferAck(TransferAck { transfer: 1, received: 4 }),
+        Frame::TransferEnd(TransferEnd { transfer: 1, sizes: vec![4], frame: "frame".into() }),
         Frame::RemindersDigest(RemindersDigest { digest: 7, urgent: true }),
         Frame::RemindersWanted(RemindersWanted {
             from: 1,
