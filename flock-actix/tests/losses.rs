@@ -70,20 +70,16 @@ async fn a_kill_is_a_loss_and_ends_the_streams_of_that_nest() {
 
 #[simulated::test(virtual_only)]
 async fn a_move_is_a_loss_only_without_the_state() {
-    let flock = lobbies(|nest| nest.species::<Counter>().snapshot_bytes(100)).await;
+    let flock = lobbies(|nest| nest.species::<Counter>()).await;
     let (small, _) = start_on::<Moving>(&flock, 2, || 0).await;
-    let (large, _) = start_on::<Moving>(&flock, 2, || 0).await;
     let (plain, _) = start_on::<Counter>(&flock, 2, Default::default).await;
-    visit::<Moving>(flock.nest(0), &large, Visit::Enter(0..100)).await;
     // A loss before the stream was made isn't reported.
     crash::<Moving>(flock.nest(0), &small).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let [mut small, mut large, mut plain] =
-        [small, large, plain].map(|name| watch(flock.nest(0), &name));
+    let [mut small, mut plain] = [small, plain].map(|name| watch(flock.nest(0), &name));
     assert_eq!(all(&mut small).await, []);
     flock.nest(2).leave().await.expect("it leaves");
     assert_eq!(all(&mut small).await, []);
-    assert_eq!(all(&mut large).await, [Loss::Move]);
     assert_eq!(all(&mut plain).await, [Loss::Move]);
 }
 

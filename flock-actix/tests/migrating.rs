@@ -305,13 +305,12 @@ async fn moved_without(flock: &TestFlock, name: &str) -> String {
 }
 
 #[simulated::test]
-async fn a_state_that_is_too_large_is_lost_in_a_move() {
+async fn the_limit_for_durable_states_does_not_apply_to_a_snapshot() {
     let flock = tallies(2).await;
     let (name, bird) = start_on::<Tally>(&flock, 0, || ()).await;
-    bird.send(Grow(100_001)).await.expect("it grows");
-    let why = moved_without(&flock, &name).await;
-    assert!(why.contains("the limit of 97.7 KiB"), "{why}");
-    assert_eq!(one(flock.nest(1), &name).await, 1, "the bird runs with a new state");
+    assert_eq!((bird.send(Grow(100_001)).await, bird.send(One).await), (Ok(()), Ok(1)));
+    flock.nest(0).leave().await.expect("it leaves");
+    assert_eq!(one(flock.nest(1), &name).await, 2);
 }
 
 #[simulated::test]
@@ -346,6 +345,7 @@ mod later {
 
     impl Bird for Tally {
         type Args = ();
+        const DISCARDS_UNREADABLE_SNAPSHOTS: bool = true;
 
         async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
             Ok(Self("afresh".into()))

@@ -138,7 +138,7 @@ impl Handler<KeepPay> for Mirror {
 }
 
 async fn mirrors() -> (TestFlock, [BirdRef<Mirror>; 2]) {
-    let flock = TestFlock::with(2, |nest| nest.species::<Mirror>().snapshot_bytes(4 << 20)).await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Mirror>()).await;
     let (name, here) = start_on::<Mirror>(&flock, 0, || Value::Nothing).await;
     let there = flock.nest(1).bird(&name).expect("a name");
     (flock, [here, there])

@@ -138,13 +138,14 @@ async fn the_state_survives_a_deploy_from_skipped_to_refilled_fields_and_its_rol
 }
 
 #[simulated::test]
-async fn a_nest_without_the_data_reports_the_lost_state_with_the_type() {
+async fn a_nest_without_the_data_keeps_the_state_and_names_the_type() {
     let mut flock = TestFlock::with(2, build("first")).await;
     flock.deploy(0, |nest| nest.species::<Desk>().species::<Pair>()).await;
     start_on::<Pair>(&flock, 1, || ()).await;
     let mut events = flock.nest(0).events();
     flock.nest(1).leave().await.unwrap();
-    let lost = |event: &Event| matches!(event, Event::StateLost { .. }).then(|| event.to_string());
-    let text = until(&mut events, lost).await;
-    assert!(text.contains("Pool"), "{text}");
+    let fails =
+        |event: &Event| matches!(event, Event::HatchesFail { .. }).then(|| event.to_string());
+    let text = until(&mut events, fails).await;
+    assert!(text.contains("snapshot is kept") && text.contains("Pool"), "{text}");
 }

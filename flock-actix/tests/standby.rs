@@ -242,7 +242,7 @@ impl Handler<Keep> for Loner {
 async fn ledgers(nests: usize) -> TestFlock {
     TestFlock::with(nests, |nest| {
         let nest = nest.species::<Ledger>().species::<Diary>().species::<Writer>();
-        nest.species::<Loner>().snapshot_bytes(100_000)
+        nest.species::<Loner>()
     })
     .await
 }
@@ -379,20 +379,6 @@ async fn a_failed_checkpoint_reports_why_no_other_nest_holds_the_state() {
         why,
         Err("the species has no checkpoints; `Migrate::STANDBY` turns them on".to_owned())
     );
-
-    let flock = ledgers(2).await;
-    let mut events = flock.nest(0).events();
-    let (name, _) = crate::common::start_on::<Ledger>(&flock, 0, || 0).await;
-    let bird = ledger(flock.nest(0), &name);
-    bird.send(Grow(150_000)).await.expect("an answer");
-    let why = bird.send(Keep(1)).await.expect("an answer").expect_err("too large");
-    assert!(why.contains("more than the 97.7 KiB"), "{why}");
-    let told = until(&mut events, |event| match event {
-        Event::NotCheckpointed { bird, why } => Some((bird.to_string(), why.clone())),
-        _ => None,
-    });
-    let told = told.await;
-    assert_eq!(told, (name, why));
 }
 
 #[simulated::test]
@@ -401,12 +387,22 @@ async fn a_nest_rejects_copies_beyond_its_limit() {
     let (name, _) = crate::common::start_on::<Ledger>(&flock, 1, || 0).await;
     let bird = ledger(flock.nest(0), &name);
     assert_eq!(bird.send(Keep(1)).await.expect("an answer"), Ok("nest-0".to_owned()));
-    bird.send(Grow(2000)).await.expect("an answer");
+    bird.send(Grow(600)).await.expect("an answer");
+    for _ in 0..2 {
+        bird.send(Keep(1)).await.expect("an answer").expect("a copy makes room for the next");
+    }
+    let mut events = flock.nest(1).events();
+    bird.send(Grow(1400)).await.expect("an answer");
     let why = bird.send(Keep(1)).await.expect("an answer").expect_err("no room");
     assert_eq!(
         why,
         "the nest that would hold the checkpoint is full; raise `Builder::standby_bytes` there"
     );
+    let told = until(&mut events, |event| match event {
+        Event::NotCheckpointed { bird, .. } => Some(bird.to_string()),
+        _ => None,
+    });
+    assert_eq!(told.await, name);
     assert_eq!(copies(&flock).await, 1);
 }
 

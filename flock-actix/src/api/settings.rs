@@ -32,9 +32,7 @@ use crate::cluster::security::certificates::Tls;
 use crate::cluster::security::cluster_key::ClusterKey;
 use crate::store::StoreSource;
 
-/// The upper limit of `snapshot_bytes`. It is well below the maximum frame size, because a moving
-/// bird's state is sent in one frame and may have to share it. After a partition, that frame can
-/// also carry unmerged snapshots from the bird's other instances.
+/// The upper limit of `snapshot_bytes`. Each commit of a bird writes its whole state.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
 /// The upper limit of `keep_keys_for` and `keep_copies_for`.

@@ -18,6 +18,7 @@
 //! - `state_digest`: tells whether two encoded states are the same. `patch`: merges JSON into one.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
 //! - `unknown`: keeps such fields when the value is written again.
+//! - `missing`: adds the required fields that a value lacks.
 //! - `value_type`: decodes values without naming their type.
 //! - `supplied`: finds the fields whose values come from a default or an upgrade.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
@@ -29,6 +30,7 @@ mod floats;
 mod format;
 mod loss;
 mod merge;
+mod missing;
 mod patch;
 mod read;
 mod state_digest;
@@ -51,13 +53,14 @@ pub(crate) use crate::base::codec::floats::find_non_finite;
 pub(crate) use crate::base::codec::format::is_own_error;
 pub(crate) use crate::base::codec::loss::{Loss, Rename, SuspectPayload, decode_embedded};
 pub(crate) use crate::base::codec::merge::with_fields_of;
+pub(crate) use crate::base::codec::missing::MissingFields;
 pub(crate) use crate::base::codec::patch::{Merge, Probe, with_only_keys};
 pub(crate) use crate::base::codec::read::notes::{HintCollector, LossHints};
 pub(crate) use crate::base::codec::read::slot::{Slot, filled};
 pub(crate) use crate::base::codec::read::{decode, decode_into};
 pub(crate) use crate::base::codec::state_digest::{Difference, StateDigest};
 pub(crate) use crate::base::codec::storable::{
-    StorableValue, encode_and_read_back, encode_args, encode_for_storage,
+    StorableValue, encode_and_read_back, encode_args, encode_for_storage, encode_snapshot,
 };
 pub(crate) use crate::base::codec::supplied::Supplied;
 pub(crate) use crate::base::codec::unknown::{Merged, Unknown};
@@ -71,4 +74,6 @@ pub(crate) use crate::base::codec::weight::weigh;
 #[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) use crate::base::codec::write::encode_plainly;
 pub(crate) use crate::base::codec::write::value::{DecodeOnly, Value, ValueSlot};
-pub(crate) use crate::base::codec::write::{Encoded, encode, encode_for, fingerprint};
+pub(crate) use crate::base::codec::write::{
+    Encoded, encode, encode_for, encoded_size, fingerprint,
+};

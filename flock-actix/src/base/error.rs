@@ -654,13 +654,9 @@ pub enum CheckpointError {
         "the nest that would hold the checkpoint is full; raise `Builder::standby_bytes` there"
     )]
     Full,
-    /// The snapshot is larger than [`Builder::snapshot_bytes`](crate::Builder::snapshot_bytes)
-    /// allows.
-    #[error(
-        "the snapshot has {}, more than the {} that `Builder::snapshot_bytes` allows",
-        Size(*.bytes),
-        Size(*.most)
-    )]
+    /// Never returned, because a snapshot has no size limit. Programs may still name it.
+    #[doc(hidden)]
+    #[error("the snapshot has {}, more than {}", Size(*.bytes), Size(*.most))]
     TooLarge {
         /// The size of the snapshot, in bytes.
         bytes: usize,

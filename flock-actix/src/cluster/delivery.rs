@@ -51,7 +51,6 @@
 //! - `timestamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
 //! - `side_thread`: runs user code that belongs to no bird.
 //! - `freeze_detector`: notices that this process was frozen. `gauges`: how long work waits here.
-//! - `large_snapshots`: the birds whose snapshots are near their limit.
 //! - `load_reports`: asks the other nests how long work waits there, for the shedder.
 //!
 //! For operators:
@@ -90,7 +89,6 @@ pub(crate) mod hold_state;
 mod inactive_entries;
 pub(crate) mod inbox;
 pub(crate) mod instances;
-pub(crate) mod large_snapshots;
 mod last_words;
 pub(crate) mod load_reports;
 pub(crate) mod losses;

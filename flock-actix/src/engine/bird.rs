@@ -277,7 +277,14 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// message or answer fails with [`NotDecodable`](crate::calls::CallError::NotDecodable). Reminders, outbox
     /// messages and jobs are tried again, also if a job's checkpoint is refused. A refused row of a view fails
     /// its query. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts the refusal.
+    ///
+    /// A rename in a [snapshot](crate::in_memory::Migrate::Snapshot) is refused even if this is `false`.
     const REFUSES_RENAMES: bool = false;
+
+    /// Whether a bird begins anew if this build can't [restore](crate::in_memory::Migrate::restore) its snapshot.
+    /// [`hatch`](Self::hatch) then builds it, and [`Event::StateLost`](crate::watching::Event::StateLost) gives the
+    /// reason. By default the bird keeps the snapshot, and waits for a build that can restore it.
+    const DISCARDS_UNREADABLE_SNAPSHOTS: bool = false;
 
     /// Builds the actor for a new instance: the first one, or a later one after a crash or a move.
     ///

@@ -9,6 +9,7 @@
 //! - `instance_ends`: winds an instance down, and decides whether the bird hatches again.
 //! - `blueprint`, `context`: hide the type of a species, so that all other files are compiled once.
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
+//! - `restore`: completes or keeps a snapshot that this build can't restore as it is.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the mailbox to the actor.
 //! - `other_builds`: makes a bird wait if it may have to move to another build.
@@ -19,7 +20,7 @@
 //! - `checkpointer`: takes the bird's checkpoints.
 //! - `history`: the metadata that is sent with a snapshot. `rivals`: merges or chooses states after a heal.
 //! - `heal_wait`: holds messages until those states have arrived. `rehatching`: drops them instead.
-//! - `snapshot_size`: reports a snapshot before it is too large to move.
+//! - `snapshot_size`: tells the nest's core which snapshots are large.
 //! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
 //! - `drain`: lets an ending instance finish its calls. `own_messages`: lets it handle the messages to its `Addr` and
 //!   those of `ctx.notify`.
@@ -53,6 +54,7 @@ mod pauses;
 mod pump;
 mod rehatching;
 mod restart_limit;
+mod restore;
 mod rivals;
 mod saving;
 mod snapshot_size;

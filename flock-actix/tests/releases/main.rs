@@ -13,6 +13,7 @@
 //! - `rollbacks`: types with a `downgrade`. `items`: such types in logs.
 //! - `schedules`: schedules that builds declare.
 //! - `keys`: keyed calls and their answers. `asks`: asks that another build repeats.
+//! - `snapshots`: new and renamed fields of birds in memory.
 //! - `species`: species that are renamed or removed.
 //! - `check`: a build reads a store before it is deployed. `varying`: it refuses a default that varies.
 
@@ -35,6 +36,7 @@ mod payloads;
 mod renames;
 mod rollbacks;
 mod schedules;
+mod snapshots;
 mod species;
 mod switch;
 mod unknown_fields;

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use actix::Actor;
+use flock_actix::calls::CallError;
 use flock_actix::feeds::Follow;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact;
@@ -61,7 +62,6 @@ fn expected(payload: Payload, phase: Phase, addition: &Addition) -> Outcome {
         // The old build writes its catch-all variant.
         (State | Entry | Row, _) if matches!(addition.name, "Gold" | "Silver") => Outcome::Reported,
         (State | Entry | Row, _) => Outcome::Whole,
-        (Snapshot, _) => Outcome::Reported,
         _ => partly,
     }
 }
@@ -306,9 +306,12 @@ async fn snapshots(world: &mut World) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for ((id, addition), mut losses) in world.cells().into_iter().zip(losses) {
         let room = world.sender().bird::<new::Room>(&format!("room-{id}")).unwrap();
-        let outcome = world.judge_answer(&addition, room.send(new::Swap(None)).await);
+        let answer = room.send(new::Swap(None)).await;
+        // A bird that keeps its snapshot has no instance, and its stream can't tell what became of it.
+        let is_kept = matches!(answer, Err(CallError::NotHatched { .. }));
+        let outcome = world.judge_answer(&addition, answer);
         let is_told = tokio::time::timeout(Duration::from_secs(1), losses.next()).await.is_ok();
-        outcomes.push(if is_told { Outcome::Reported } else { outcome });
+        outcomes.push(if is_told && !is_kept { Outcome::Reported } else { outcome });
     }
     outcomes
 }

@@ -24,7 +24,13 @@ const OF_BIRD: [(&str, usize, &str); 4] = [
     ),
     ("before_idle_end", 1, "fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>>"),
 ];
-const CONSTANTS: [&str; 4] = ["NEST_LABELS", "SHOWS_STATE", "DROPPED_FIELDS", "REFUSES_RENAMES"];
+const CONSTANTS: [&str; 5] = [
+    "NEST_LABELS",
+    "SHOWS_STATE",
+    "DROPPED_FIELDS",
+    "REFUSES_RENAMES",
+    "DISCARDS_UNREADABLE_SNAPSHOTS",
+];
 
 #[derive(Default)]
 pub(super) struct Hooks {

@@ -66,10 +66,10 @@ impl Builder {
         self
     }
 
-    /// Sets the size limit for the encoded state of a bird. A larger state of a bird that
-    /// [migrates](crate::in_memory::Migrate) is lost when it moves, which the nest [reports beforehand](crate::in_memory::Migrate::peek_snapshot).
-    /// A [durable](crate::Stored) bird undoes the
-    /// change that makes its state larger. Default: 1 MiB. The upper limit is 4 MiB.
+    /// Sets the size limit for the encoded state of a [durable](crate::Stored) bird, which undoes a change that makes
+    /// its state larger. Default: 1 MiB. The upper limit is 4 MiB.
+    ///
+    /// The snapshot of a bird that [migrates](crate::in_memory::Migrate) has no limit.
     pub const fn snapshot_bytes(mut self, most: usize) -> Self {
         self.chosen.snapshot_bytes = Some(most);
         self

@@ -147,7 +147,8 @@ impl Builder {
     }
 
     /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
-    /// the species with this wire name. The old field is then dropped, and the new one gets its default.
+    /// the species with this wire name. The old field is then dropped, and the new one gets its default. In a
+    /// [snapshot](crate::in_memory::Migrate::Snapshot), a new field without a default gets its value from `hatch`.
     pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
         self.chosen.allow_renames.get_or_insert_default().push(species.into());
         self

@@ -24,7 +24,7 @@ use crate::base::codec::read::notes::LossHints;
 use crate::base::codec::read::raw::RawValue;
 
 use crate::base::codec::write::value::{Value, with_slot_like};
-use crate::base::codec::write::{Encoded, write_value};
+use crate::base::codec::write::{Encoded, write_any_size};
 
 /// The most names in each list of a [`Loss`].
 const MAX_NAMES: usize = 16;
@@ -85,7 +85,7 @@ impl SuspectPayload<'_> {
         let format = Format::of(self.bytes);
         let encode = |value: &dyn Value| {
             let mut encoded = Encoded::empty();
-            write_value(&mut encoded.0, format, value).ok().map(|_| encoded)
+            write_any_size(&mut encoded.0, format, value).ok().map(|_| encoded)
         };
         if !self.hints.has_ignored() && encode(value).is_some_and(|encoded| encoded.0 == self.bytes)
         {

@@ -12,7 +12,10 @@ use serde::de::DeserializeOwned;
 use crate::base::codec::format::{Format, NIL};
 use crate::base::codec::read::slot::filled;
 use crate::base::codec::write::value::{Value, ValueSlot, with_slot_like};
-use crate::base::codec::write::{EncodeNotes, Encoded, read_back, write_value};
+use crate::base::codec::write::{EncodeNotes, Encoded, read_back, write_any_size, write_value};
+
+/// A larger snapshot isn't read back, because that would take longer than encoding it.
+const MAX_READ_BACK: usize = 4 << 20;
 
 /// An encoded value that is to be stored.
 pub(crate) struct StorableValue {
@@ -27,14 +30,38 @@ pub(crate) fn encode_for_storage(value: &dyn Value) -> Result<StorableValue, Str
     with_slot_like(value, |copy| encode_with_slot(value, copy))
 }
 
+/// Like [`encode_for_storage`], for a value of any size.
+pub(crate) fn encode_snapshot(value: &dyn Value) -> Result<StorableValue, String> {
+    let Encoded(scratch) = &mut Encoded::empty();
+    let notes = write_any_size(scratch, Format::Plain, value)?;
+    if scratch.len() <= MAX_READ_BACK {
+        return with_slot_like(value, |copy| choose_format(value, scratch, &notes, copy));
+    }
+    if notes.some_became_none || notes.asked_if_human_readable.get() || notes.wide_number {
+        scratch.clear();
+        write_any_size(scratch, Format::Extended, value)?;
+    }
+    Ok(StorableValue { bytes: std::mem::take(scratch).into(), round_trip_error: None })
+}
+
 fn encode_with_slot(value: &dyn Value, copy: &mut dyn ValueSlot) -> Result<StorableValue, String> {
     let Encoded(scratch) = &mut Encoded::empty();
     let notes = write_value(scratch, Format::Plain, value)?;
+    choose_format(value, scratch, &notes, copy)
+}
+
+/// `scratch` has the value in the plain format.
+fn choose_format(
+    value: &dyn Value,
+    scratch: &mut Vec<u8>,
+    notes: &EncodeNotes,
+    copy: &mut dyn ValueSlot,
+) -> Result<StorableValue, String> {
     // A type that calls `is_human_readable` can decode successfully and still come back changed. For example, an
     // `IpAddr` in an untagged enum may come back as a list. So in that case, compare the decoded value with the
     // original.
-    let stays_plain = fits_plain_format(scratch, &notes)
-        && read_back(scratch, &notes, copy).is_ok()
+    let stays_plain = fits_plain_format(scratch, notes)
+        && read_back(scratch, notes, copy).is_ok()
         && (!notes.asked_if_human_readable.get()
             || are_alike(value, filled(copy.value())) == Ok(true));
     let round_trip_error = if stays_plain {

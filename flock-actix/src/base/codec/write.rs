@@ -8,7 +8,7 @@ mod parts;
 pub(super) mod value;
 
 use std::cell::Cell;
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 
 use serde::{Serialize, Serializer, ser};
 
@@ -106,6 +106,17 @@ pub(super) fn write_value(
     format: Format,
     value: &dyn Writable,
 ) -> Result<EncodeNotes, String> {
+    let notes = write_any_size(out, format, value)?;
+    if out.len() <= MAX_PAYLOAD { Ok(notes) } else { Err(too_large(value, out.len())) }
+}
+
+/// Like [`write_value`], without the limit of a message. A snapshot has none.
+#[inline(always)]
+pub(super) fn write_any_size(
+    out: &mut Vec<u8>,
+    format: Format,
+    value: &dyn Writable,
+) -> Result<EncodeNotes, String> {
     if format == Format::Extended {
         out.extend_from_slice(&[ESCAPE, EXTENDED]);
     }
@@ -113,27 +124,29 @@ pub(super) fn write_value(
     let written = caught(|| value.write_to(Writer::new(&mut output, Depth::default())));
     *out = output.bytes;
     match written {
-        Ok(Ok(())) if out.len() <= MAX_PAYLOAD => Ok(output.notes),
-        failed => Err(why_not_written(value, failed, out.len())),
+        Ok(Ok(())) => Ok(output.notes),
+        Ok(Err(error)) => Err(not_written(value, &error)),
+        Err(panic) => Err(not_written(value, &panic)),
     }
 }
 
+/// How many bytes a snapshot has when it is encoded.
+pub(crate) fn encoded_size(value: &dyn Writable) -> Result<usize, String> {
+    let mut bytes = Vec::new();
+    write_any_size(&mut bytes, Format::Extended, value).map(|_| bytes.len())
+}
+
 #[cold]
-fn why_not_written(
-    value: &dyn Writable,
-    written: Result<Result<(), Error>, String>,
-    length: usize,
-) -> String {
-    of_type(
-        value.type_name(),
-        &match written {
-            Ok(Ok(())) => {
-                format!("when encoded, it has {}", Excess { size: length, limit: MAX_PAYLOAD })
-            }
-            Ok(Err(error)) => error.to_string(),
-            Err(panic) => panic,
-        },
+fn too_large(value: &dyn Writable, size: usize) -> String {
+    not_written(
+        value,
+        &format_args!("when encoded, it has {}", Excess { size, limit: MAX_PAYLOAD }),
     )
+}
+
+#[cold]
+fn not_written(value: &dyn Writable, why: &dyn Display) -> String {
+    of_type(value.type_name(), &why.to_string())
 }
 
 /// Decodes a value that was just encoded, to check that the receiver will be able to decode it.

@@ -146,12 +146,12 @@ impl DecodeAs<'_> {
             Self::ActorMessage | Self::Offer | Self::OtherAnswer | Self::TransactionResult => {
                 FieldRules::NONE
             }
-            Self::Event(rules) | Self::Snapshot(rules) => {
-                FieldRules { refuses_renames: false, ..*rules }
-            }
-            Self::Job(rules) | Self::Checkpoint(rules) | Self::Stored(rules) | Self::Row(rules) => {
-                *rules
-            }
+            Self::Event(rules) => FieldRules { refuses_renames: false, ..*rules },
+            Self::Snapshot(rules)
+            | Self::Job(rules)
+            | Self::Checkpoint(rules)
+            | Self::Stored(rules)
+            | Self::Row(rules) => *rules,
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) struct Settings {
     pub(crate) drain_timeout: Duration,
     /// How long this nest may take to hand over its birds when it leaves.
     pub(crate) leave_timeout: Duration,
-    /// Maximum size of a bird's state that is sent to another nest, in bytes.
+    /// Maximum size of a durable bird's state, in bytes.
     pub(crate) snapshot_bytes: usize,
     /// The nest's budget of memory.
     pub(crate) memory_bytes: usize,

@@ -15,7 +15,6 @@ use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::builds::types::Types;
 use crate::cluster::delivery::field_rules::FieldRules;
 use crate::cluster::delivery::handled::Handled;
-use crate::cluster::delivery::large_snapshots::LargeSnapshots;
 use crate::cluster::delivery::reminders::declared::DeclaredSchedule;
 use crate::cluster::delivery::save_limit::SaveLimit;
 
@@ -77,7 +76,6 @@ pub(crate) struct Species {
     pub(crate) hatch_limit: HatchLimit,
     pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,
-    pub(crate) large_snapshots: LargeSnapshots,
     /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
     pub(crate) restarts: [AtomicU64; 5],
 }

@@ -177,7 +177,8 @@ impl fmt::Debug for Hatching {
 /// # assert!(hatch(7).is_err_and(|error| error.is::<Gone>()));
 /// ```
 ///
-/// After any other error `hatch` is called again later.
+/// After any other error `hatch` is called again later. So it is after this one, if that `hatch` was only to supply the
+/// [new fields of a snapshot](crate::in_memory::Migrate::Snapshot).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, thiserror::Error)]
 #[error("the bird no longer exists")]
 pub struct Gone;

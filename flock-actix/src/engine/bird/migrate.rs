@@ -11,11 +11,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::codec::{self, StorableValue};
-use crate::base::codec::{Loss, ValueType};
+use crate::base::codec::{Loss, MissingFields, ValueType};
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::builds::types::PayloadKind;
 use crate::cluster::delivery::decode::BindingPurpose;
+use crate::cluster::delivery::field_rules::FieldRules;
 use crate::cluster::delivery::payloads::{DecodeAs, Reading};
 use crate::engine::bird::any_actor::{Measured, Merged};
 use crate::engine::bird::{Bird, Hatching, Standby};
@@ -25,16 +26,17 @@ use crate::engine::bird::{Bird, Hatching, Standby};
 /// Without this trait, [`hatch`](Bird::hatch) builds the bird from scratch after each move. A durable bird ignores it.
 ///
 /// The snapshot is taken after in-flight calls finish and before any later call begins, so it
-/// includes the effects of all answered calls.
+/// includes the effects of all answered calls. It may have any size. Its bird's thread encodes and decodes it, and the
+/// nests send a large one in parts, between their other messages.
 ///
 /// If the state is lost, `hatch` builds the bird instead. This happens in these cases:
 ///
 /// - The bird crashes.
 /// - Its nest dies, and the bird has no [checkpoint](Self::STANDBY).
 /// - Its species [`rehatches`](crate::bird!), and another instance may have run.
-/// - The snapshot can't be taken in time, exceeds
-///   [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be restored.
-///   [`Event::StateLost`](crate::watching::Event::StateLost) gives the reason.
+/// - The snapshot can't be taken or encoded in time, or isn't sent within
+///   [`leave_timeout`](crate::Builder::leave_timeout). [`Event::StateLost`](crate::watching::Event::StateLost) gives the reason.
+/// - It can't be restored, and the species [discards](Bird::DISCARDS_UNREADABLE_SNAPSHOTS) such snapshots.
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -74,8 +76,14 @@ use crate::engine::bird::{Bird, Hatching, Standby};
     note = "the option `migrates` requires `impl Migrate for {Self}`"
 )]
 pub trait Migrate: Bird {
-    /// The serializable form of the bird's state. While old and new builds share a flock, add only
-    /// fields with `#[serde(default)]`.
+    /// The serializable form of the bird's state.
+    ///
+    /// If a snapshot of an earlier build lacks fields that have no default, Flock calls [`hatch`](Bird::hatch) once, takes
+    /// their values from the snapshot of that actor, and drops it before it starts. That works for named fields, also in
+    /// nested structs. A new field in a tuple, or in the elements of a collection, needs `#[serde(default)]`.
+    ///
+    /// A snapshot that lacks a field and has an unknown one counts as renamed, and isn't [restored](Self::restore). Give
+    /// the field `#[serde(alias = "…")]`, or add the old name to [`DROPPED_FIELDS`](Bird::DROPPED_FIELDS).
     ///
     /// A bird whose snapshot has a new field or variant goes to a build that reads it. If none is up, it is restored
     /// without that field. [`Flock::losses`](crate::Flock::losses) and [`Event::StateLost`](crate::watching::Event::StateLost)
@@ -108,12 +116,11 @@ pub trait Migrate: Bird {
     /// from `hatch` is then replaced, before it starts, by one that is restored from its snapshot.
     fn snapshot(&mut self) -> Self::Snapshot;
 
-    /// Shows the state of a running bird, so that Flock can report a snapshot before it is too large to move. Return
+    /// Shows the state of a running bird, so that Flock knows its size before it moves. Return
     /// anything that is encoded as the snapshot is, such as `Some(&self.players)`. The derive macro writes this.
     ///
-    /// It is called 10 s after a hatch or a message, and five minutes after a timer or a stream has run. From 80 % of
-    /// [`snapshot_bytes`](crate::Builder::snapshot_bytes), the nest logs a warning, and its health has
-    /// [`SnapshotNearLimit`](crate::watching::Problem::SnapshotNearLimit).
+    /// Birds with more than 1 MiB take turns to move, and answer calls until then. This is called 10 s after a hatch or a
+    /// message, and five minutes after a timer or a stream has run, until the state has 8 MiB.
     ///
     /// With `None`, Flock calls [`snapshot`](Self::snapshot) if the species has a [`STANDBY`](Self::STANDBY).
     /// Otherwise that method may take the state out of the actor, so Flock learns the size only in each move.
@@ -125,10 +132,14 @@ pub trait Migrate: Bird {
     /// own thread.
     ///
     /// `snapshot` is an error if the snapshot can't be decoded, for example because another build
-    /// wrote it. Decode it as another type with [`SnapshotError::read`].
+    /// wrote it. Decode it as another type with [`SnapshotError::read`], or return the error. If the snapshot only lacks
+    /// [new fields](Self::Snapshot), this is then called again with them.
     ///
     /// # Errors
-    /// After an error or a panic the state is lost, and `hatch` builds the bird.
+    /// After an error or a panic, the bird keeps its snapshot and tries again, as after a failed `hatch`. Calls fail with
+    /// [`NotHatched`](crate::calls::CallError::NotHatched) and the cause, and casts wait. The snapshot goes along in each
+    /// move, and the bird moves to a build that can decode it. [`Flock::stop`](crate::Flock::stop) drops it, and so does
+    /// [`DISCARDS_UNREADABLE_SNAPSHOTS`](Bird::DISCARDS_UNREADABLE_SNAPSHOTS).
     fn restore(
         args: Self::Args,
         snapshot: Result<Self::Snapshot, SnapshotError>,
@@ -149,6 +160,7 @@ pub trait Migrate: Bird {
     /// [`Event::StateLost`](crate::watching::Event::StateLost). If the other state wins, this instance ends as
     /// [`Superseded`](crate::birds::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
     ///
+    /// - The same rules apply to a state that this build can't decode, even if the species has this method.
     /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has
     ///   changed since its own `hatch` counts.
     /// - If both have changed, an instance that was frozen loses to the one that was restored from its checkpoint.
@@ -204,6 +216,10 @@ pub struct Migration<B> {
     pub(crate) measure: fn(&Arc<DataPlane>, &mut B) -> Measured,
     /// Builds a bird from its arguments and a snapshot. A panic in `restore` becomes an error.
     pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
+    /// Whether a snapshot can't be decoded because it lacks a field. Fails if it seems to have a renamed one.
+    pub(crate) lacks_field: fn(&Arc<DataPlane>, &[u8]) -> Result<bool, String>,
+    /// Adds those fields to a snapshot, from a bird that has just hatched.
+    pub(crate) fill: fn(&Arc<DataPlane>, &[u8], &mut B) -> Result<Bytes, String>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
     /// bird.
     pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<Merged, String>,
@@ -238,6 +254,8 @@ impl<B: Migrate> Migration<B> {
             take: take::<B>,
             measure: measure::<B>,
             restore: restore::<B>,
+            lacks_field: lacks_field::<B>,
+            fill: fill::<B>,
             merge: merge::<B>,
             standby: B::STANDBY,
             carries_all: B::CARRIES_ALL,
@@ -253,7 +271,7 @@ impl<B: Migrate> Default for Migration<B> {
 }
 
 fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValue, String> {
-    let encode = || codec::encode_for_storage(&bird.snapshot());
+    let encode = || codec::encode_snapshot(&bird.snapshot());
     match plane.bound(BindingPurpose::Encoding, || caught(encode)) {
         Ok(Ok(kept)) => Ok(kept),
         Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
@@ -263,11 +281,11 @@ fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValu
 
 fn measure<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Measured {
     let encode = || {
-        let peeked = bird.peek_snapshot().map(|state| codec::encode(&state));
-        peeked.or_else(|| B::STANDBY.is_on().then(|| codec::encode(&bird.snapshot())))
+        let peeked = bird.peek_snapshot().map(|state| codec::encoded_size(&state));
+        peeked.or_else(|| B::STANDBY.is_on().then(|| codec::encoded_size(&bird.snapshot())))
     };
     match plane.bound(BindingPurpose::Measuring, || caught(encode)) {
-        Ok(encoded) => Some(encoded?.map(|bytes| bytes.len()).map_err(|error| error.to_string())),
+        Ok(size) => size,
         Err(panic) => Some(Err(format!("it {panic}"))),
     }
 }
@@ -276,10 +294,11 @@ fn measure<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Measured {
 fn read<B: Migrate>(
     plane: &Arc<DataPlane>,
     bytes: Bytes,
+    refuses_renames: bool,
 ) -> Result<(B::Snapshot, Loss), SnapshotError> {
     let mut slot = None;
-    let kind = DecodeAs::Snapshot(&const { super::field_rules::of::<B>() });
-    match kind.decode(Some(plane), &bytes, &mut slot) {
+    let rules = FieldRules { refuses_renames, ..super::field_rules::of::<B>() };
+    match DecodeAs::Snapshot(&rules).decode(Some(plane), &bytes, &mut slot) {
         Reading::Whole => Ok((codec::filled(slot), Loss::default())),
         Reading::Partial(loss) => Ok((codec::filled(slot), *loss)),
         Reading::Renamed(why) => Err(SnapshotError { why, bytes }),
@@ -294,7 +313,7 @@ fn restore<B: Migrate>(
     hatching: &Hatching,
 ) -> Result<B, String> {
     let args = super::field_rules::decode_args::<B>(plane, args)?;
-    let snapshot = read::<B>(plane, state.clone()).map(|(snapshot, loss)| {
+    let snapshot = read::<B>(plane, state.clone(), true).map(|(snapshot, loss)| {
         if !loss.fields.is_empty()
             && !plane.has_only_defaults(B::SPECIES, &PayloadKind::Snapshot, &state)
         {
@@ -309,8 +328,27 @@ fn restore<B: Migrate>(
         .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }
 
+fn missing_fields<B: Migrate>(plane: &DataPlane) -> MissingFields<'static> {
+    let allows_renames = plane.settings.allow_renames.iter().any(|name| name == B::SPECIES);
+    let declared = (!allows_renames).then_some(B::DROPPED_FIELDS);
+    MissingFields { value_type: ValueType::of::<B::Snapshot>(1), declared }
+}
+
+fn lacks_field<B: Migrate>(plane: &Arc<DataPlane>, state: &[u8]) -> Result<bool, String> {
+    let first = plane.bound(BindingPurpose::Decoding, || missing_fields::<B>(plane).first(state));
+    first.map(|name| name.is_some())
+}
+
+fn fill<B: Migrate>(plane: &Arc<DataPlane>, state: &[u8], new: &mut B) -> Result<Bytes, String> {
+    let fill = || missing_fields::<B>(plane).fill(state, &new.snapshot()).map(Bytes::from);
+    plane
+        .bound(BindingPurpose::Encoding, || caught(fill))
+        .unwrap_or_else(|panic| Err(format!("taking a snapshot {panic}")))
+}
+
 fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<Merged, String> {
-    let (other, loss) = read::<B>(plane, state).map_err(|error| error.to_string())?;
+    // A state that can't be decoded may still be the only one with changes.
+    let Ok((other, loss)) = read::<B>(plane, state, false) else { return Ok(Merged::No) };
     UNMERGED.set(None);
     bird.merge(other);
     if UNMERGED.take() == Some(TypeId::of::<B>()) {

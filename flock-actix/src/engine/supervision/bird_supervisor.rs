@@ -120,7 +120,6 @@ pub(crate) fn species<B: Bird>() -> Species {
         save_limit: SaveLimit::default(),
         needs_look_ups: false.into(),
         outage: Outage::default(),
-        large_snapshots: Default::default(),
         restarts: Default::default(),
     }
 }

@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flock_proto::BirdState;
 
 use crate::base::codec::StorableValue;
 use crate::cluster::delivery::DataPlane;
@@ -15,6 +16,7 @@ use crate::engine::feeds::Feeds;
 use crate::engine::supervision::context::{self, ActorContext};
 use crate::engine::supervision::history::Source;
 use crate::engine::supervision::own_work::set_up::SetUpTasks;
+use crate::engine::supervision::restore::recover;
 use crate::engine::supervision::stop_hooks::{self, RunStopHooks};
 
 pub(super) type NewActor = Box<dyn ActorContext>;
@@ -29,6 +31,7 @@ pub(super) struct Blueprint {
     pub(super) rehatches: bool,
     pub(super) is_supervised: bool,
     pub(super) is_scoped: bool,
+    pub(super) discards_unreadable_snapshots: bool,
     /// Whether the actor implements `Supervised`, but its species isn't `supervised`.
     pub(super) lacks_supervisor: bool,
     /// Set if the species migrates.
@@ -42,6 +45,9 @@ pub(super) struct Blueprint {
     pub(super) hatch_and_restore: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
     /// Makes the actor from a snapshot.
     pub(super) restore: fn(Arguments<'_>, Bytes, &Hatching) -> Result<NewActor, String>,
+    /// Goes on after `restore` has failed with this error.
+    pub(super) recover:
+        fn(Arguments<'_>, BirdState, String, Hatching) -> Result<HatchFuture, String>,
 }
 
 #[derive(Clone, Copy)]
@@ -60,6 +66,7 @@ impl Blueprint {
             rehatches: B::REHATCHES,
             is_supervised: B::RESTART.is_some(),
             is_scoped: B::SCOPED,
+            discards_unreadable_snapshots: B::DISCARDS_UNREADABLE_SNAPSHOTS,
             lacks_supervisor: B::IMPLEMENTS_SUPERVISED && B::RESTART.is_none(),
             standby: match &B::MIGRATION {
                 Some(migration) => Some(migration.standby),
@@ -74,6 +81,7 @@ impl Blueprint {
                 hatch::<B>
             },
             restore: restore::<B>,
+            recover: if B::MIGRATION.is_some() { recover::<B> } else { |_, _, why, _| Err(why) },
         }
     }
 
@@ -102,23 +110,47 @@ fn hatch_and_restore<B: Bird>(
     let plane = args.plane.clone();
     let args = args.bytes.clone();
     Ok(Box::pin(async move {
-        let decoded = || decode_args::<B>(&plane, &args).map_err(anyhow::Error::msg);
-        let end_feed = || Feeds::of(&plane).publishers.end(&hatching.entry.name, false);
-        // The tasks of this first actor must not run beside those of the second.
-        let mut tasks = SetUpTasks::new(hatching.entry.hash, B::SCOPED);
-        let mut hatch = pin!(B::hatch(decoded()?, &hatching));
-        let mut bird = poll_fn(|task| tasks.collect(|| hatch.as_mut().poll(task))).await?;
-        let first = (migration.take)(&plane, &mut bird);
-        drop((tasks, bird));
-        end_feed();
+        let first = look_at_new(&args, &hatching, |bird| (migration.take)(&plane, bird)).await?;
         if let Ok(StorableValue { bytes, round_trip_error: None }) = first
             && let Ok(bird) = (migration.restore)(&plane, &args, bytes.clone(), &hatching)
         {
             return Ok((context::new(bird), Source::Hatch(Some(bytes))));
         }
-        end_feed();
-        Ok((context::new(B::hatch(decoded()?, &hatching).await?), Source::Hatch(None)))
+        hatch_in_place::<B>(&args, &hatching).await
     }))
+}
+
+/// Hatches an actor only to show it to `look`. It never starts.
+pub(super) async fn look_at_new<B: Bird, T>(
+    args: &Bytes,
+    hatching: &Hatching,
+    look: impl FnOnce(&mut B) -> T,
+) -> anyhow::Result<T> {
+    let args = decode_args::<B>(&hatching.entry.home, args).map_err(anyhow::Error::msg)?;
+    // The tasks of this first actor must not run beside those of the second.
+    let mut tasks = SetUpTasks::new(hatching.entry.hash, B::SCOPED);
+    end_feed(hatching);
+    let mut hatch = pin!(B::hatch(args, hatching));
+    let mut bird = poll_fn(|task| tasks.collect(|| hatch.as_mut().poll(task))).await?;
+    let seen = look(&mut bird);
+    drop((tasks, bird));
+    end_feed(hatching);
+    Ok(seen)
+}
+
+/// Hatches the actor in place of one that couldn't be restored.
+pub(super) async fn hatch_in_place<B: Bird>(
+    args: &Bytes,
+    hatching: &Hatching,
+) -> anyhow::Result<(NewActor, Source)> {
+    let args = decode_args::<B>(&hatching.entry.home, args).map_err(anyhow::Error::msg)?;
+    end_feed(hatching);
+    Ok((context::new(B::hatch(args, hatching).await?), Source::Hatch(None)))
+}
+
+/// An actor that is dropped, or that `restore` has only begun to build, may have opened the bird's feed.
+fn end_feed(hatching: &Hatching) {
+    Feeds::of(&hatching.entry.home).publishers.end(hatching.name(), false);
 }
 
 fn restore<B: Bird>(

@@ -130,8 +130,5 @@ fn take(actor: &mut dyn AnyActor, plane: &Arc<DataPlane>) -> Result<Bytes, Check
             "a copy of its state couldn't be restored: {why}"
         )));
     }
-    match (state.bytes.len(), plane.settings.snapshot_bytes) {
-        (bytes, most) if bytes > most => Err(CheckpointError::TooLarge { bytes, most }),
-        _ => Ok(state.bytes),
-    }
+    Ok(state.bytes)
 }

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll, ready};
 
-use flock_proto::Event;
-
 use crate::base::runtime::activity::RunningBird;
 use crate::base::runtime::panics::{caught, explained};
 use crate::base::spans;
@@ -20,6 +18,7 @@ use crate::engine::supervision::blueprint::{Arguments, HatchFuture};
 use crate::engine::supervision::history::Source;
 use crate::engine::supervision::instance::Hatched;
 use crate::engine::supervision::own_work::set_up::SetUpTasks;
+use crate::engine::supervision::restore::keep_snapshot;
 
 /// A future that yields the new actor, usually by running the application's `hatch`. It is ready at
 /// once if the bird was restored from a snapshot, or if its arguments can't be decoded.
@@ -32,15 +31,16 @@ pub(super) struct Hatch {
     running: RunningBird,
     span: tracing::Span,
     is_first: bool,
+    /// Whether the bird has a snapshot that neither a panic nor `Gone` may drop.
+    keeps_snapshot: bool,
     engine: Option<Box<Engine>>,
     tasks: SetUpTasks,
 }
 
 impl Hatch {
-    /// Restores the bird from its snapshot. If there is none, or if that fails, falls back to the
-    /// application's `hatch`.
+    /// Restores the bird from its snapshot. If there is none, runs the application's `hatch`.
     pub(super) fn new(bird: &mut Restarter, engine: Option<Box<Engine>>) -> Self {
-        let snapshot = bird.rare.as_mut().and_then(|rare| rare.snapshot.take());
+        let snapshot = bird.snapshot_to_restore();
         let hatching = hatching(bird, engine.as_deref());
         let blueprint = bird.blueprint;
         let running = bird.running();
@@ -61,28 +61,25 @@ impl Hatch {
         }
         let args = Arguments { plane: bird.plane(), bytes, fallback: &args_of_name };
         let mut tasks = SetUpTasks::new(bird.entry().hash, blueprint.is_scoped);
-        let restored = snapshot.and_then(|snapshot| {
-            let restore = || (blueprint.restore)(args, snapshot.bytes.clone(), &hatching);
-            let restored = tasks.collect(|| running.run(restore));
-            let restored = restored.map(|actor| (actor, Source::Snapshot(snapshot)));
-            let lost = |why| Event::StateLost { bird: bird.name().clone(), why };
-            restored.map_err(|why| bird.plane().nest.event(lost(why))).ok()
-        });
-        let hatch = if restored.is_none() && bird.needs_first_snapshot() {
-            blueprint.hatch_and_restore
-        } else {
-            blueprint.hatch
+        let keeps_snapshot = snapshot.is_some() && !blueprint.discards_unreadable_snapshots;
+        let future = match snapshot {
+            Some(snapshot) => {
+                let restore = || (blueprint.restore)(args, snapshot.bytes.clone(), &hatching);
+                match tasks.collect(|| running.run(restore)) {
+                    Ok(actor) => Ok(Box::pin(ready(Ok((actor, Source::Snapshot(snapshot))))) as _),
+                    Err(why) => (blueprint.recover)(args, snapshot, why, hatching),
+                }
+            }
+            None if bird.needs_first_snapshot() => (blueprint.hatch_and_restore)(args, hatching),
+            None => (blueprint.hatch)(args, hatching),
         };
-        let future = match restored {
-            Some(actor) => Box::pin(ready(Ok(actor))),
-            // Undecodable arguments count as a failed hatch rather than a crash, so the restart limit
-            // doesn't apply. The hatch is retried unless the bird is new, because a move or an upgrade
-            // may bring the bird to a build that can decode the arguments.
-            None => hatch(args, hatching)
-                .unwrap_or_else(|why| Box::pin(ready(Err(anyhow::Error::msg(why))))),
-        };
+        // Undecodable arguments count as a failed hatch rather than a crash, so the restart limit
+        // doesn't apply. The hatch is retried unless the bird is new, because a move or an upgrade
+        // may bring the bird to a build that can decode the arguments.
+        let future =
+            Some(future.unwrap_or_else(|why| Box::pin(ready(Err(anyhow::Error::msg(why))))));
         let is_first = bird.is_first_hatch();
-        Self { future: Some(future), running, span: span.exit(), is_first, engine, tasks }
+        Self { future, running, span: span.exit(), is_first, keeps_snapshot, engine, tasks }
     }
 
     fn drop_future(&mut self) {
@@ -114,8 +111,8 @@ pub(super) fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatchin
     }
 }
 
-fn failed(error: &anyhow::Error, is_first_hatch: bool) -> InstanceEnd {
-    if !error.chain().any(|cause| cause.is::<Gone>()) {
+fn failed(error: &anyhow::Error, is_first_hatch: bool, keeps_snapshot: bool) -> InstanceEnd {
+    if keeps_snapshot || !error.chain().any(|cause| cause.is::<Gone>()) {
         InstanceEnd::NotHatched(format!("{error:#}"))
     } else if is_first_hatch {
         InstanceEnd::NoSuchThing(format!("{error:#}"))
@@ -128,13 +125,15 @@ impl Future for Hatch {
     type Output = Result<Hatched, InstanceEnd>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { future: Some(future), running, span, is_first, engine, tasks } = &mut *self
+        let Self { future: Some(future), running, span, is_first, keeps_snapshot, engine, tasks } =
+            &mut *self
         else {
             return Poll::Pending;
         };
         let task = cx.waker();
         // The error's `Display` is user code, too.
-        let mut hatch = || future.as_mut().poll(cx).map_err(|error| failed(&error, *is_first));
+        let mut hatch =
+            || future.as_mut().poll(cx).map_err(|error| failed(&error, *is_first, *keeps_snapshot));
         let mut poll = || tasks.collect(|| running.run(|| caught(|| span.in_scope(&mut hatch))));
         let polled = match engine {
             Some(engine) => engine.poll_hatch(task, poll),
@@ -142,7 +141,10 @@ impl Future for Hatch {
         };
         tasks.note_await();
         let crashed = |panic| Poll::Ready(Err(InstanceEnd::Crashed(explained(panic, None))));
-        let actor = ready!(polled.unwrap_or_else(crashed));
+        let mut actor = ready!(polled.unwrap_or_else(crashed));
+        if *keeps_snapshot {
+            actor = actor.map_err(keep_snapshot);
+        }
         if !span.is_disabled() {
             spans::finish(span, actor.is_err().then_some("failed"));
         }

@@ -76,7 +76,7 @@ impl Restarter {
             && lock(&self.flock.core().status).lost.iter().any(|nest| !nest.has_ended)
     }
 
-    /// Gives a new instance its ancestry and its epoch.
+    /// Gives a new instance its ancestry and its epoch, and drops the snapshot from which it was restored.
     pub(super) fn inherit(&mut self, instance: &Instance, source: Source) {
         let is_restored = matches!(source, Source::Snapshot(_));
         let mut epoch = None;
@@ -96,7 +96,10 @@ impl Restarter {
                 }
             });
         }
-        let restart = self.rare.as_mut().and_then(|rare| rare.restarts_for.take());
+        let restart = self.rare.as_mut().and_then(|rare| {
+            rare.snapshot = None;
+            rare.restarts_for.take()
+        });
         let is_partial =
             self.blueprint.standby.is_some() && self.report_partial_snapshot(is_restored);
         let cause = match self.why {

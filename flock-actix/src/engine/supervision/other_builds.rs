@@ -73,8 +73,9 @@ impl Restarter {
         let entry = self.entry().clone();
         let snapshot = self.rare.as_ref().and_then(|rare| rare.snapshot.as_ref());
         let Some((snapshot, species)) = snapshot.zip(self.species()) else { return Ok(()) };
-        // What an earlier build has written in another type is for `restore` to convert.
-        if !entry.home.builds.has_later(self.blueprint.handlers.id)
+        // What an earlier build has written in another type is for `restore` to convert, unless that has failed.
+        if self.rare.as_ref().is_some_and(|rare| rare.failures.is_none())
+            && !entry.home.builds.has_later(self.blueprint.handlers.id)
             && !is_readable(&entry.home, species, &PayloadKind::Snapshot, &snapshot.bytes)
         {
             return Ok(());

@@ -1,16 +1,15 @@
-//! Measures the snapshot of a running bird, and reports it before it is too large to move.
+//! Measures the snapshot of a running bird. The nest's core lets the birds with large states take turns to move.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
 
-use flock_proto::Shown;
+use flock_proto::{Input, Shown};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Sleep, sleep};
 
 use crate::cluster::delivery::bird_entry::BirdEntry;
-use crate::cluster::delivery::large_snapshots::{Fullness, describe};
 use crate::engine::bird::any_actor::AnyActor;
 
 /// A bird is measured this long after a message. Encoding 1 MiB takes a few milliseconds.
@@ -19,7 +18,12 @@ const AFTER_MESSAGE: Duration = Duration::from_secs(10);
 /// The same after any other poll. A timer or a stream may change the state, too, but most such polls change nothing.
 const AFTER_POLL: Duration = Duration::from_secs(300);
 
-/// While this exists, the nest's health may list its bird.
+/// The core learns of snapshots with more bytes.
+const LARGE: usize = 1 << 20;
+
+/// A snapshot with more bytes isn't measured again, because that would hold up the other birds of its thread.
+const MAX_MEASURED: usize = 8 << 20;
+
 pub(super) struct SnapshotSize {
     entry: Arc<BirdEntry>,
     /// Set while a measurement is due.
@@ -27,11 +31,7 @@ pub(super) struct SnapshotSize {
     /// The delay with which `timer` was set, and the one that the bird needs now.
     delay: Duration,
     wanted_delay: Duration,
-    /// Whether the species can show its snapshot while it runs.
     can_measure: bool,
-    is_listed: bool,
-    /// The worst that this instance has warned of.
-    warned: Fullness,
     has_failed: bool,
 }
 
@@ -44,8 +44,6 @@ impl SnapshotSize {
             delay: AFTER_POLL,
             wanted_delay: AFTER_MESSAGE,
             can_measure: true,
-            is_listed: false,
-            warned: Fullness::Fits,
             has_failed: false,
         };
         size.note(restored);
@@ -94,27 +92,9 @@ impl SnapshotSize {
     }
 
     fn note(&mut self, bytes: usize) {
-        let most = self.entry.home.settings.snapshot_bytes;
-        let fullness = Fullness::of(bytes, most);
-        if fullness > self.warned {
-            self.warned = fullness;
-            tracing::warn!("{}", describe(&self.entry.name, bytes, most));
-        }
-        self.list((fullness > Fullness::Fits).then_some(bytes));
-    }
-
-    fn list(&mut self, bytes: Option<usize>) {
-        let was_listed = std::mem::replace(&mut self.is_listed, bytes.is_some());
-        if let Some(species) = self.entry.species().filter(|_| was_listed || self.is_listed) {
-            species.large_snapshots.set(&self.entry.name, bytes);
-        }
-    }
-}
-
-impl Drop for SnapshotSize {
-    fn drop(&mut self) {
-        if self.is_listed {
-            self.list(None);
+        self.can_measure = bytes <= MAX_MEASURED;
+        if bytes > LARGE {
+            self.entry.home.nest.submit(Input::LargeState { name: self.entry.name.clone(), bytes });
         }
     }
 }

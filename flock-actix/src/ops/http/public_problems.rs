@@ -36,9 +36,6 @@ pub(super) fn without_names(problem: &Problem) -> String {
                 "birds of species {species} have unknown stored values; see `flockctl status`\n"
             )
         }
-        Problem::SnapshotNearLimit { species, .. } => {
-            format!("a snapshot of species {species} is near its limit; see `flockctl status`\n")
-        }
         Problem::ValueNotRead { .. } => {
             "this build can't read a value whole; see `flockctl status`\n".to_owned()
         }

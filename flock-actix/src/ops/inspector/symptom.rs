@@ -84,9 +84,6 @@ fn topic(problem: &Problem, text: String) -> Topic {
         Problem::OutboxStalled { parked: 0, .. } => Kind::OutboxStalled.about(""),
         // Each parked message needs its own command, for which the text has the arguments.
         Problem::OutboxStalled { .. } => Kind::OutboxStalled.about(text),
-        Problem::SnapshotNearLimit { species, .. } => {
-            Kind::Other.about(format!("large snapshot {species}"))
-        }
         Problem::StoreFails { .. } => Kind::StoreFails.about(""),
         // The store's own warning has figures, which each nest reads at another time.
         Problem::StoreNeedsAttention { error: None, .. } => Kind::StoreNeedsAttention.about(""),

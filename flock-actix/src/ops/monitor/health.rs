@@ -452,15 +452,15 @@ pub enum Problem {
     /// job or reminder, delivers no outbox message or row of the inbox, and wakes no bird by itself. So
     /// the erasure of a bird with messages or claims ends with [`MessagesLeft`](crate::requests::RequestError::MessagesLeft).
     WorkPaused,
-    /// A bird that [migrates](crate::in_memory::Migrate) has a snapshot of at least 80 % of
-    /// [`snapshot_bytes`](crate::Builder::snapshot_bytes). Beyond that limit, a move loses its state.
+    /// Never reported, because a snapshot has no size limit. Programs may still name it.
+    #[doc(hidden)]
     #[non_exhaustive]
     SnapshotNearLimit {
         /// The name of the bird's species. Each species has at most one such problem.
         species: &'static str,
         /// The bird with the largest snapshot.
         bird: BirdName,
-        /// Its size when it was [last measured](crate::in_memory::Migrate::peek_snapshot).
+        /// Its size.
         bytes: usize,
         /// The limit.
         most: usize,
@@ -539,11 +539,6 @@ impl Flock {
         {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
-        problems.extend(plane.hosted_species().filter_map(|species| {
-            let (bird, bytes) = species.large_snapshots.largest()?;
-            let most = plane.settings.snapshot_bytes;
-            Some(Problem::SnapshotNearLimit { species: species.shown_as, bird, bytes, most })
-        }));
         for (fate, species, name, last) in plane.dropped_fields.all() {
             let species = shown(plane, species);
             problems.push(match fate {

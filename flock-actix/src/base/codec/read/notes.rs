@@ -79,6 +79,13 @@ impl DecodeNotes {
         self.unlisted.binary_search_by(|noted| offset_from_end.cmp(noted)).is_ok()
     }
 
+    /// The offset of each struct, with the names and aliases of its fields.
+    pub(in crate::base::codec) fn structs(
+        &self,
+    ) -> impl Iterator<Item = (usize, &'static [&'static str])> {
+        self.structs.iter().copied()
+    }
+
     /// The offsets of the structs that have these fields.
     pub(in crate::base::codec) fn structs_with(
         &self,

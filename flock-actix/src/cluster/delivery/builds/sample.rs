@@ -162,7 +162,7 @@ fn read<T>(
     }
     // The value is encoded again for comparisons. If it contains a `Recipient`, that needs a binding to this nest.
     let with_value = |slot: &mut dyn codec::ValueSlot| {
-        let refuses_renames = species.fields.refuses_renames && *part != PayloadKind::Snapshot;
+        let refuses_renames = species.fields.refuses_renames || *part == PayloadKind::Snapshot;
         let loss = plane
             .decoder(FieldRules { refuses_renames, ..species.fields })
             .read_into(payload, slot);

@@ -11,7 +11,6 @@ use crate::cluster::delivery::builds::unread::{
     Mismatch, describe_mismatch, describe_stranded, describe_value,
 };
 use crate::cluster::delivery::dropped_fields::Fate;
-use crate::cluster::delivery::large_snapshots;
 use crate::cluster::memory::{Shortage, describe_excess};
 use crate::durable::flags::operators::Group;
 use crate::durable::unreachable_birds::{Cause, UnreachableBirds};
@@ -164,9 +163,7 @@ impl Problem {
                 ),
             )
             .quoting(why),
-            Self::SnapshotNearLimit { bird, bytes, most, .. } => {
-                Wording::plain(large_snapshots::describe(bird, *bytes, *most))
-            }
+            Self::SnapshotNearLimit { .. } => Wording::plain("a snapshot is large".to_owned()),
             Self::OverBudget { used, budget } => Wording::plain(describe_excess(*used, *budget)),
             &Self::ShortOfMemory { resident, allowed, budget } => {
                 Wording::plain(Shortage { resident, allowed, budget }.describe())
