@@ -28,7 +28,6 @@ use bytes::Bytes;
 use flock_proto::{EndWhy, Event, Profile, Suspension, Why};
 use tokio::time::sleep;
 
-use crate::base::error::amounts::check_size;
 use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::epoch::Loss;
@@ -60,6 +59,7 @@ impl Restarter {
     /// nest, reports that to the nest's core and returns `true`.
     pub(super) async fn has_ended(&mut self, end: InstanceEnd) -> bool {
         let end = self.finish_commits(end).await;
+        let end = self.with_kept_snapshot(end);
         let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
         Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
         if let InstanceEnd::Departed(Suspension::LastNest, state) = &end
@@ -81,6 +81,7 @@ impl Restarter {
             InstanceEnd::NotHatched(reason) => self.after_failed_hatch(reason).await,
             end => Err(end),
         };
+        let retried = retried.map_err(|end| self.with_kept_snapshot(end));
         let end = match retried {
             Ok(()) | Err(InstanceEnd::Outdated) => {
                 if self.begins_anew() && retried.is_err() {
@@ -237,6 +238,7 @@ impl Restarter {
         failures.count = failures.count.saturating_add(1);
         let count = failures.count;
         self.entry().count_restart(Restart::HatchFailed, &reason);
+        self.checkpoint_kept_snapshot();
         plane.cannot_hatch(self.entry(), Arc::new(reason));
         let backoff = self.crashes().backoff(count, plane.settings.backoff);
         self.unless_ended(sleep(backoff)).await
@@ -295,7 +297,7 @@ impl Restarter {
         let state = if self.outdates_snapshot(why) || self.outdates_snapshot(latest) {
             self.blueprint.standby.map(|_| History::placeholder())
         } else {
-            let state = state.and_then(|state| self.usable_snapshot(state, &end));
+            let state = state.and_then(|state| self.usable_snapshot(state));
             last_state(self.entry(), instance.shared.in_flight(), state)
         };
         if defers_hooks {
@@ -404,14 +406,9 @@ impl Restarter {
         }
     }
 
-    /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
-    /// that the bird's state is lost.
-    fn usable_snapshot(&self, state: Result<Bytes, String>, end: &InstanceEnd) -> Option<Bytes> {
-        let stays_here = matches!(end, InstanceEnd::Outdated);
-        let limit = if stays_here { usize::MAX } else { self.plane().settings.snapshot_bytes };
-        let checked =
-            state.and_then(|bytes| check_size("its snapshot", bytes.len(), limit).map(|()| bytes));
+    /// Returns the snapshot, if it was taken. Otherwise reports that the bird's state is lost.
+    fn usable_snapshot(&self, state: Result<Bytes, String>) -> Option<Bytes> {
         let lost = |why| Event::StateLost { bird: self.name().clone(), why };
-        checked.map_err(|why| self.plane().nest.event(lost(why))).ok()
+        state.map_err(|why| self.plane().nest.event(lost(why))).ok()
     }
 }
