@@ -127,13 +127,13 @@ impl SetUpTasks {
 
     /// Each task, and whether it is surely the instance's own.
     fn tasks(&self) -> impl Iterator<Item = (&Rc<SetUpTask>, bool)> {
-        self.spawned.iter().flat_map(|spawned| {
+        self.spawned.iter().flat_map(move |spawned| {
             let is_usual = spawned.species.is_some_and(|it| is_usual(it, spawned.early.len()));
             let is_own =
                 move |task: &SetUpTask| is_usual && !(spawned.is_first && task.is_shared());
             let early =
                 spawned.early.iter().map(move |task| (task, self.is_scoped || is_own(task)));
-            early.chain(spawned.late.iter().map(|task| (task, self.is_scoped)))
+            early.chain(spawned.late.iter().map(move |task| (task, self.is_scoped)))
         })
     }
 
