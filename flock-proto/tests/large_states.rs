@@ -52,7 +52,7 @@ fn a_large_checkpoint_arrives_over_a_slow_link_although_newer_ones_follow() {
         flock.feed(at, Input::Checkpoint { name: name.clone(), fence, number, snapshot });
         for _ in 0..6 {
             flock.bring_one();
-            flock.now = flock.now + Duration::from_millis(150);
+            flock.now += Duration::from_millis(150);
             (0..2).for_each(|nest| flock.feed(nest, Input::Tick));
             while flock.bring_one_but(is_part) {}
         }

@@ -219,7 +219,7 @@ pub struct Migration<B> {
     /// Whether a snapshot can't be decoded because it lacks a field. Fails if it seems to have a renamed one.
     pub(crate) lacks_field: fn(&Arc<DataPlane>, &[u8]) -> Result<bool, String>,
     /// Adds those fields to a snapshot, from a bird that has just hatched.
-    pub(crate) fill: fn(&Arc<DataPlane>, &[u8], &mut B) -> Result<Bytes, String>,
+    pub(crate) fill: Fill<B>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
     /// bird.
     pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<Merged, String>,
@@ -228,6 +228,8 @@ pub struct Migration<B> {
     pub(crate) carries_all: bool,
     pub(crate) snapshot: ValueType,
 }
+
+type Fill<B> = fn(&Arc<DataPlane>, &[u8], &mut B) -> Result<Bytes, String>;
 
 impl<B> fmt::Debug for Migration<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
