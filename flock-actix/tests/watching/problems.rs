@@ -52,7 +52,9 @@ async fn grounded_birds_are_a_problem_of_their_nest_until_they_are_revived() {
     let seen = poll(problems, |list| list.to_string().contains("grounded 1 bird,"));
     assert_eq!(seen[0]["nest"], "nest-1");
     nest.revive(&name).await.unwrap();
-    poll(problems, |list| *list == json!([]));
+    let left = poll(problems, |list| !list.to_string().contains("grounded"));
+    // The crashes stay a problem for ten minutes.
+    assert!(left.as_array().unwrap().len() == 1 && left.to_string().contains("has crashed"));
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ pub(super) fn without_names(problem: &Problem) -> String {
             format!("states that were lately lost: {states}; see the log\n")
         }
         Problem::WorkLost { instances, .. } => {
-            format!("birds whose work was lately cut off: {instances}; see the log\n")
+            format!("instances whose work was lately cut off: {instances}; see the log\n")
         }
         Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")

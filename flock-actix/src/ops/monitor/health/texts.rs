@@ -134,8 +134,8 @@ impl Problem {
             .quoting(last),
             Self::WorkLost { instances, last } => Wording::counted(
                 "work may lately have been cut off in ",
-                Count(*instances, "bird"),
-                ". Check those birds, which the log names, and remove the cause.",
+                Count(*instances, "instance"),
+                ". Check their birds, which the log names, and remove the cause.",
             )
             .quoting(last),
             Self::StoreFails { why } => Wording::plain(
