@@ -147,6 +147,15 @@ async fn a_move_waits_only_for_the_cast_in_progress() {
     assert!(took < WORK && !has_lost_work(&flock, 0), "{took:?}");
 }
 
+#[simulated::test(virtual_only)]
+async fn short_work_may_outlast_the_first_half_of_a_leave() {
+    let flock = two_nests::<Poll>(&World::new(), |nest| nest.leave_timeout(4 * WORK)).await;
+    let poll = flock.nest(1).bird::<Poll>(&name_on_first::<Poll>(&flock, "poll")).unwrap();
+    poll.vote_later(5 * WORK / 2).await.unwrap();
+    flock.nest(0).leave().await.unwrap();
+    assert_eq!(poll.votes().await, Ok(1));
+}
+
 /// Each bird has an endless future, and counts its votes.
 async fn leave_with_endless_futures(birds: usize, describe: fn(Builder) -> Builder) {
     Warnings::install();

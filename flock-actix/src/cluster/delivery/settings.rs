@@ -89,6 +89,11 @@ impl Settings {
         (self.leave_timeout / 3 * 2).clamp(self.drain_timeout, self.drain_timeout * 3)
     }
 
+    /// How long after the first half of a leave a bird that begins to move late may still wait for its work.
+    pub(crate) fn time_for_late_work(&self) -> Duration {
+        (self.leave_timeout / 4).min(self.drain_timeout * 3)
+    }
+
     /// How long messages may wait for a bird's own work. That is less than the default deadline of calls.
     pub(crate) fn longest_pause(&self) -> Duration {
         self.drain_timeout.min(self.call_deadline) / 4 * 3

@@ -211,6 +211,14 @@ impl<'a> WorkWait<'a> {
         if self.pending == Pending::Address {
             until = until.min(Instant::now() + CHECK_ADDRESS_EVERY);
         }
+        // In a large leave, a bird's turn may come when the time for work is over. Short work still ends then.
+        let settings = &commands.entry.home.settings;
+        let full_pause = self.time.start + settings.longest_pause();
+        let no_time_for_work = async {
+            shutdown.no_time_for_work().await;
+            let latest = shutdown.work_limit().map(|limit| limit + settings.time_for_late_work());
+            tokio::time::sleep_until(full_pause.min(latest.unwrap_or(full_pause))).await;
+        };
         let done = poll_fn(|task| {
             // A new reason to end comes first, because it may forbid further answers.
             if let Poll::Ready(next) = commands.poll_next_ending(task) {
@@ -230,7 +238,7 @@ impl<'a> WorkWait<'a> {
                 }
                 return done;
             }
-            () = shutdown.no_time_for_work() => {}
+            () = no_time_for_work => {}
             () = shutdown.cut_short() => {}
             () = tokio::time::sleep_until(until) => return Ok(()),
         }
