@@ -9,7 +9,6 @@ use flock_actix::requests::RequestError;
 use flock_actix::store::{Store, Write};
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::watching::{Events, Problem};
-use serde_json::json;
 
 use crate::birds::{ChangedRoom, Clerk, Nap, Render, Room, UNLUCKY};
 use crate::client::{api, fetch, poll, url};
