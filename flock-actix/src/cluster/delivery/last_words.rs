@@ -83,7 +83,11 @@ impl BirdEntry {
         }
         self.with(|state| {
             state.enter(BirdPhase::Ending);
-            state.rare().last_words.lingers = true;
+            // Other birds may have called before this one began to end. Casts have had their time.
+            let is_called = !state.inbox.is_empty() && state.inbox.up_to_last_cast() == 0;
+            let last_words = &mut state.rare().last_words;
+            last_words.lingers = true;
+            last_words.is_addressed |= is_called;
         });
         let is_addressed = poll_fn(|cx| {
             while self.poll_message(cx).is_ready() {
