@@ -5,5 +5,6 @@ pub(crate) mod name_map;
 pub(crate) mod name_sets;
 pub(crate) mod nest_map;
 pub(crate) mod request_map;
+pub(crate) mod sweep;
 
 pub(crate) mod walks;

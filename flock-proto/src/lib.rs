@@ -56,7 +56,7 @@ pub mod sim;
 pub mod wire;
 
 pub use crate::base::cause::Cause;
-pub use crate::base::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
+pub use crate::base::config::{Config, Me, Policy, Rebalancing, RegistryConfig, STALL, SwimConfig};
 pub use crate::base::histogram::Histogram;
 pub use crate::base::hosting::{Exclusion, Hosting, SpeciesRules};
 pub use crate::base::ids::{

@@ -75,6 +75,7 @@ mod tick;
 use crate::nest::birds::Birds;
 use crate::nest::connections::Seeds;
 use crate::nest::connections::probes::Probes;
+use crate::nest::connections::stalls::Stalls;
 pub use crate::nest::forecast::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 pub use crate::nest::inspect::{BirdInfo, BirdSummary};
 pub use crate::nest::instances::instance::Suspension;
@@ -99,6 +100,7 @@ pub struct Nest {
     names: Names,
     balance: Balance,
     probes: Probes,
+    stalls: Stalls,
     seeds: Seeds,
     gossip: Gossip,
     views: Views,
@@ -118,6 +120,7 @@ impl Nest {
             self.seeds.discount_pause(self.io.now(), self.deadline(), now);
         }
         self.io.advance_to(now);
+        self.io.budget = self.io.config.names_per_step.max(1);
         if self.io.peers().has_left {
             return;
         }
@@ -208,6 +211,7 @@ impl Nest {
                 self.seeds.dial_refusers(&mut self.io);
             }
             Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),
+            Input::Stalled { until } => self.stalls.postpone_verdicts(&mut self.io, until),
             Input::Tick => self.on_tick(),
             input => self.birds.on_input(&mut self.io, input),
         }

@@ -381,9 +381,9 @@ impl Registry {
         Some(self.change_needs(winner, args))
     }
 
-    /// The names of the records that have a diversion. This visits all records.
-    pub(crate) fn diverted_names(&self) -> Vec<BirdName> {
-        let records = self.live.range(0..=u64::MAX);
+    /// The names with these hashes whose records have a diversion.
+    pub(crate) fn diverted_names(&self, hashes: RangeInclusive<u64>) -> Vec<BirdName> {
+        let records = self.live.range(hashes);
         let diverted = records.filter(|entry| entry.needs().diversion().is_some());
         diverted.map(|entry| BirdName::trusted(entry.name)).collect()
     }

@@ -29,6 +29,7 @@ mod scenarios;
 mod seals;
 mod seeds;
 mod simulator;
+mod stalls;
 mod standby;
 mod stories;
 mod streaming;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::sim::entries_walked;
-use flock_proto::{BirdName, Fence, Input};
+use flock_proto::{BirdName, BuildId, Fence, Input};
 
-use crate::direct::Direct;
+use crate::direct::{Direct, SPECIES};
 
 const FEW: usize = 300;
 const MANY: usize = 8 * FEW;
@@ -102,6 +102,86 @@ fn waiting_checkpoints_are_not_all_visited_whenever_one_arrives() {
         flock.feed(1, Input::Many(taken.collect()));
         flock.bring();
         assert_eq!(flock.nest(0).copies().0, birds);
+        (entries_walked() - before, birds as u64)
+    });
+}
+
+/// Adds a nest of this build that visits few names in each step.
+fn add_with_short_steps(flock: &mut Direct, build: u64) -> usize {
+    let at = flock.add(Duration::ZERO, |me, config| {
+        me.hosting.builds.insert(SPECIES, BuildId(build));
+        config.names_per_step = 32;
+        config.listed_at_once = 32;
+        config.depart_window = 16;
+    });
+    flock.come_up();
+    at
+}
+
+/// Two nests of different builds. The second runs this many birds.
+fn two_builds_with(birds: usize) -> Direct {
+    let mut flock = Direct::none();
+    add_with_short_steps(&mut flock, 0);
+    add_with_short_steps(&mut flock, 1);
+    flock.pass(Duration::from_secs(2));
+    for names in flock.names_of(1, "bird", birds).chunks(100) {
+        flock.start_all_from(1, names, 0);
+        flock.pass(Duration::from_millis(10));
+        flock.hatch();
+    }
+    // The nests remember the answers to these starts for a while.
+    flock.pass(Duration::from_secs(70));
+    flock
+}
+
+/// Lets the birds move and hatch, until none has for two seconds.
+fn let_settle(flock: &mut Direct) {
+    let mut calm = 0;
+    while calm < 200 {
+        flock.pass(Duration::from_millis(10));
+        calm = if flock.departing.is_empty() && flock.hatching.is_empty() { calm + 1 } else { 0 };
+        flock.depart();
+        flock.hatch();
+    }
+}
+
+#[test]
+fn no_step_of_a_join_a_leave_or_a_failover_grows_with_the_number_of_birds() {
+    let longest = [FEW, MANY].map(|birds| {
+        let mut flock = two_builds_with(birds);
+        flock.longest_step = 0;
+        let third = add_with_short_steps(&mut flock, 1);
+        let_settle(&mut flock);
+        let req = flock.req();
+        flock.feed(1, Input::Leave { req });
+        let_settle(&mut flock);
+        assert!(flock.nest(third).instances().count() > birds / 3);
+        flock.kill(third);
+        let_settle(&mut flock);
+        assert_eq!(flock.nest(0).instances().count(), birds);
+        flock.longest_step
+    });
+    assert!(
+        longest[1] <= 2 * longest[0],
+        "entries in one step, for few and many birds: {longest:?}"
+    );
+}
+
+#[test]
+fn the_work_to_send_a_bird_to_another_build_does_not_grow_with_the_number_of_birds() {
+    compare(|birds| {
+        let mut flock = two_builds_with(birds);
+        let instances: Vec<_> =
+            flock.nest(1).instances().map(|(name, _, fence)| (name.clone(), fence)).collect();
+        let before = entries_walked();
+        // The birds ask faster than they can move.
+        for some in instances.chunks(10) {
+            let ask = |(name, fence)| Input::Divert { name, fence, to: vec![BuildId(0)] };
+            flock.feed(1, Input::Many(some.iter().cloned().map(ask).collect()));
+            flock.pass(Duration::from_micros(100));
+        }
+        let_settle(&mut flock);
+        assert_eq!(flock.nest(0).instances().count(), birds);
         (entries_walked() - before, birds as u64)
     });
 }

@@ -136,7 +136,7 @@ seeded!(
     #[seeds(1..=5, few = 2)]
     fn all_names_of_a_gained_arc_are_checked_in_small_steps(seed: u64) {
         let birds = names(300);
-        let config = Config { gained_at_once: 3, ..Config::default() };
+        let config = Config { names_per_step: 3, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 3, &birds);
         world.kill(1);
         // The remaining nests take over the dead nest's birds in batches of three. There is no

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use crate::{NestName, SpeciesId};
 
+/// A nest whose timer fires later than this, or whose step takes longer, counts as
+/// [stalled](crate::Input::Stalled).
+pub const STALL: Duration = Duration::from_millis(100);
+
 /// The identity of a nest and what it can run. Fixed while the process runs.
 #[derive(Clone, Debug)]
 pub struct Me {
@@ -263,10 +267,10 @@ pub struct Config {
     /// Maximum number of birds per frame when a nest lists the birds that it will hand over (frames
     /// `Seal` and `SealPart`). With the longest names, the default gives frames of two megabytes.
     pub listed_at_once: usize,
-    /// How many names this nest scans in one batch when it looks for birds to take over after a
-    /// ring change. A joining nest may gain half a million names, and scanning them all at once
-    /// would delay heartbeats for a second. A default batch takes a few milliseconds.
-    pub gained_at_once: usize,
+    /// How many names this nest visits in one step when it goes through a whole table, as after a
+    /// change of the ring. A nest may have half a million birds, and visiting them all at once
+    /// would delay its pings for a second. A default step takes a few milliseconds.
+    pub names_per_step: usize,
 }
 
 impl Config {
@@ -347,7 +351,7 @@ impl Default for Config {
             large_moves_bytes: 64 << 20,
             standby_bytes: 256 << 20,
             listed_at_once: 4096,
-            gained_at_once: 4096,
+            names_per_step: 4096,
         }
     }
 }

@@ -71,6 +71,10 @@ impl NameList {
 pub(crate) struct NameSet(NameMap<()>);
 
 impl NameSet {
+    pub(crate) const fn as_map(&self) -> &NameMap<()> {
+        &self.0
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -334,6 +334,12 @@ pub enum Input {
         /// The message, which the core doesn't read.
         body: Bytes,
     },
+    /// The driver's thread was blocked or starved, so frames may wait unread in its sockets. Send
+    /// this before the next [`Tick`](Self::Tick). The nest then suspects no peer for a moment.
+    Stalled {
+        /// When the thread ran again. This may be later than the time of the input.
+        until: Time,
+    },
     /// The time returned by [`Nest::deadline`](crate::Nest::deadline) has come.
     Tick,
 }

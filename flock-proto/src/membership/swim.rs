@@ -94,6 +94,15 @@ impl Swim {
         self.timers.keys().next().copied().unwrap_or(Time::NEVER)
     }
 
+    /// Lets no timer fire before `until`. The timers keep their order.
+    pub(crate) fn postpone(&mut self, until: Time) {
+        let later = self.timers.split_off(&until);
+        let earlier = std::mem::replace(&mut self.timers, later);
+        if !earlier.is_empty() {
+            self.timers.entry(until).or_default().splice(0..0, earlier.into_values().flatten());
+        }
+    }
+
     /// Runs foca's timers that are due.
     pub(crate) fn on_time(&mut self, now: Time) {
         while let Some(due) = self.timers.first_entry().filter(|due| *due.key() <= now) {

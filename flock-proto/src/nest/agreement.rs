@@ -2,6 +2,7 @@
 //! nest must also know which other nests may still be running the bird.
 //!
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
+//! - `outgoing.rs`: the seals that this nest must send, or has begun to.
 //! - `elsewhere.rs`: the birds that other nests have listed.
 //! - `gained.rs`: newly owned names, which must wait until all members have confirmed the view.
 //! - `late_ops.rs`: registry operations that arrive late because of a partition.
@@ -12,6 +13,7 @@
 pub(super) mod elsewhere;
 mod gained;
 mod late_ops;
+pub(super) mod outgoing;
 mod pause;
 pub(super) mod quorum;
 pub(super) mod seals;
@@ -33,8 +35,6 @@ pub(crate) struct Agreement {
     /// The partly received list of birds from each peer. A long list arrives in several `SealPart`
     /// messages, and ends with a `Seal` message.
     parts: NestMap<PartialListing>,
-    /// The sequence number of the last `Seal` message that this nest sent.
-    seal_seq: u64,
     /// The number of the last `Seal` message from each peer, even if it didn't count.
     received: NestMap<u64>,
     pause: Option<pause::Pause>,
@@ -53,12 +53,10 @@ pub(crate) struct Agreement {
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.
     gained: gained::Gained,
-    /// Peers that need a new `Seal` message from this nest because the previous one is out of date.
-    /// For example, the list of birds to hand over may have changed.
-    outdated: BTreeSet<NestId>,
+    pub(super) outgoing: outgoing::OutgoingSeals,
     /// Newly owned hash ranges that must still be scanned for birds to hatch.
     unchecked: VecDeque<(u64, u64)>,
-    /// The value of `seal_seq` when this nest entered the current view, used to detect stale
+    /// The number of this nest's last seal when it entered the current view, used to detect stale
     /// `Ready` messages. A `Ready` echoes the sequence number of the `Seal` that it answers. It is
     /// ignored unless that number is greater than this value.
     entered: u64,
@@ -106,11 +104,6 @@ impl Agreement {
         !self.unchecked.is_empty()
     }
 
-    /// Schedules a new `Seal` message to a nest.
-    pub(super) fn reseal(&mut self, to: NestId) {
-        self.outdated.insert(to);
-    }
-
     pub(super) fn note_knowledge(&mut self, id: NestId, digest: u64) {
         self.knowledge.insert(id, digest);
     }
@@ -148,6 +141,7 @@ impl Agreement {
     pub(super) fn forget_member(&mut self, id: NestId) {
         self.seals.remove(&id);
         self.parts.remove(&id);
+        self.outgoing.forget(id);
         self.received.remove(&id);
         self.knowledge.remove(&id);
         self.awaited.remove(&id);
@@ -160,6 +154,7 @@ impl Agreement {
     /// Clears the state of the current view, before this nest rejoins the flock.
     pub(super) fn forget_view(&mut self) {
         self.gained = gained::Gained::default();
+        self.outgoing.forget_all();
         self.newcomers.clear();
         self.from_other_side.clear();
     }

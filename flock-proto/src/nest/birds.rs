@@ -8,6 +8,7 @@
 //! - `lifecycle.rs`: the next step for one name, and the hatch.
 //! - `execution.rs`, `starts.rs`, `stops.rs`, `first_call.rs`: executing requests and first calls.
 //! - `view_changes.rs`, `joining.rs`: new views, new links, the quorum, and this nest's own join.
+//! - `pass_steps.rs`: the passes over whole tables, a part in each step. `passes.rs` has their state.
 //! - `pruning.rs`: removing dead nests from the version vector.
 //! - `conflicts.rs`: whether a running instance stays, moves or ends.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
@@ -34,6 +35,8 @@ mod inputs;
 mod joining;
 mod lifecycle;
 mod owners;
+mod pass_steps;
+mod passes;
 mod pruning;
 mod reconcile;
 mod recovery;
@@ -59,6 +62,7 @@ use crate::nest::birds::conflict_reports::ConflictReports;
 use crate::nest::birds::conflicts::DuplicateRecords;
 use crate::nest::birds::diversions::Diversions;
 use crate::nest::birds::durable_records::AwaitedAcks;
+use crate::nest::birds::passes::{Passes, Regrouping};
 pub(super) use crate::nest::birds::pruning::WatermarkCheck;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
@@ -83,6 +87,8 @@ pub(crate) struct Birds {
     replication: Replication,
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
     dirty: NameList,
+    passes: Passes,
+    regrouping: Option<Regrouping>,
     instances: Instances,
     /// The instances that didn't hatch because the store keeps another bird under their names
     /// (`Input::Displaced`). The next `reconcile` reports their ends.
@@ -163,6 +169,8 @@ impl Birds {
             reminders: Reminders::default(),
             demand: Demand::default(),
             dirty: NameList::default(),
+            passes: Passes::default(),
+            regrouping: None,
             on_hold: NameSet::default(),
             awaited_acks: AwaitedAcks::default(),
             diversions: Diversions::default(),

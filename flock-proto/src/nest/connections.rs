@@ -1,4 +1,5 @@
 //! How this nest finds its flock, and finds out that a peer is dead.
+//! - `stalls.rs`: a nest that was late itself suspects no peer for a moment.
 //!
 //! - `seeds.rs`: which addresses are dialled, and what happens if no seed accepts this nest.
 //! - `hints.rs`: addresses from the store, which are seeds for a while.
@@ -13,6 +14,7 @@ mod name_claim;
 mod pauses;
 pub(super) mod probes;
 mod seeds;
+pub(super) mod stalls;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -9,10 +9,9 @@
 //! - The survivor's nest hasn't heard of the other token, because the other instance's end was
 //!   reported to a nest that doesn't own the name.
 
-use std::time::Duration;
-
 use crate::collections::name_map::NameMap;
 use crate::nest::instances::Instances;
+use crate::nest::instances::recent::RecentInstances;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::replication::Replication;
@@ -33,34 +32,14 @@ pub(crate) struct EndedInstance {
     until: Time,
 }
 
-/// The instances on other nests whose ends were reported recently. Such reports are repeated.
-#[derive(Debug, Default)]
-struct HeardEnds(NameMap<Vec<(InstanceId, Time)>>);
-
-impl HeardEnds {
-    /// Returns whether this end is new.
-    pub(super) fn insert(&mut self, name: &BirdName, instance: InstanceId, now: Time) -> bool {
-        let heard = self.0.get_or_insert_with(name, Vec::new);
-        let is_new = heard.iter().all(|(other, _)| *other != instance);
-        heard.extend(is_new.then_some((instance, now)));
-        is_new
-    }
-
-    fn forget_older_than(&mut self, age: Duration, now: Time) {
-        self.0.retain(|_, heard| {
-            heard.retain(|(_, at)| now < *at + age);
-            !heard.is_empty()
-        });
-    }
-}
-
 /// Issues fencing tokens, and remembers those that later tokens must exceed.
 #[derive(Debug, Default)]
 pub(crate) struct Fences {
     /// The greatest known fencing token of each bird. The bird's next instance must get a greater
     /// one. Only tokens above [`passed`] need to be stored.
     highest_fences: NameMap<Fence>,
-    heard_ends: HeardEnds,
+    /// The instances on other nests whose ends were reported recently. Such reports are repeated.
+    heard_ends: RecentInstances,
     /// Instances that ended here, kept because another instance of the same name may still be
     /// running elsewhere.
     lost: NameMap<EndedInstance>,
@@ -160,25 +139,15 @@ impl Fences {
         }
     }
 
-    /// Raises the fencing tokens of local birds if new members make that necessary. `merged` is
-    /// true if some of them were already up, which means that a partition has healed.
-    pub(super) fn on_new_members(&mut self, io: &mut Io, instances: &mut Instances, merged: bool) {
-        // Raise all local fencing tokens in two cases:
-        //
-        // - A partition has healed. Any of these birds may have had an instance with a greater
-        //   token on the other side, even if no nest has reported one.
-        // - A local bird recently won a name conflict. This nest may not know the loser's token,
-        //   because the loser's end may have been reported to the wrong nest.
-        if merged || io.now() < self.contested_until {
-            self.raise_all(io, instances);
-        }
-    }
-
-    /// Raises the tokens of all local birds, without knowing which of them had a rival.
-    pub(super) fn raise_all(&mut self, io: &mut Io, instances: &mut Instances) {
-        for name in instances.birds.keys().cloned().collect::<Vec<_>>() {
-            self.renew(io, instances, &name, Fence(0));
-        }
+    /// Whether new members make it necessary to raise the fencing tokens of all local birds.
+    /// `merged` is true if some of them were already up. There are two cases:
+    ///
+    /// - A partition has healed. Any of these birds may have had an instance with a greater
+    ///   token on the other side, even if no nest has reported one.
+    /// - A local bird recently won a name conflict. This nest may not know the loser's token,
+    ///   because the loser's end may have been reported to the wrong nest.
+    pub(super) fn must_raise_all(&self, now: Time, merged: bool) -> bool {
+        merged || now < self.contested_until
     }
 
     /// Forgets ended instances and tokens that can no longer matter.
@@ -186,7 +155,7 @@ impl Fences {
         let (now, passed) = (io.now(), passed(io));
         self.lost.retain(|_, lost| now < lost.until);
 
-        self.heard_ends.forget_older_than(io.config.aftermath * 2, now);
+        self.heard_ends.expire(now, io.config.names_per_step);
 
         self.highest_fences.retain(|_, fence| *fence > passed);
     }
@@ -204,7 +173,12 @@ impl Fences {
         // instance that was handed over, because it had ended before the local one began. Also skip
         // repeated reports of the same end.
         let is_news = !instances.was_accepted(name, from, fence)
-            && self.heard_ends.insert(name, InstanceId(from, fence), io.now());
+            && self.heard_ends.insert(
+                io.now(),
+                io.config.aftermath * 2,
+                name,
+                InstanceId(from, fence),
+            );
         if is_news && instances.bird(name).is_some_and(|bird| bird.fence >= fence) {
             report_rival(io, instances, name);
         }
@@ -242,7 +216,13 @@ impl Fences {
 
     /// Gives the local instance a new fencing token. The new token exceeds the current token,
     /// `other`, and every token recorded for this name.
-    fn renew(&mut self, io: &mut Io, instances: &mut Instances, name: &BirdName, other: Fence) {
+    pub(super) fn renew(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        name: &BirdName,
+        other: Fence,
+    ) {
         let bird = instances.bird(name).filter(|bird| bird.is_alive());
         let Some(old) = bird.map(|bird| bird.fence) else {
             return;

@@ -45,7 +45,7 @@ impl Nest {
     fn on_seal(&mut self, from: NestId, seal: Seal) {
         match self.birds.receive_seal(&self.io, from, seal) {
             Received::Ignored | Received::ForOtherView => {}
-            Received::LacksVector => self.birds.send_seal_and(&mut self.io, from, true),
+            Received::LacksVector => self.birds.exchange_seals(&mut self.io, from),
             Received::Current(confirmation) => {
                 self.birds.on_confirmation(&mut self.io, from, confirmation);
             }

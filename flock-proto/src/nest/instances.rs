@@ -3,10 +3,12 @@
 //! - `instance.rs`: one instance, and its phases.
 //! - `lineage.rs`: which snapshots an instance has already restored or merged.
 //! - `in_transit.rs`: the state and other data of a bird while it moves.
+//! - `recent.rs`: instances of other nests that are remembered for a while.
 
 pub(super) mod in_transit;
 pub(super) mod instance;
 pub(super) mod lineage;
+pub(super) mod recent;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,11 +18,13 @@ use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
 use crate::nest::instances::in_transit::{Handover, Handovers};
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
+use crate::nest::instances::recent::RecentInstances;
 use crate::nest::io::Io;
-use crate::nest::owners::owner_of;
-use crate::registry::Registry;
 use crate::wire::{InstanceId, InstanceKey, Listed};
-use crate::{BirdName, Config, Effect, EndWhy, Fence, NestId, Time, View};
+use crate::{BirdName, Config, Effect, EndWhy, Fence, NestId, Time};
+
+/// How long a nest remembers a hand-over, so that a repeat of its offer gets the same answer.
+const REMEMBER_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Instances {
@@ -30,8 +34,8 @@ pub(crate) struct Instances {
     pub(crate) suspended: Handovers,
     /// Birds that other nests want to hand over to this one.
     pub(crate) offers: NameMap<NestMap<Handover>>,
-    /// Instances that this nest took over from other nests, each with the time of the hand-over.
-    accepted: NameMap<Vec<(InstanceId, Time)>>,
+    /// The instances that this nest has lately taken over from other nests.
+    pub(crate) accepted: RecentInstances,
     /// Local birds, running or suspended, that must move to other nests. Grouped by new owner, and
     /// rebuilt when this nest enters a view.
     pub(crate) away: NestMap<NameSet>,
@@ -80,11 +84,6 @@ impl Instances {
         self.offers.iter().flat_map(|(name, by)| by.values().map(move |offer| (name, offer)))
     }
 
-    /// The local birds that must move to nest `owner`.
-    pub(super) fn away(&self, owner: NestId) -> impl Iterator<Item = &BirdName> {
-        self.away.get(&owner).into_iter().flat_map(NameSet::iter)
-    }
-
     pub(super) fn has_birds_to_move(&self) -> bool {
         self.away.values().flat_map(NameSet::iter).any(|name| self.is_here(name))
     }
@@ -101,59 +100,30 @@ impl Instances {
         self.birds.contains_key(name) || self.suspended.contains_key(name)
     }
 
-    /// Finds the local birds that belong to other nests in this view.
-    pub(super) fn group_by_owner(&mut self, view: &View, registry: &Registry) {
-        let mut away = NestMap::<NameSet>::new();
-        for name in self.names() {
-            let owner = owner_of(view, registry, name);
-            if let Some(owner) = owner.filter(|&owner| owner != view.me()) {
-                away.entry(owner).or_default().insert(name.clone());
-            }
-        }
-        self.away = away;
-    }
-
     /// Records that this nest has taken an instance over from another nest.
     pub(super) fn note_accepted(&mut self, now: Time, name: &BirdName, instance: InstanceId) {
-        self.accepted.get_or_insert_with(name, Vec::new).push((instance, now));
-    }
-
-    /// Forgets the hand-overs that are too old to be repeated.
-    pub(super) fn forget_accepted(&mut self, now: Time) {
-        self.accepted.retain(|_, taken| {
-            taken.retain(|&(_, at)| now < at + Duration::from_secs(60));
-            !taken.is_empty()
-        });
+        self.accepted.insert(now, REMEMBER_FOR, name, instance);
     }
 
     /// Clears the state of the current view, before this nest rejoins the flock.
     pub(super) fn forget_owners(&mut self) {
         self.away.clear();
-        self.accepted.clear();
+        self.accepted = RecentInstances::default();
     }
 
     /// Whether this nest has already accepted this instance from nest `from`. The fencing token
     /// alone doesn't identify an instance, because two nests may have issued the same one before
     /// they met.
     pub(super) fn was_accepted(&self, name: &BirdName, from: NestId, fence: Fence) -> bool {
-        let mut accepted = self.accepted.get(name).into_iter().flatten();
-        accepted.any(|(instance, _)| *instance == InstanceId(from, fence))
+        self.accepted.contains(name, InstanceId(from, fence))
     }
 
-    /// The running and suspended birds that this nest must still hand over to nest `to`.
-    pub(super) fn listing_for(&self, to: NestId) -> Vec<Listed> {
-        let mut listing = Vec::new();
-        for name in self.away(to) {
-            let bird = self.bird(name).map(|bird| (bird.birth, bird.fence));
-            let handover = self.handover(name).map(|handover| (handover.birth, handover.fence));
-            let instance = bird.or(handover);
-            listing.extend(instance.map(|(birth, fence)| Listed {
-                name: name.clone(),
-                birth,
-                fence,
-            }));
-        }
-        listing
+    /// How a seal lists this bird. `None` if it is neither running nor suspended here.
+    pub(super) fn listed(&self, name: BirdName) -> Option<Listed> {
+        let running = self.bird(&name).map(|bird| (bird.birth, bird.fence));
+        let suspended = || self.handover(&name).map(|handover| (handover.birth, handover.fence));
+        let (birth, fence) = running.or_else(suspended)?;
+        Some(Listed { name, birth, fence })
     }
 
     pub(super) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {

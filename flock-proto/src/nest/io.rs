@@ -44,6 +44,9 @@ pub(crate) struct Io {
     pub(crate) rng: Rng,
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
+    /// How many more names the passes over whole tables may visit in this step. A step is one call
+    /// of `Nest::handle`, and begins with [`Config::names_per_step`].
+    pub(crate) budget: usize,
     /// The arguments of `Nest::set_test_calendar`.
     #[cfg(feature = "testing")]
     pub(super) test_calendar: (i64, Option<Time>),
@@ -65,6 +68,7 @@ impl Io {
             clocks: Clocks::new(config.max_clock_skew),
             timers: Timers::new(now, &config),
             counters: Counters::default(),
+            budget: config.names_per_step,
             #[cfg(feature = "testing")]
             test_calendar: (0, None),
             transfers: Transfers::default(),

@@ -93,6 +93,7 @@ impl Leave {
         }
         parts.instances.is_empty()
             && io.frames_in_transfer().next().is_none()
+            && !parts.agreement.outgoing.has_work()
             && parts.requests.is_idle()
             && parts.reminders.lacking_reminders(io.peers()).is_empty()
             && parts.registry.last_dot().seq <= parts.replication.pushed()
@@ -109,7 +110,7 @@ impl Leave {
         let lacking: Vec<NestId> =
             staying.map(|member| member.id).filter(|id| !agreement.has_our_seal(*id)).collect();
         if !lacking.is_empty() && self.asks_at <= io.now() {
-            lacking.iter().for_each(|id| birds.send_seal_and(io, *id, true));
+            lacking.iter().for_each(|id| birds.exchange_seals(io, *id));
             self.asks_at = io.now() + io.config.ask_every;
             io.timers.advance(Timer::Sync, self.asks_at);
         }

@@ -4,6 +4,7 @@ use crate::nest::Nest;
 use crate::nest::birds::Birds;
 use crate::nest::connections::Seeds;
 use crate::nest::connections::probes::Probes;
+use crate::nest::connections::stalls::Stalls;
 use crate::nest::io::Io;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
@@ -31,6 +32,7 @@ impl Nest {
             gossip: Gossip::default(),
             seeds: Seeds::new(now),
             probes: Probes::default(),
+            stalls: Stalls::default(),
             joining: Joining::default(),
             names: Names::default(),
             balance: Balance::new(io.me.weight, &io.config),

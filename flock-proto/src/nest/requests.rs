@@ -31,6 +31,7 @@ use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameList;
 use crate::collections::nest_map::NestMap;
 use crate::collections::request_map::RequestMap;
+use crate::collections::sweep::Sweep;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::batching::Lane;
@@ -104,9 +105,9 @@ impl Requests {
         self.requesters.values().map(|requester| requester.answered.len()).sum()
     }
 
-    /// The bird names for which this nest is handling requests.
-    pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
-        self.incoming.keys()
+    /// Continues a pass over the names for which this nest is handling requests.
+    pub(super) fn next_names(&self, sweep: &mut Sweep, budget: &mut usize) -> Vec<BirdName> {
+        sweep.next(&self.incoming, budget)
     }
 
     /// When the next request of a local user is repeated or times out.

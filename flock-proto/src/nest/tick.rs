@@ -15,9 +15,8 @@ impl Nest {
         if self.io.peers().has_left {
             return Time::NEVER;
         }
-        if self.birds.parts().agreement.has_unchecked() {
-            // `reconcile` scans newly owned names in batches, so that it doesn't block other
-            // inputs. The next batch is due at once.
+        if self.birds.has_unfinished_passes() {
+            // The next step of a pass is due at once. Other inputs can come between the steps.
             return self.io.now();
         }
         let mut earliest = Time::NEVER;
@@ -29,6 +28,7 @@ impl Nest {
     }
 
     pub(super) fn on_tick(&mut self) {
+        self.stalls.on_tick(&mut self.io);
         // The failure detector goes first, because its verdicts may set or stop other timers.
         self.fire(Timer::Swim);
         let mut due = [None; Timer::ALL.len()];
@@ -67,6 +67,7 @@ impl Nest {
             // A new nest has no birds to suspend or take over.
             Timer::Quorum if self.io.peers().is_first_join() => Time::NEVER,
             Timer::Quorum => birds.quorum.deadline(&self.io.config).min(birds.missing.deadline()),
+            Timer::Seal => birds.agreement.outgoing.next_update(),
             Timer::Barrier => birds.replication.barrier_deadline(),
             Timer::Reminders => birds.reminders.deadline(&self.io),
         }
@@ -94,6 +95,7 @@ impl Nest {
             | Timer::CoolDown
             | Timer::Move
             | Timer::Quorum
+            | Timer::Seal
             | Timer::Barrier
             | Timer::Reminders => {}
         }

@@ -150,7 +150,7 @@ fn config(script: &Script) -> Config {
             leaf_records: 3,
             ..RegistryConfig::default()
         };
-        config.gained_at_once = 2;
+        config.names_per_step = 2;
         config.listed_at_once = 1;
     }
     if script.passive > 0 {

@@ -499,6 +499,8 @@ pub struct SealPart {
     pub seal: u64,
     /// The index of this part, from 0.
     pub part: u32,
+    /// The hash of the member list that the [`Seal`] frame confirms.
+    pub view: Fingerprint,
     /// Further birds of the list in [`Seal::listing`].
     #[serde(deserialize_with = "without_preallocation")]
     pub listing: Vec<Listed>,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::sim::entries_walked;
 use flock_proto::wire::{Frame, Header};
 use flock_proto::{
     Answer, BirdName, Config, DialFailure, Effect, Event, Exclusion, Fence, Input, Me, Nest,
@@ -60,6 +61,8 @@ pub(crate) struct Direct {
     pub(crate) slow_requester: Option<usize>,
     /// The events `NestLeft` and `NestDown`, each with the nest that reported it.
     pub(crate) gone: Vec<(usize, Event)>,
+    /// The most entries that a nest has visited for one input.
+    pub(crate) longest_step: u64,
     /// Which nest has excluded which, and why. The two get no link again.
     pub(crate) excluded: BTreeMap<(usize, usize), Exclusion>,
 }
@@ -144,7 +147,9 @@ impl Direct {
         if self.dead.contains(&at) {
             return;
         }
+        let before = entries_walked();
         self.nests[at].handle(self.now + self.ahead[at], input);
+        self.longest_step = self.longest_step.max(entries_walked() - before);
         self.carry_out(at);
     }
 

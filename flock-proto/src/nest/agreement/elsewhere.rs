@@ -1,7 +1,7 @@
 //! The birds whose names this nest owns, but which other nests still run. Peers list them in their
 //! seals, and report their ends.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
@@ -14,8 +14,38 @@ use crate::{BirdName, Dot, NestId, View};
 #[derive(Debug, Default)]
 pub(crate) struct Elsewhere {
     /// Birds that other nests still run although this nest owns the names, grouped by name.
-    listed: NameMap<NestMap<Listed>>,
+    listed: NameMap<NestMap<Entry>>,
+    counts: Counts,
     early_ends: Vec<EarlyEnd>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Entry {
+    instance: Listed,
+    /// The number of the last seal that has listed the instance.
+    seal: u64,
+}
+
+/// How many entries there are for each peer and seal. Usually that spares a search of all entries.
+#[derive(Debug, Default)]
+struct Counts(BTreeMap<(NestId, u64), usize>);
+
+impl Counts {
+    fn add(&mut self, from: NestId, entry: &Entry) {
+        *self.0.entry((from, entry.seal)).or_default() += 1;
+    }
+
+    fn remove(&mut self, from: NestId, entry: &Entry) {
+        let key = (from, entry.seal);
+        match self.0.get_mut(&key) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => _ = self.0.remove(&key),
+        }
+    }
+
+    fn has_any_before(&self, from: NestId, seal: u64) -> bool {
+        self.0.range((from, 0)..(from, seal)).next().is_some()
+    }
 }
 
 /// A report that an instance on a peer has ended. It is buffered until this nest has the registry
@@ -31,17 +61,26 @@ struct EarlyEnd {
 impl Elsewhere {
     /// The instances of this bird that peers have reported as running, each with the peer's ID.
     pub(crate) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
-        self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
+        self.listed.get(name).into_iter().flatten().map(|(id, entry)| (*id, &entry.instance))
     }
 
-    /// The names of this nest's birds that may still be running on other nests.
-    pub(crate) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
-        self.listed.keys()
+    /// This nest's birds that may still be running on other nests.
+    pub(crate) const fn all(&self) -> &NameMap<NestMap<Entry>> {
+        &self.listed
     }
 
-    /// The birds that belong to this nest but are still running on nest `from`.
-    pub(crate) fn listed_by(&self, from: NestId) -> Vec<Listed> {
-        self.listed.values().filter_map(|by| by.get(&from)).cloned().collect()
+    /// Whether nest `from` still runs a bird that belongs to this nest.
+    pub(crate) fn has_birds_on(&self, from: NestId) -> bool {
+        self.counts.has_any_before(from, u64::MAX)
+    }
+
+    /// The birds that nest `from` has last listed before its seal with this number.
+    pub(crate) fn listed_before(&self, from: NestId, seal: u64) -> Vec<Listed> {
+        if !self.counts.has_any_before(from, seal) {
+            return Vec::new();
+        }
+        let entries = self.listed.values().filter_map(|by| by.get(&from));
+        entries.filter(|entry| entry.seal < seal).map(|entry| entry.instance.clone()).collect()
     }
 
     pub(crate) fn buffer_end(&mut self, from: NestId, ended: Ended) {
@@ -71,21 +110,29 @@ impl Elsewhere {
     /// Records that nest `from` no longer runs this bird. Returns the instance that it ran.
     pub(crate) fn remove_listed(&mut self, name: &BirdName, from: NestId) -> Option<Listed> {
         let by = self.listed.get_mut(name)?;
-        let listed = by.remove(&from);
+        let entry = by.remove(&from)?;
         if by.is_empty() {
             self.listed.remove(name);
         }
-        listed
+        self.counts.remove(from, &entry);
+        Some(entry.instance)
     }
 
     /// Keeps only the names that this nest owns in the current view. The new owners of the others
     /// keep track of those birds themselves.
     pub(crate) fn retain_owned(&mut self, view: &View, registry: &Registry) {
-        self.listed.retain(|name, _| owner_of(view, registry, name) == Some(view.me()));
+        self.listed.retain(|name, by| {
+            let is_owned = owner_of(view, registry, name) == Some(view.me());
+            if !is_owned {
+                by.iter().for_each(|(from, entry)| self.counts.remove(*from, entry));
+            }
+            is_owned
+        });
     }
 
     pub(crate) fn clear(&mut self) {
         self.listed.clear();
+        self.counts = Counts::default();
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
@@ -93,24 +140,32 @@ impl Elsewhere {
         [("listed", self.listed.len()), ("early ends", self.early_ends.len())]
     }
 
-    /// Replaces the list of birds that nest `from` runs.
-    ///
-    /// A bird that is missing from the new list has ended, and the sender's registry operations say
-    /// why. So this nest handles the ended bird only once it has those operations, up to sequence
-    /// number `after`.
-    pub(crate) fn replace_listing(&mut self, from: NestId, listing: Vec<Listed>, after: u64) {
+    /// Adds birds that nest `from` lists in a part of its seal, or in the seal itself.
+    pub(crate) fn add_listed(&mut self, from: NestId, seal: u64, listing: Vec<Listed>) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
         self.early_ends.retain(|early| early.from != from || early.ended.left.is_some());
-        let mut over = self.listed_by(from);
-        if !over.is_empty() {
-            let still: BTreeSet<&BirdName> = listing.iter().map(|entry| &entry.name).collect();
-            over.retain(|entry| !still.contains(&entry.name));
+        for instance in listing {
+            let by = self.listed.get_or_insert_with(&instance.name, NestMap::new);
+            // Relays can mix the frames of two seals.
+            if by.get(&from).is_some_and(|entry| entry.seal > seal) {
+                continue;
+            }
+            let entry = Entry { instance, seal };
+            self.counts.add(from, &entry);
+            if let Some(earlier) = by.insert(from, entry) {
+                self.counts.remove(from, &earlier);
+            }
         }
-        for entry in listing {
-            let listed = self.listed.get_or_insert_with(&entry.name, NestMap::new);
-            listed.insert(from, entry);
-        }
+    }
+
+    /// Notes that the list in a seal of nest `from` is complete.
+    ///
+    /// A bird that is missing from the list has ended, and the sender's registry operations say
+    /// why. So this nest handles the ended bird only once it has those operations, up to sequence
+    /// number `after`.
+    pub(crate) fn end_listing(&mut self, from: NestId, seal: u64, after: u64) {
+        let over = self.listed_before(from, seal);
         let ended = |Listed { name, birth, fence }| Ended {
             name,
             birth,
@@ -137,8 +192,9 @@ mod tests {
         let (mut elsewhere, mut registry, from) = (Elsewhere::default(), io.registry(), io.id());
         let listed =
             Listed { name: bird("a"), birth: Dot { origin: from, seq: 1 }, fence: Fence(1) };
-        elsewhere.replace_listing(from, vec![listed], 0);
-        elsewhere.replace_listing(from, Vec::new(), 1);
+        elsewhere.add_listed(from, 1, vec![listed]);
+        elsewhere.end_listing(from, 1, 0);
+        elsewhere.end_listing(from, 2, 1);
         assert!(elsewhere.take_ready_ends(&registry, |_| true).is_empty());
         registry.add_self_to_vector();
         assert!(elsewhere.take_ready_ends(&registry, |_| false).is_empty());

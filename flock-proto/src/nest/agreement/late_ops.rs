@@ -58,7 +58,7 @@ impl Agreement {
             self.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
             // Queue the `Seal` messages instead of sending them now. They list the birds to hand
             // over, and these lists may still change while the current input is processed.
-            self.outdated.extend(self.seals.keys());
+            self.seals.keys().for_each(|to| self.outgoing.outdate(*to));
         }
     }
 

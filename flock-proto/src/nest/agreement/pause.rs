@@ -41,7 +41,7 @@ impl Agreement {
             && io.now().since(io.timers.get(Timer::Redial)) > LATE
             && io.state() != NestState::Joining
         {
-            self.pause = Some(Pause { last_seal: self.seal_seq });
+            self.pause = Some(Pause { last_seal: self.outgoing.last_seq() });
             self.discard_seals();
         }
     }
@@ -74,7 +74,7 @@ mod tests {
         ] {
             let mut io = Io::with_peers(1, Config { policy, ..Config::default() });
             let (mut agreement, registry) = (Agreement::default(), io.registry());
-            agreement.seal_seq = 7;
+            (0..7).for_each(|_| drop(agreement.take_draft(io.id())));
             io.timers.set(Timer::Redial, io.now());
             io.pass(LATE * 2);
             agreement.check_pause(&io);

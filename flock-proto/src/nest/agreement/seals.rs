@@ -20,24 +20,27 @@
 use std::sync::Arc;
 
 use crate::nest::agreement::Agreement;
+use crate::nest::agreement::outgoing::Draft;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
 use crate::wire::{Executed, Frame, Listed, Ready, Seal, SealPart};
-use crate::{BirdName, Config, Fence, NestId, NestState, View};
+use crate::{BirdName, Fence, NestId, NestState, View};
 
-/// Maximum number of `SealPart` messages that may precede one `Seal` message. That is enough for 16
-/// million bird names. Further messages are ignored, to limit memory.
-const MAX_PARTS: u32 = 4096;
+/// Maximum number of `SealPart` messages that may precede one `Seal` message. That is enough for
+/// many million birds. Further messages are ignored, to limit memory.
+const MAX_PARTS: u32 = 16_384;
 
-/// A partly received list of the birds that a peer runs. The peer's `Seal` message completes it.
+/// What has arrived of a seal in parts. The peer's `Seal` message completes it.
 #[derive(Debug, Default)]
 pub(crate) struct PartialListing {
     seal: u64,
     parts: u32,
-    listing: Vec<Listed>,
+    has_birds: bool,
+    /// Whether a part with birds has arrived while this nest had another view than now.
+    is_void: bool,
 }
 
 /// What a new owner must know about its names, but can't read from the registry: the requests that
@@ -113,7 +116,8 @@ pub(crate) enum Received {
 /// A peer's confirmation of the current view.
 #[derive(Debug)]
 pub(crate) struct Confirmation {
-    /// The birds that the peer must hand over to this nest.
+    pub(crate) seq: u64,
+    /// The birds that the peer must hand over to this nest, apart from those in earlier parts.
     pub(crate) listing: Vec<Listed>,
     /// The peer's last operation, if this nest lacks operations that the peer has.
     pub(crate) after: Option<u64>,
@@ -150,11 +154,6 @@ impl Agreement {
                 .awaited
                 .get(&of)
                 .is_some_and(|after| !self.has_sealed_after(registry, of, *after))
-    }
-
-    /// The number of the last seal that this nest has sent.
-    pub(crate) const fn last_seal(&self) -> u64 {
-        self.seal_seq
     }
 
     /// Whether nest `id` has confirmed the view with a seal whose number exceeds `after`, and this
@@ -204,32 +203,35 @@ impl Agreement {
         self.seals.get(&from).is_some_and(|last| last.seq >= seq)
     }
 
-    pub(crate) fn on_seal_part(&mut self, peers: &Peers, from: NestId, part: SealPart) {
+    /// Counts a part of a seal. Returns whether its birds are listed for the current view.
+    pub(crate) fn on_seal_part(&mut self, peers: &Peers, from: NestId, part: &SealPart) -> bool {
         // Ignore lists of birds from unknown nests. If the sender is gone, its list would stay in
         // memory forever. If the sender is new, it will send the list again.
         let is_known = peers.is_present(from);
         if self.is_late(from, part.seal) || !is_known {
-            return;
+            return false;
         }
         let so_far = self.parts.entry(from).or_default();
         if part.part == 0 {
             *so_far = PartialListing { seal: part.seal, ..PartialListing::default() };
         }
         // Ignore the part if an earlier part of the same list was lost.
-        if (so_far.seal, so_far.parts) == (part.seal, part.part) && part.part < MAX_PARTS {
-            so_far.parts += 1;
-            so_far.listing.extend(part.listing);
+        if (so_far.seal, so_far.parts) != (part.seal, part.part) || part.part >= MAX_PARTS {
+            return false;
         }
+        so_far.parts += 1;
+        if part.listing.is_empty() {
+            return false;
+        }
+        so_far.has_birds = true;
+        so_far.is_void |= part.view != peers.view.fingerprint();
+        !so_far.is_void
     }
 
-    /// Reassembles the list of birds from a `Seal` message and the `SealPart` messages before it.
-    /// Returns `None` if a part was lost.
-    fn whole_listing(&mut self, from: NestId, seal: &mut Seal) -> Option<Vec<Listed>> {
+    /// Takes what has arrived before a `Seal` message. Returns `None` if a part was lost.
+    fn take_parts(&mut self, from: NestId, seal: &Seal) -> Option<PartialListing> {
         let parts = self.parts.remove(&from).filter(|parts| parts.seal == seal.seq);
-        let parts = parts.unwrap_or_default();
-        let mut listing = parts.listing;
-        listing.append(&mut seal.listing);
-        (parts.parts == seal.parts).then_some(listing)
+        Some(parts.unwrap_or_default()).filter(|parts| parts.parts == seal.parts)
     }
 
     /// Checks whether all other members have confirmed the view. If so, this nest may hatch and
@@ -309,28 +311,26 @@ impl Agreement {
     /// here. A joining nest may gain hundreds of thousands of names, and must answer heartbeats
     /// between the batches.
     #[inline]
-    pub(crate) fn next_gained_names(
-        &mut self,
-        view: &View,
-        config: &Config,
-        registry: &Registry,
-    ) -> Vec<BirdName> {
+    pub(crate) fn next_gained_names(&mut self, io: &mut Io, registry: &Registry) -> Vec<BirdName> {
         let mut gained = Vec::new();
         if self.unchecked.is_empty() {
             return gained;
         }
+        let view = io.view();
         let is_mine = |name: &BirdName| owner_of(view, registry, name) == Some(view.me());
-        let mut room = registry.span_of(config.gained_at_once);
+        let mut room = registry.span_of(io.budget);
+        let mut visited = 0;
         while room > 0
             && let Some((from, to)) = self.unchecked.pop_front()
         {
             let last = to.min(from.saturating_add(room));
             room -= last - from;
-            gained.extend(registry.names_in(from..=last).filter(is_mine));
+            gained.extend(registry.names_in(from..=last).inspect(|_| visited += 1).filter(is_mine));
             if last < to {
                 self.unchecked.push_front((last + 1, to));
             }
         }
+        io.budget = io.budget.saturating_sub(visited);
         gained
     }
 
@@ -358,14 +358,14 @@ impl Agreement {
         registry: &Registry,
         replication: &mut Replication,
         from: NestId,
-        mut seal: Seal,
+        seal: Seal,
     ) -> Received {
         if self.is_late(from, seal.seq) {
             return Received::Ignored;
         }
         let peers = io.peers();
         self.received.insert(from, seal.seq);
-        let Some(listing) = self.whole_listing(from, &mut seal) else {
+        let Some(parts) = self.take_parts(from, &seal) else {
             // A part of the list of birds was lost, or two lists came by different routes and got
             // mixed. The sender can't know that. So this nest marks the previous seal as outdated,
             // which makes it ask for a new one. Birds that the previous seal has listed needn't wait.
@@ -385,15 +385,14 @@ impl Agreement {
         }
         replication.note_known(peers, registry, from, seal.vector.as_ref().filter(|_| !same));
         let is_recent = self.pause.is_none_or(|pause| pause.precedes(&seal));
-        let Seal { view, seq, wanted, vector, .. } = seal;
+        let Seal { view, seq, wanted, vector, listing, .. } = seal;
         let vector = vector.filter(|v| !same && !registry.vector().covers_all(v));
         let after = vector.as_ref().map(|vector| vector.seq(from));
         // A `Seal` message for another view never counts. If this nest enters that view later, it
         // requests a new message.
-        let is_current = view == peers.view.fingerprint() && is_recent;
+        let is_current = view == peers.view.fingerprint() && is_recent && !parts.is_void;
         let required = self.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| replication.has_all(from, required));
-        let (awaits_ready, wants_ours) = (!listing.is_empty(), wanted);
         let counted_before = self.seals.get(&from).map_or(0, |last| last.last_counted(registry));
         let sealed = Sealed {
             is_current,
@@ -401,56 +400,51 @@ impl Agreement {
             seq,
             counted_before,
             vector,
-            awaits_ready,
-            wants_ours,
+            awaits_ready: parts.has_birds || !listing.is_empty(),
+            wants_ours: wanted,
         };
         self.seals.insert(from, sealed);
         if is_current {
-            Received::Current(Confirmation { listing, after, wants_reply: wanted })
+            Received::Current(Confirmation { seq, listing, after, wants_reply: wanted })
         } else {
             Received::ForOtherView
         }
     }
 
-    /// Confirms the current view to nest `to`. `wanted` asks for its confirmation in return.
-    pub(crate) fn write_seal(
+    /// Takes the seal to nest `to` that has begun, or else begins one.
+    pub(crate) fn take_draft(&mut self, to: NestId) -> Draft {
+        self.outgoing.take_draft(to, self.received.get(&to).copied().unwrap_or(0))
+    }
+
+    /// Confirms the current view to nest `to`. `listing` has the birds that the draft's parts lack.
+    pub(crate) fn finish_seal(
         &mut self,
         io: &mut Io,
-        registry: &Registry,
+        (registry, replication): (&Registry, &Replication),
         to: NestId,
-        wanted: bool,
+        mut draft: Draft,
         listing: Vec<Listed>,
         past: &OwnershipHistory,
     ) {
-        self.seal_seq += 1;
-        let known = registry.vector_digest();
-        let same = self.has_same_operations(registry, to);
-        // Send a long list in parts, because it doesn't fit into one frame. If nest `to` has just
-        // joined, it may own the names of half a million birds that run here.
         let most = io.config.listed_at_once.max(1);
-        let (mut rest, mut parts) = (listing.into_iter(), 0);
-        let mut send = |part: SealPart| {
-            io.send(to, &Frame::SealPart(SealPart { seal: self.seal_seq, part: parts, ..part }));
-            parts += 1;
-        };
         for executed in past.executed.chunks(most).map(<[_]>::to_vec) {
-            send(SealPart { executed, ..SealPart::default() });
+            draft.send_part(io, to, SealPart { executed, ..SealPart::default() });
         }
         for highest_fences in past.highest_fences.chunks(most).map(<[_]>::to_vec) {
-            send(SealPart { highest_fences, ..SealPart::default() });
+            draft.send_part(io, to, SealPart { highest_fences, ..SealPart::default() });
         }
-        while rest.len() > most {
-            send(SealPart { listing: rest.by_ref().take(most).collect(), ..SealPart::default() });
-        }
+        self.outgoing.finish(io.now(), to, &draft, listing.len());
+        // If the peer lacks the vector, it asks for the whole seal again. That is too costly for a long one.
+        let omits_vector = draft.parts == 0 && self.has_same_operations(registry, to);
         let seal = Seal {
             view: io.view().fingerprint(),
-            seq: self.seal_seq,
-            wanted,
-            known,
-            vector: (!same).then(|| registry.vector().clone()),
-            listing: rest.collect(),
-            parts,
-            received: self.received.get(&to).copied().unwrap_or(0),
+            seq: draft.seq,
+            wanted: draft.insists || self.is_seal_wanted(registry, replication, to),
+            known: registry.vector_digest(),
+            vector: (!omits_vector).then(|| registry.vector().clone()),
+            listing,
+            parts: draft.parts,
+            received: draft.received,
         };
         io.send(to, &Frame::Seal(seal));
     }
@@ -471,7 +465,9 @@ impl Agreement {
         // The next `Seal` messages request new `Ready` messages. A delayed old `Ready` is
         // recognized by its sequence number and ignored.
         self.ready.clear();
-        self.entered = self.seal_seq;
+        self.entered = self.outgoing.last_seq();
+        self.outgoing.forget_all();
+        self.parts.iter_mut().for_each(|(_, parts)| parts.is_void |= parts.has_birds);
         let from_other_side = self.from_other_side.len();
         self.from_other_side.retain(|id| !self.newcomers.contains(id));
         Arrivals {
@@ -489,11 +485,6 @@ impl Agreement {
         replication: &Replication,
     ) -> Vec<NestId> {
         Self::sealing(peers).filter(|&id| self.is_seal_wanted(registry, replication, id)).collect()
-    }
-
-    /// Takes a peer that needs a new `Seal` message from this nest.
-    pub(crate) fn next_outdated(&mut self) -> Option<NestId> {
-        self.outdated.pop_first()
     }
 
     /// Discards the confirmation of nest `from` if that nest was ready. Returns whether it was.
@@ -517,6 +508,7 @@ impl Agreement {
 
 #[cfg(test)]
 mod tests {
+    use crate::Config;
     use crate::nest::agreement::seals::*;
 
     #[test]

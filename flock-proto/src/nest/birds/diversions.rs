@@ -20,8 +20,10 @@
 
 use crate::base::diversion::Diversion;
 use crate::collections::name_map::NameMap;
+use crate::collections::name_sets::NameSet;
 use crate::nest::agreement::Agreement;
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 use crate::placement::eligibility::Builds;
 use crate::registry::Record;
@@ -36,11 +38,21 @@ pub(super) struct Diversions {
     /// The members that may have written diversions, so that this nest may have to wait for their
     /// seals. Empty once a view without diversions is confirmed.
     pub(super) writers: Vec<NestId>,
-    /// Whether the registry may have diversions, and whether it has been searched for them in this view.
+    /// Whether the registry may have diversions, and whether a search for them has begun in this view.
     may_be_registered: bool,
     is_searched: bool,
+    /// The hash at which that search continues.
+    pub(super) unsearched: Option<u64>,
     /// The names whose outdated diversions stay until their birds have moved here.
-    moving: Vec<BirdName>,
+    pub(super) moving: NameSet,
+}
+
+impl Diversions {
+    /// Gives up the search, so that the next one begins from the start.
+    const fn cancel_search(&mut self) {
+        self.may_be_registered |= self.unsearched.take().is_some();
+        self.is_searched = false;
+    }
 }
 
 /// What a bird that wants another build does next.
@@ -82,8 +94,8 @@ impl Birds {
             diversions.writers = Agreement::sealing(io.peers()).collect();
         }
         diversions.may_be_registered |= apply;
-        diversions.is_searched = false;
-        diversions.moving.clear();
+        diversions.cancel_search();
+        diversions.moving = NameSet::default();
     }
 
     /// Answers an instance that has asked for another build. This nest must own the name, and be settled.
@@ -125,7 +137,7 @@ impl Birds {
                 continue;
             }
             if view.is_eligible(member.id, needs) {
-                let after_seal = self.agreement.last_seal();
+                let after_seal = self.agreement.outgoing.last_seq();
                 return Step::Move(Diversion { to, left, by: io.id(), after_seal });
             }
             if member.state == NestState::Joining {
@@ -137,11 +149,9 @@ impl Birds {
 
     /// Checks the waiting instances again, because a joining nest can vanish without a change of the
     /// ring. Also removes the outdated diversions of birds that have arrived.
-    pub(super) fn review_diversions(&mut self, io: &mut Io) {
-        self.dirty.extend(self.diversions.asked.keys().cloned());
-        for name in std::mem::take(&mut self.diversions.moving) {
-            self.remove_diversion(io, name);
-        }
+    pub(super) fn review_diversions(&mut self) {
+        self.passes.begin(Table::Diverting);
+        self.passes.begin(Table::Diverted);
     }
 
     /// Removes the diversions once they apply on no member.
@@ -150,33 +160,43 @@ impl Birds {
         // A diversion may arrive long after the search, for example from a nest that has died.
         if self.registry.take_new_diversion() {
             self.diversions.may_be_registered = true;
-            self.diversions.is_searched = false;
+            self.diversions.cancel_search();
         }
-        let Diversions { may_be_registered, is_searched, .. } = self.diversions;
-        if !may_be_registered
-            || is_searched
-            || io.view().builds() == Builds::Separated
-            // A diverted bird may still run on an unreachable nest. Without its diversion, the new
-            // owner wouldn't wait for that nest.
-            || !self.missing.is_empty()
-            // In a heal, operations arrive before their nests are members. Those nests would write the diversion again.
-            || io.joins_wait()
-            || self.quorum.lacks_quorum()
-            || !self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)
-        {
+        let Diversions { may_be_registered, is_searched, unsearched, .. } = self.diversions;
+        if unsearched.is_none() && (!may_be_registered || is_searched) {
             return;
         }
-        let names = self.registry.diverted_names();
-        self.diversions.may_be_registered = !names.is_empty();
-        self.diversions.is_searched = true;
-        self.diversions.writers.clear();
-        self.diversions.moving.clear();
-        for name in names {
+        if !self.are_diversions_outdated(io) {
+            return self.diversions.cancel_search();
+        }
+        if unsearched.is_none() {
+            self.diversions.may_be_registered = false;
+            self.diversions.is_searched = true;
+            self.diversions.writers.clear();
+            self.diversions.moving = NameSet::default();
+        }
+        let first = unsearched.unwrap_or(0);
+        let last = first.saturating_add(self.registry.span_of(std::mem::take(&mut io.budget)));
+        self.diversions.unsearched = last.checked_add(1);
+        for name in self.registry.diverted_names(first..=last) {
+            self.diversions.may_be_registered = true;
             self.remove_diversion(io, name);
         }
     }
 
-    fn remove_diversion(&mut self, io: &mut Io, name: BirdName) {
+    fn are_diversions_outdated(&self, io: &Io) -> bool {
+        io.view().builds() != Builds::Separated
+            // A diverted bird may still run on an unreachable nest. Without its diversion, the new
+            // owner wouldn't wait for that nest.
+            && self.missing.is_empty()
+            // In a heal, operations arrive before their nests are members. Those nests would write the diversion again.
+            && !io.joins_wait()
+            && !self.quorum.lacks_quorum()
+            && self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)
+    }
+
+    pub(super) fn remove_diversion(&mut self, io: &mut Io, name: BirdName) {
+        self.diversions.moving.remove(&name);
         let Some(record) = self.registry.winner(&name) else { return };
         if !self.owns_name(io, &name)
             || record.is_stopping()
@@ -186,7 +206,8 @@ impl Birds {
         }
         // If the bird ended on its old nest meanwhile, the new record could bring it back.
         if self.runs_on(&name).is_some() {
-            return self.diversions.moving.push(name);
+            self.diversions.moving.insert(name);
+            return;
         }
         let args = record.args.with_diversion(None);
         let change = self.registry.change_needs(record, args);

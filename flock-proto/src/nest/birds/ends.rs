@@ -28,6 +28,9 @@ impl Birds {
         if owner.is_none() && waiting.is_empty() {
             return;
         }
+        if !self.instances.is_here(&name) {
+            self.instances.unlist_except(&name, None);
+        }
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
         self.replication.flush(io, &self.registry);
@@ -88,7 +91,7 @@ impl Birds {
 
     /// Stops waiting for the birds on nest `from` to end, because that nest is gone.
     pub(super) fn unlist_all(&mut self, io: &mut Io, from: NestId) {
-        for entry in self.elsewhere.listed_by(from) {
+        for entry in self.elsewhere.listed_before(from, u64::MAX) {
             self.unlist(io, &entry.name, from);
         }
     }

@@ -445,12 +445,12 @@ impl Birds {
             return;
         }
         for former in self.instances.unlist_except(name, owner) {
-            self.agreement.reseal(former);
+            self.agreement.outgoing.outdate(former);
         }
         if let Some(owner) = owner
             && self.instances.away.entry(owner).or_default().insert(name.clone())
         {
-            self.agreement.reseal(owner);
+            self.agreement.outgoing.add_bird(owner, name);
         }
     }
 }
@@ -508,7 +508,10 @@ mod tests {
                 birds.enter_ring(&mut io, &view);
             }
             assert!(birds.instances.offers.is_empty());
-            assert_eq!(birds.instances.listing_for(owner).is_empty(), is_alive);
+            assert_eq!(
+                birds.instances.away.get(&owner).is_none_or(|names| names.is_empty()),
+                is_alive
+            );
         }
     }
 

@@ -93,6 +93,7 @@ impl Birds {
             | Input::Observed { .. }
             | Input::SystemClock { .. }
             | Input::Post { .. }
+            | Input::Stalled { .. }
             | Input::Tick => {}
         }
     }

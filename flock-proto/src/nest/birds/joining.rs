@@ -46,6 +46,7 @@ impl Birds {
         self.agreement.forget_view();
         self.elsewhere.clear();
         self.instances.forget_owners();
+        self.regrouping = None;
         self.moves.clear();
         self.standby.forget_lanes();
         self.replication.forget_sent();

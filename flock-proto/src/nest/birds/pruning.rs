@@ -2,6 +2,7 @@
 //! `replication/retirement.rs` has the rules.
 
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 use crate::registry::Vector;
 use crate::{BirdName, Dot, NestId, NestState};
@@ -154,7 +155,8 @@ impl Birds {
     /// Call this after pruning. A hand-over stalls while the receiver has pruned more dead nests
     /// than the sender, and this nest may now have caught up.
     fn retry_hand_overs(&mut self, io: &mut Io) {
-        self.dirty.extend(self.instances.names().cloned());
+        self.passes.begin(Table::Instances);
+        self.passes.begin(Table::Suspended);
         for to in self.instances.offered_to() {
             self.send_seal(io, to);
             self.resend_departs(io, to);

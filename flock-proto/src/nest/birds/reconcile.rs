@@ -2,15 +2,18 @@
 
 use crate::BirdName;
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 
 impl Birds {
     /// The part of `Nest::reconcile` that concerns birds. The view is up to date when it begins.
     pub(crate) fn reconcile(&mut self, io: &mut Io) {
+        self.continue_regrouping(io);
         self.find_due_names(io);
         // One pass is nearly always enough. Only names that change again while they are handled
         // need another.
         for _ in 0..4 {
+            self.continue_passes(io);
             self.start_queued_moves(io);
             if self.dirty.is_empty() {
                 break;
@@ -38,7 +41,7 @@ impl Birds {
             self.check_waiting_names();
         }
         // The steps above may have begun a scan.
-        self.dirty.extend(self.agreement.next_gained_names(io.view(), &io.config, &self.registry));
+        self.dirty.extend(self.agreement.next_gained_names(io, &self.registry));
         self.reminders.check(io, &self.registry, &self.instances, &mut self.dirty);
         self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));
         self.check_awaited_acks(io);
@@ -52,7 +55,7 @@ impl Birds {
         self.replication.flush_owner_changes(io, &self.registry);
         // A seal carries the digest of the reminders, so they go first.
         self.reminders.replicate(io, &self.registry, &mut self.replication);
-        self.send_outdated_seals(io);
+        self.send_due_seals(io);
         // An answer makes room for queued requests, so the answers precede the batches.
         let (requests, cx) = &mut self.requests_with(io);
         requests.release_held(cx);
@@ -124,15 +127,12 @@ impl Birds {
         self.copies.expire_backups(io.now(), io.view());
         self.demand.expire(io.now(), &mut self.dirty);
         self.merges.saved.expire(io.now());
-        self.review_diversions(io);
+        self.review_diversions();
         self.duplicate_records.release(&mut self.dirty);
-        self.demand.maintain_sleepers(
-            io,
-            &self.registry,
-            &self.replication,
-            &self.reminders,
-            &mut self.dirty,
-        );
+        self.demand.expire_sleepers(io.now(), &mut self.dirty);
+        if self.demand.resumes_removals(io, &self.registry, &self.replication, &self.reminders) {
+            self.passes.begin(Table::Sleepers);
+        }
         self.reminders.maintain(io, &self.replication);
     }
 
@@ -146,7 +146,7 @@ impl Birds {
     pub(crate) fn expire_temporary_state(&mut self, io: &Io) {
         self.fences.expire(io);
         self.conflict_reports.expire(io.now());
-        self.instances.forget_accepted(io.now());
+        self.instances.accepted.expire(io.now(), io.config.names_per_step);
         self.merges.forget_leftovers(io.now());
     }
 }

@@ -7,20 +7,14 @@ use crate::nest::snapshots::checkpoint_store::HeldCopy;
 use crate::{BirdName, Why};
 
 impl Birds {
-    /// Handles a change of the hash ring: recovers birds from stored checkpoints, and replicates
-    /// the local birds to their new standby nests.
+    /// Recovers a bird from the checkpoints that this nest holds, if the nest that ran it is gone.
     ///
-    /// If the nest that ran a bird is gone, the copy here may be the last one. If this nest owns
-    /// the name now, the bird continues here from the copy. Otherwise the copy is handed over to
-    /// the owner.
-    pub(super) fn ensure_copies(&mut self, io: &mut Io) {
-        for name in self.copies.orphaned(io.view()) {
-            self.release_copies(io, &name);
+    /// The copy here may be the last one. If this nest owns the name now, the bird continues here
+    /// from the copy. Otherwise the copy is handed over to the owner.
+    pub(super) fn release_orphaned_copies(&mut self, io: &mut Io, name: &BirdName) {
+        if !self.copies.has_orphaned(io.view(), name) {
+            return;
         }
-        self.standby.ensure_all_copies(io, &self.instances);
-    }
-
-    fn release_copies(&mut self, io: &mut Io, name: &BirdName) {
         let alive = self.instances.bird(name).is_some();
         if self.owns_name(io, name) && !alive {
             self.dirty.insert(name.clone());

@@ -10,6 +10,7 @@
 //!   the last minute.
 
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 use crate::placement::eligibility::Builds;
 use crate::registry::{Change, Grounding, Halt, Record, Registration, StartedBy};
@@ -275,27 +276,27 @@ impl Birds {
     /// Schedules a check of all names for which something is waiting here, for example calls,
     /// offered birds or requests. Running birds aren't checked.
     pub(super) fn check_waiting_names(&mut self) {
-        self.dirty.extend(self.elsewhere.listed_names().cloned());
-        self.dirty.extend(self.instances.offers.keys().cloned());
-        self.dirty.extend(self.instances.suspended.keys().cloned());
-        self.dirty.extend(self.callers.keys().cloned());
-        self.dirty.extend(self.requests.names().cloned());
+        for table in
+            [Table::Listed, Table::Offers, Table::Suspended, Table::Callers, Table::Requests]
+        {
+            self.passes.begin(table);
+        }
         self.check_on_hold();
     }
 
     /// Schedules a check of all names that have an instance here, that this nest can't run, or for
     /// which calls, offers or requests are waiting.
     pub(super) fn check_local_names(&mut self) {
-        self.dirty.extend(self.unplaced.iter().cloned());
-        self.dirty.extend(self.instances.birds.keys().cloned());
-        self.demand.check_sleepers(&mut self.dirty);
+        for table in [Table::Unplaced, Table::Instances, Table::Sleepers] {
+            self.passes.begin(table);
+        }
         self.check_waiting_names();
     }
 
     /// Schedules another check of the names in `on_hold`. This nest owns these names, but wasn't
     /// yet allowed to hatch or stop their birds.
     pub(crate) fn check_on_hold(&mut self) {
-        self.dirty.append(&mut self.on_hold);
+        self.passes.begin(Table::OnHold);
     }
 
     /// Schedules a check of all names in the registry, to find birds that aren't running anywhere

@@ -1,19 +1,52 @@
 //! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
+use crate::collections::name_sets::NameSet;
 use crate::nest::agreement::seals::{OwnershipHistory, Received};
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
-use crate::wire::{Ready, Seal, SealPart};
+use crate::wire::{Listed, Ready, Seal, SealPart};
 use crate::{BirdName, Fingerprint, NestId, NestState};
 
 impl Birds {
-    pub(crate) fn send_seal_and(&mut self, io: &mut Io, to: NestId, wanted: bool) {
+    pub(crate) fn send_seal(&mut self, io: &mut Io, to: NestId) {
+        self.agreement.outgoing.request(to, false);
+        self.write_seal(io, to);
+    }
+
+    /// Like [`Self::send_seal`], and asks for the peer's seal even if this nest has a valid one.
+    pub(crate) fn exchange_seals(&mut self, io: &mut Io, with: NestId) {
+        self.agreement.outgoing.request(with, true);
+        self.write_seal(io, with);
+    }
+
+    /// Begins or continues a seal, and sends as much of it as this step's budget allows.
+    fn write_seal(&mut self, io: &mut Io, to: NestId) {
         if to == io.id() || io.state() == NestState::Joining {
+            return self.agreement.outgoing.forget(to);
+        }
+        // Until then, this nest doesn't know all birds that the seal must list.
+        if self.regrouping.is_some() {
             return;
         }
+        let mut draft = self.agreement.take_draft(to);
+        let none = NameSet::default();
+        let away = self.instances.away.get(&to).unwrap_or(&none);
+        let mut names = draft.sweep.next(away.as_map(), &mut io.budget);
+        names.extend(draft.added.drain(..).filter(|name| away.contains(name)));
+        let mut listing: Vec<_> =
+            names.into_iter().filter_map(|name| self.instances.listed(name)).collect();
+        let most = io.config.listed_at_once.max(1);
+        let in_last_frame = if draft.sweep.is_done() { most } else { 0 };
+        while listing.len() > in_last_frame {
+            let listing = listing.drain(..most.min(listing.len())).collect();
+            draft.send_part(io, to, SealPart { listing, ..SealPart::default() });
+        }
+        if !draft.sweep.is_done() {
+            return self.agreement.outgoing.keep_draft(to, draft);
+        }
         self.reminders.send_digest(io, to, true);
-        let listing = self.instances.listing_for(to);
         let is_theirs = |name: &BirdName| may_own(io.view(), &self.registry, to, name);
         let past = OwnershipHistory {
             executed: self
@@ -23,7 +56,8 @@ impl Birds {
                 .collect(),
             highest_fences: self.fences.highest_fences(io, is_theirs),
         };
-        self.agreement.write_seal(io, &self.registry, to, wanted, listing, &past);
+        let known = (&self.registry, &self.replication);
+        self.agreement.finish_seal(io, known, to, draft, listing, &past);
     }
 
     pub(super) fn on_seal_part(&mut self, io: &mut Io, from: NestId, mut part: SealPart) {
@@ -38,7 +72,28 @@ impl Birds {
                 self.requests.executed.insert(request, io.now() + io.config.aftermath);
             }
         }
-        self.agreement.on_seal_part(io.peers(), from, part);
+        if self.agreement.on_seal_part(io.peers(), from, &part) {
+            self.add_listed(io, from, part.seal, part.listing);
+        }
+    }
+
+    /// Notes the birds that nest `from` lists in one frame of its seal for the current view.
+    pub(super) fn add_listed(
+        &mut self,
+        io: &Io,
+        from: NestId,
+        seal: u64,
+        mut listing: Vec<Listed>,
+    ) {
+        // If nests have different species or labels, also keep birds that this nest doesn't own. A
+        // registry record still in transit may make this nest their owner.
+        let keeps_all = !io.view().is_uniform();
+        listing.retain(|entry| {
+            (keeps_all || self.owns_name(io, &entry.name))
+                && !self.instances.was_accepted(&entry.name, from, entry.fence)
+        });
+        self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
+        self.elsewhere.add_listed(from, seal, listing);
     }
 
     pub(crate) fn receive_seal(&mut self, io: &Io, from: NestId, seal: Seal) -> Received {
@@ -51,11 +106,6 @@ impl Birds {
         self.agreement.check_pause(io);
     }
 
-    pub(crate) fn send_seal(&mut self, io: &mut Io, to: NestId) {
-        let wanted = self.agreement.is_seal_wanted(&self.registry, &self.replication, to);
-        self.send_seal_and(io, to, wanted);
-    }
-
     /// Resends this nest's `Seal` message to each member that hasn't confirmed the view, and asks
     /// for a reply. That recovers from the loss of either nest's message.
     pub(crate) fn ask_missing_seals(&mut self, io: &mut Io) {
@@ -64,11 +114,11 @@ impl Birds {
         }
     }
 
-    /// Sends the scheduled `Seal` messages. Each gives a peer an updated list of the birds that it
-    /// must take over.
-    pub(super) fn send_outdated_seals(&mut self, io: &mut Io) {
-        while let Some(to) = self.agreement.next_outdated() {
-            self.send_seal(io, to);
+    /// Continues the seals that have begun, and begins those that are due.
+    #[inline]
+    pub(super) fn send_due_seals(&mut self, io: &mut Io) {
+        for to in self.agreement.outgoing.due(io.now()) {
+            self.write_seal(io, to);
         }
     }
 
@@ -87,7 +137,7 @@ impl Birds {
 
     pub(super) fn on_ready(&mut self, io: &Io, from: NestId, ready: Ready) {
         if self.agreement.accept_ready(io.view(), from, &ready) {
-            self.dirty.extend(self.instances.away(from).cloned());
+            self.passes.begin(Table::Away(from));
         }
     }
 }

@@ -3,14 +3,19 @@
 //! `Instances::suspended` holds the birds that have departed.
 
 use crate::nest::birds::Birds;
+use crate::nest::birds::passes::Table;
 use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
-use crate::{BirdName, Effect, NestState};
+use crate::{BirdName, Effect, Fence, NestState};
 
 impl Birds {
     /// Tells the driver to stop an instance and return its state. The state stays on this nest
     /// until the bird resumes here or another nest accepts it.
     pub(super) fn suspend(&mut self, io: &mut Io, name: &BirdName) {
+        // The instance must learn of a possible rival before it hands its state over.
+        if self.passes.is_visiting(Table::Fences) {
+            self.fences.renew(io, &mut self.instances, name, Fence(0));
+        }
         if let Some(fence) = self.instances.set_suspension(name, self.reason_to_suspend(io, name)) {
             io.emit(Effect::Depart { name: name.clone(), fence });
         }

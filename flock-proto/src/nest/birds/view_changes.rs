@@ -7,7 +7,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::agreement::seals::Confirmation;
 use crate::nest::birds::Birds;
-use crate::nest::instances::instance::InstancePhase;
+use crate::nest::birds::passes::Table;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
@@ -27,7 +27,7 @@ impl Birds {
     /// executed requests.
     pub(crate) fn note_disappeared(&mut self, io: &Io, before: &Arc<View>) {
         let is_settled = self.agreement.is_complete();
-        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
+        let owes = |id| !is_settled || self.elsewhere.has_birds_on(id);
         self.missing.note_disappeared(io, before, owes);
         // A leaving nest may die, too. Its last card can come later than the news that it is gone.
         let has_left = |member: &Member| {
@@ -46,7 +46,7 @@ impl Birds {
         let arrivals = self.agreement.begin_agreement(io.peers(), before);
         // If all moves of an earlier heal are done, restore the rate limit first, so that it
         // applies to the moves that this ring causes.
-        self.moves.note_away(self.instances.has_birds_to_move());
+        self.moves.note_away(self.regrouping.is_some() || self.instances.has_birds_to_move());
         if arrivals.from_partition {
             self.moves.on_partition_ended();
             self.recall_idle_ends(io);
@@ -54,8 +54,8 @@ impl Birds {
         if arrivals.from_partition && arrivals.has_rivals {
             self.duplicates_until = io.now() + io.config.aftermath;
         }
-        if arrivals.any {
-            self.fences.on_new_members(io, &mut self.instances, arrivals.from_partition);
+        if arrivals.any && self.fences.must_raise_all(io.now(), arrivals.from_partition) {
+            self.raise_all_fences(io);
         }
         self.enter_ring_with_diversions(io, before, arrivals.from_partition);
         self.demand.note_cut(io, &self.registry, &self.replication);
@@ -73,12 +73,18 @@ impl Birds {
     /// frozen. They may have hatched any bird that this nest owns. So local birds get greater
     /// fencing tokens, and all other names wait until the members have listed their birds again.
     pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
-        self.fences.raise_all(io, &mut self.instances);
+        self.raise_all_fences(io);
         self.conflict_reports.on_declared_dead(io);
         self.report_lost(io, None);
         self.requests.lose_trace();
         self.agreement.discard_seals();
         self.ask_missing_seals(io);
+    }
+
+    /// Raises the tokens of all local birds, without knowing which of them had a rival.
+    fn raise_all_fences(&mut self, io: &mut Io) {
+        self.passes.begin(Table::Fences);
+        self.continue_passes(io);
     }
 
     /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing
@@ -111,7 +117,7 @@ impl Birds {
         let may_have_diverted = !has_left && self.diversions.writers.contains(&gone.id);
         if may_have_diverted
             || self.agreement.is_newcomer(gone.id)
-            || !self.elsewhere.listed_by(gone.id).is_empty()
+            || self.elsewhere.has_birds_on(gone.id)
         {
             self.agreement.confirm_again();
         }
@@ -140,35 +146,18 @@ impl Birds {
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
     /// for names that this nest no longer owns.
-    fn on_new_owners(&mut self, io: &mut Io, before: &View) {
-        // Check the local names again. A name may have a new owner, or its next step may have been
-        // blocked by a nest that is now gone.
-        self.check_birds_after(before, io.view());
-        self.demand.check_sleepers(&mut self.dirty);
+    fn on_new_owners(&mut self, io: &mut Io, before: &Arc<View>) {
+        // A name may have a new owner, or its next step may have been blocked by a nest that is now
+        // gone.
+        self.passes.begin(Table::Sleepers);
         self.check_waiting_names();
-        // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
-        // keeps the bird's state, so `away` must include that bird.
+        // Refuse hand-over offers first. If an offer's sender is gone, this nest keeps the bird's
+        // state, so the regrouping must include that bird.
         self.refuse_foreign_offers(io);
-        self.ensure_copies(io);
-        self.instances.group_by_owner(io.view(), &self.registry);
-        self.moves.note_away(self.instances.has_birds_to_move());
+        self.standby.forget_lanes_to_former_members(io.view());
+        self.passes.begin(Table::Checkpoints);
         self.moves.clear_queues();
-    }
-
-    /// Schedules a check of the local birds after the ring has changed. If all nests can host the
-    /// same birds, it skips the running and the unplaced birds that this nest still owns.
-    fn check_birds_after(&mut self, before: &View, view: &View) {
-        let are_equal = before.is_uniform() && view.is_uniform();
-        let me = Some(view.me());
-        let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
-        self.dirty.extend(self.unplaced.iter().filter(|name| !stays(name.hash64())).cloned());
-        for (name, bird) in self.instances.birds() {
-            let hash = name.hash64();
-            let is_running = bird.phase == InstancePhase::Running;
-            if !(is_running && stays(hash) && self.diversions.asked.is_empty()) {
-                self.dirty.insert_at(hash, name.clone());
-            }
-        }
+        self.begin_regrouping(io, before);
     }
 
     /// Drops a former member's `Seal` message, acknowledgements and list of running birds.
@@ -216,16 +205,9 @@ impl Birds {
         from: NestId,
         confirmation: Confirmation,
     ) {
-        let Confirmation { mut listing, after, wants_reply } = confirmation;
-        // If nests have different species or labels, also keep birds that this nest doesn't own. A
-        // registry record still in transit may make this nest their owner.
-        let keeps_all = !io.view().is_uniform();
-        listing.retain(|entry| {
-            (keeps_all || self.owns_name(io, &entry.name))
-                && !self.instances.was_accepted(&entry.name, from, entry.fence)
-        });
-        self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
-        self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
+        let Confirmation { seq, listing, after, wants_reply } = confirmation;
+        self.add_listed(io, from, seq, listing);
+        self.elsewhere.end_listing(from, seq, after.unwrap_or(0));
         self.finish_early_ends(io);
         self.refuse_foreign_offers(io);
         if after.is_some() {

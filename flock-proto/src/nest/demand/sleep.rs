@@ -99,30 +99,28 @@ impl Demand {
         }
     }
 
-    pub(crate) fn check_sleepers(&self, dirty: &mut NameList) {
-        dirty.extend(self.asleep.keys().cloned());
+    /// Forgets the sleepers that other nests own, and marks the orphans that now count as idle.
+    pub(crate) fn expire_sleepers(&mut self, now: Time, dirty: &mut NameList) {
+        self.asleep.retain(|name, sleeper| {
+            if sleeper.orphan_until.take_if(|until| *until <= now).is_some() {
+                dirty.insert(name.clone());
+            }
+            now < sleeper.until
+        });
     }
 
-    pub(crate) fn maintain_sleepers(
+    /// Whether the sleepers must be checked, because their postponed removals have become possible.
+    pub(crate) fn resumes_removals(
         &mut self,
         io: &Io,
         registry: &Registry,
         replication: &Replication,
         reminders: &Reminders,
-        dirty: &mut NameList,
-    ) {
-        self.asleep.retain(|name, sleeper| {
-            if sleeper.orphan_until.take_if(|until| *until <= io.now()).is_some() {
-                dirty.insert(name.clone());
-            }
-            io.now() < sleeper.until
-        });
+    ) -> bool {
         self.note_cut(io, registry, replication);
-        let may_remove = self.may_remove_sleepers(io, registry, replication, reminders)
-            && !io.peers().has_non_durable_hosts();
-        if may_remove && std::mem::take(&mut self.removals_wait) {
-            self.check_sleepers(dirty);
-        }
+        self.may_remove_sleepers(io, registry, replication, reminders)
+            && !io.peers().has_non_durable_hosts()
+            && std::mem::take(&mut self.removals_wait)
     }
 
     /// The record of a bird that is asleep here, or whose instance here has ended lately.

@@ -22,6 +22,8 @@ pub(crate) struct Link {
     /// The state that the peer has last sent. A nest that rejoins counts as up.
     pub(crate) state: NestState,
     pub(crate) last_received: Time,
+    /// Until this time, silence doesn't close the link, because this nest has stalled.
+    pub(crate) grace_until: Time,
     pub(crate) last_sent: Time,
     /// When this nest last sent the metadata of all nests to the peer.
     pub(crate) cards_at: Option<Time>,
@@ -34,10 +36,16 @@ impl Link {
             peer,
             state: NestState::Joining,
             last_received: now,
+            grace_until: now,
             last_sent: now,
             cards_at: None,
             pings: Pings::default(),
         }
+    }
+
+    /// When the link counts as broken, unless a frame arrives.
+    fn silent_at(&self, silence: Duration) -> Time {
+        (self.last_received + silence).max(self.grace_until)
     }
 }
 
@@ -125,7 +133,7 @@ impl Io {
     /// The peers from which no frame has arrived for this long.
     pub(crate) fn silent_links(&self, silence: Duration) -> Vec<NestId> {
         let silent =
-            self.peers.links.iter().filter(|(_, link)| link.last_received + silence <= self.now);
+            self.peers.links.iter().filter(|(_, link)| link.silent_at(silence) <= self.now);
         silent.map(|(id, _)| *id).collect()
     }
 
@@ -136,8 +144,7 @@ impl Io {
         let idle: Vec<NestId> = idle.map(|(id, _)| *id).collect();
         self.send_to_all(idle, &self.heartbeat_frame());
         let links = self.peers.links.values();
-        let next =
-            links.map(|link| (link.last_sent + every).min(link.last_received + silence)).min();
+        let next = links.map(|link| (link.last_sent + every).min(link.silent_at(silence))).min();
         // Cap the time until the next check. The flock may shrink in the meantime, and heartbeats
         // are due sooner in a smaller flock.
         let latest = self.now + self.config.link_silence / 2;

@@ -86,6 +86,8 @@ timers! {
         Move,
         /// The wait for a quorum, or for a missing nest to stop its birds, ends.
         Quorum,
+        /// The pause after a seal with a long list ends, and the list has changed since.
+        Seal,
         /// A stop gives up waiting for the acknowledgements of all members.
         Barrier,
         /// A reminder is due, or a change of one is sent again.

@@ -18,9 +18,11 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::View;
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
+use crate::collections::sweep::Sweep;
 use crate::nest::instances::Instances;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
@@ -389,14 +391,13 @@ impl Standby {
         }
     }
 
-    /// Replicates the local birds' checkpoints to their new standby nests, after a change of the
-    /// hash ring.
-    pub(crate) fn ensure_all_copies(&mut self, io: &mut Io, instances: &Instances) {
-        let view = io.view().clone();
+    pub(crate) fn forget_lanes_to_former_members(&mut self, view: &View) {
         self.lanes.retain(|to, _| view.member(*to).is_some());
-        for name in self.kept.keys().cloned().collect::<Vec<_>>() {
-            self.ensure_copy(io, instances, &name);
-        }
+    }
+
+    /// Continues a pass over the local birds that have checkpoints.
+    pub(crate) fn next_names(&self, sweep: &mut Sweep, budget: &mut usize) -> Vec<BirdName> {
+        sweep.next(&self.kept, budget)
     }
 
     /// Requests a new checkpoint of a bird, because it has merged a state, or because other nests

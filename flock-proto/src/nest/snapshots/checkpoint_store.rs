@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::collections::name_map::NameMap;
+use crate::collections::sweep::Sweep;
 use crate::nest::instances::Instances;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::io::Io;
@@ -237,11 +238,14 @@ impl Copies {
         lost.map(|(_, held)| (held.birth, held.snapshot.state.clone())).collect()
     }
 
-    /// The birds of which this nest holds a copy for a nest that is gone.
-    pub(crate) fn orphaned(&self, view: &View) -> Vec<BirdName> {
-        let is_lost = |held: &HeldCopy| view.member(held.runner).is_none();
-        let lost = self.held.iter().filter(|(_, copies)| copies.iter().any(is_lost));
-        lost.map(|(name, _)| name.clone()).collect()
+    /// Continues a pass over the birds of which this nest holds copies.
+    pub(crate) fn next_names(&self, sweep: &mut Sweep, budget: &mut usize) -> Vec<BirdName> {
+        sweep.next(&self.held, budget)
+    }
+
+    /// Whether this nest holds a copy of this bird for a nest that is gone.
+    pub(crate) fn has_orphaned(&self, view: &View, name: &BirdName) -> bool {
+        self.held.get(name).into_iter().flatten().any(|held| view.member(held.runner).is_none())
     }
 
     /// Removes and returns those copies of a bird whose nests are gone.

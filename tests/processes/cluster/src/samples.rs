@@ -167,6 +167,7 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::SealPart(SealPart {
             seal: 5,
             part: 1,
+            view: Fingerprint(7),
             listing: listing.clone(),
             highest_fences: vec![(bird(), Fence(9))],
             ..SealPart::default()

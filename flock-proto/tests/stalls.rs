@@ -1,0 +1,58 @@
+//! A nest that was late itself blames no peer before it has read what has arrived meanwhile.
+
+use std::time::Duration;
+
+use flock_proto::Input;
+
+use crate::direct::Direct;
+
+const MOMENT: Duration = Duration::from_millis(10);
+
+/// Two nests. The first suspects the second, which has been silent for this long since.
+fn suspected_for(time: Duration) -> Direct {
+    let mut flock = Direct::of(2);
+    flock.frozen.insert(1);
+    while flock.nest(0).suspects().is_empty() {
+        flock.pass(MOMENT);
+    }
+    flock.pass(time);
+    flock
+}
+
+fn is_alone(flock: &Direct) -> bool {
+    flock.nest(0).alive().is_empty()
+}
+
+#[test]
+fn a_nest_that_resumes_reads_a_refutation_before_its_overdue_verdict() {
+    let mut flock = suspected_for(Duration::from_secs(2));
+    // The first nest pauses beyond the end of the suspicion. Its timer fires before it reads a frame.
+    flock.now += Duration::from_secs(3);
+    flock.frozen.clear();
+    flock.feed(0, Input::Tick);
+    assert!(!is_alone(&flock));
+    // It has closed the silent link long ago.
+    flock.break_link(0, 1);
+    flock.pass(Duration::from_secs(10));
+    assert_eq!((flock.nest(0).suspects(), flock.gone), (Vec::new(), Vec::new()));
+}
+
+#[test]
+fn a_stall_that_the_driver_reports_postpones_a_verdict_for_a_moment() {
+    let mut flock = suspected_for(Duration::from_millis(4600));
+    flock.feed(0, Input::Stalled { until: flock.now });
+    flock.pass(Duration::from_millis(400));
+    assert!(!is_alone(&flock));
+    flock.pass(Duration::from_millis(200));
+    assert!(is_alone(&flock));
+}
+
+#[test]
+fn a_nest_that_is_always_late_still_notices_a_dead_peer() {
+    let mut flock = suspected_for(Duration::ZERO);
+    for _ in 0..20 {
+        flock.now += Duration::from_secs(1);
+        flock.feed(0, Input::Tick);
+    }
+    assert!(is_alone(&flock));
+}
