@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use flock_actix::birds::BirdName;
 use flock_actix::calls::CallError;
 use flock_actix::reminders::{Reminder, Schedule};
 use flock_actix::testing::TestFlock;
@@ -38,6 +37,10 @@ impl Counter {
     fn add(&mut self) -> (u64, String) {
         *self.count.write() += 1;
         (*self.count.read(), self.nest.clone())
+    }
+
+    fn home(&self) -> String {
+        self.nest.clone()
     }
 }
 
@@ -147,9 +150,12 @@ async fn the_durable_birds_and_slots_of_a_nest_that_alone_loses_the_store_go_and
     for (added, home) in add_to_all(nest).await.into_iter().zip(&homes) {
         assert_eq!(added.is_ok(), home != "nest-1", "{added:?}");
     }
-    let is_counter = |name: &BirdName| name.as_str().starts_with("counter");
-    until("the counters have left", async || !loner.local_birds().await.iter().any(is_counter))
-        .await;
+    // A counter that only fails to hatch hasn't left yet, so each must answer from another nest.
+    for id in 0..BIRDS {
+        let counter = loner.by_id::<Counter>(id).unwrap();
+        let has_left = async || counter.home().await.is_ok_and(|home| home != "nest-1");
+        until("the counter has left", has_left).await;
+    }
     for (added, home) in add_to_all(loner).await.into_iter().zip(&homes) {
         let (count, now) = added.unwrap();
         assert_eq!((count, now == *home), if home == "nest-1" { (2, false) } else { (3, true) });
