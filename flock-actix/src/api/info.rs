@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use actix_rt::ArbiterHandle;
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
@@ -10,6 +11,7 @@ use crate::api::recent_wakes;
 use crate::base::collections::sort_by;
 use crate::base::error::RequestError;
 use crate::cluster::control::events::Events;
+use crate::cluster::control::nest_actor::NestActor;
 use crate::cluster::delivery::DataPlane;
 use crate::engine::flock::Flock;
 
@@ -126,6 +128,10 @@ pub struct Counters {
     pub call_writes: u64,
     /// How many bytes were written to links that carry calls, casts and answers.
     pub call_bytes: u64,
+    /// How often this nest has suspected a peer, because that had missed a ping.
+    pub suspicions: u64,
+    /// The longest time for which this nest's control thread was busy without a break. It answers no ping meanwhile.
+    pub longest_step: Duration,
 }
 
 impl fmt::Display for NestInfo {
@@ -257,8 +263,14 @@ impl Flock {
 
     /// Returns the counters of this nest. All counters are zero once the nest is shut down.
     pub async fn counters(&self) -> Counters {
-        let counters = self.inspect(|nest| (nest.counters(), nest.copies())).await;
-        let Some((core, (copies, copy_bytes))) = counters else { return Counters::default() };
+        let read = |actor: &mut NestActor| {
+            (actor.nest().counters(), actor.nest().copies(), actor.longest_step)
+        };
+        let Some((core, (copies, copy_bytes), longest_step)) =
+            self.core().run_in_driver(read).await
+        else {
+            return Counters::default();
+        };
         let links = self.links().map(|links| (links.counts.read(), links.written.read()));
         let ([skipped, bad, refused, crowded], [call_writes, call_bytes]) =
             links.unwrap_or_default();
@@ -282,6 +294,8 @@ impl Flock {
             copy_bytes: copy_bytes as u64,
             call_writes,
             call_bytes,
+            suspicions: core.suspicions,
+            longest_step,
         }
     }
 

@@ -9,8 +9,8 @@ use actix::fut;
 use actix::prelude::*;
 use flock_proto::wire::ReminderEntry;
 use flock_proto::{
-    BirdName, Cause, Effect, Event, Exclusion, Fence, Firing, Input, Nest, NestState, Suspension,
-    Time, View,
+    BirdName, Cause, Effect, Event, Exclusion, Fence, Firing, Input, Nest, NestState, STALL,
+    Suspension, Time, View,
 };
 use tokio::sync::oneshot;
 
@@ -59,6 +59,9 @@ pub(crate) struct NestActor {
     joining: Option<oneshot::Sender<Result<(), StartError>>>,
     up_since: Option<Time>,
     timer: Option<(Time, SpawnHandle)>,
+    /// The end of a long step, if the core has had no tick since.
+    stalled_until: Option<Time>,
+    pub(crate) longest_step: Duration,
     /// Whether anybody receives events, as last reported to the core.
     audience: bool,
     /// Two values for logging lost messages: the counts of lost casts and lost answers when they
@@ -91,6 +94,8 @@ impl NestActor {
             joining: Some(joining),
             up_since: None,
             timer: None,
+            stalled_until: None,
+            longest_step: Duration::ZERO,
             audience: true,
             lost: ([0; 2], Time::default()),
             has_settled: false,
@@ -114,6 +119,7 @@ impl NestActor {
     }
 
     fn process_queue(&mut self, ctx: &mut Context<Self>) {
+        let begun = self.plane.now();
         let (messages, more) = self.core.take_messages();
         let mut inputs = Vec::with_capacity(messages.len());
         for message in messages {
@@ -132,11 +138,33 @@ impl NestActor {
             }
         }
         self.on_inputs(inputs, ctx);
+        self.end_step(begun);
         if more {
             // Yield before continuing, because other tasks on this thread need to run, too.
             let yielded = fut::wrap_future::<_, Self>(tokio::task::yield_now());
             ctx.spawn(yielded.map(|(), actor, ctx| actor.process_queue(ctx)));
         }
+    }
+
+    /// Notes if a step has kept this thread from reading its sockets for long.
+    fn end_step(&mut self, begun: Time) {
+        let now = self.plane.now();
+        self.longest_step = self.longest_step.max(now.since(begun));
+        if now.since(begun) > STALL {
+            self.stalled_until = Some(now);
+        }
+    }
+
+    /// Lets the core's timers fire. `due` is the time for which the driver's timer was set.
+    fn tick(&mut self, due: Time, ctx: &mut Context<Self>) {
+        let begun = self.plane.now();
+        let stalled_until = self.stalled_until.take();
+        if let Some(until) = (begun.since(due) > STALL).then_some(begun).or(stalled_until) {
+            self.on_input(Input::Many(vec![Input::Stalled { until }, Input::Tick]), ctx);
+        } else {
+            self.on_input(Input::Tick, ctx);
+        }
+        self.end_step(begun);
     }
 
     fn on_inputs(&mut self, inputs: Vec<Input>, ctx: &mut Context<Self>) {
@@ -400,10 +428,10 @@ impl NestActor {
         if let Some((_, timer)) = self.timer.take() {
             ctx.cancel_future(timer);
         }
-        let timer = ctx.run_later(deadline - self.plane.now(), |actor, ctx| {
+        let timer = ctx.run_later(deadline - self.plane.now(), move |actor, ctx| {
             actor.timer = None;
             if actor.nest.deadline() <= actor.core.time() {
-                actor.on_input(Input::Tick, ctx);
+                actor.tick(deadline, ctx);
             } else {
                 actor.set_timer(ctx);
             }
