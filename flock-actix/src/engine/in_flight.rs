@@ -28,6 +28,7 @@ use crate::cluster::delivery::freeze_detector::FreezeCount;
 use crate::cluster::delivery::inbox::Pick;
 use crate::cluster::delivery::reply::AnswerTo;
 use crate::engine::ancestry::Ancestry;
+use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::in_flight::crash_exemptions::CrashExemptions;
 use crate::engine::in_flight::mailbox_probe::MailboxProbe;
 use crate::engine::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
@@ -69,6 +70,7 @@ pub(crate) struct InFlight {
     pub(crate) rivals: RefCell<Vec<BirdState>>,
     /// Set only if the species migrates.
     pub(crate) ancestry: RefCell<Ancestry>,
+    pub(crate) foreign_fields: RefCell<Option<Box<ForeignFields>>>,
     /// Set during the first turn of a follower's repeated message.
     pub(crate) panic_watch: Cell<Option<Rc<PanicWatch>>>,
     pub(crate) crash_exemptions: CrashExemptions,

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use actix::Actor;
-use flock_actix::calls::CallError;
+use flock_actix::calls::Chirp;
 use flock_actix::feeds::Follow;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact;
@@ -60,8 +60,10 @@ fn expected(payload: Payload, phase: Phase, addition: &Addition) -> Outcome {
         (BroadcastToActor | Answer | AnswerOfTransaction | AnswerOfActor | Event, _) => partly,
         (_, Phase::Deploy) => Outcome::Whole,
         // The old build writes its catch-all variant.
-        (State | Entry | Row, _) if matches!(addition.name, "Gold" | "Silver") => Outcome::Reported,
-        (State | Entry | Row, _) => Outcome::Whole,
+        (Snapshot | State | Entry | Row, _) if matches!(addition.name, "Gold" | "Silver") => {
+            Outcome::Reported
+        }
+        (Snapshot | State | Entry | Row, _) => Outcome::Whole,
         _ => partly,
     }
 }
@@ -287,6 +289,7 @@ async fn answers(world: &mut World, payload: Payload) -> Vec<Outcome> {
     outcomes
 }
 
+/// The birds move to nests of the new build, after a rollback by way of the old one.
 async fn snapshots(world: &mut World) -> Vec<Outcome> {
     let mut losses = Vec::new();
     for (id, Addition { value, .. }) in world.cells() {
@@ -299,19 +302,23 @@ async fn snapshots(world: &mut World) -> Vec<Outcome> {
         losses.push(world.flock.nest(0).losses(room.name().as_str()).unwrap());
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
-    match world.phase {
-        Phase::Deploy => world.deploy().await,
-        Phase::Rollback => world.roll_back().await,
+    if world.phase == Phase::Rollback {
+        world.roll_back().await;
+        for (id, addition) in world.cells() {
+            let room = world.flock.nest(0).bird::<old::Room>(&format!("room-{id}")).unwrap();
+            assert_eq!(room.send(Chirp).await.is_ok(), addition.is_readable, "{}", addition.name);
+        }
     }
+    world.deploy().await;
     let mut outcomes = Vec::new();
     for ((id, addition), mut losses) in world.cells().into_iter().zip(losses) {
         let room = world.sender().bird::<new::Room>(&format!("room-{id}")).unwrap();
         let answer = room.send(new::Swap(None)).await;
-        // A bird that keeps its snapshot has no instance, and its stream can't tell what became of it.
-        let is_kept = matches!(answer, Err(CallError::NotHatched { .. }));
         let outcome = world.judge_answer(&addition, answer);
-        let is_told = tokio::time::timeout(Duration::from_secs(1), losses.next()).await.is_ok();
-        outcomes.push(if is_told && !is_kept { Outcome::Reported } else { outcome });
+        // The stream can't tell what became of a bird that had no instance for a while.
+        let is_told = addition.is_readable
+            && tokio::time::timeout(Duration::from_secs(1), losses.next()).await.is_ok();
+        outcomes.push(if is_told { Outcome::Reported } else { outcome });
     }
     outcomes
 }

@@ -32,7 +32,7 @@ impl Hatches {
 }
 
 macro_rules! build {
-    ($build:ident { $(#[$option:meta])? $items:ident $(, $field:ident)? } $($constant:item)?) => {
+    ($build:ident { $(#[$option:meta])? $items:ident $(, $(#[$field_option:meta])? $field:ident)? } $($constant:item)?) => {
         mod $build {
             use super::*;
 
@@ -40,7 +40,7 @@ macro_rules! build {
             #[migrate(standby = Standby::every(Duration::from_secs(1)))]
             pub(super) struct Cart {
                 $(#[$option])? $items: u64,
-                $($field: u64,)?
+                $($(#[$field_option])? $field: u64,)?
             }
 
             bird!(Cart as "cart" { Put });
@@ -80,6 +80,12 @@ macro_rules! build {
 
 build!(old { items });
 build!(with_views { items, views });
+build!(with_likes { items, likes });
+build!(with_default_likes {
+    items,
+    #[serde(default)]
+    likes
+});
 build!(renamed { goods });
 build!(renamed_with_default {
     #[serde(default)]
@@ -154,6 +160,35 @@ async fn a_new_field_comes_from_one_hatch_and_the_others_from_the_snapshot() {
     assert!(flock.nests().all(|nest| nest.health().problems.is_empty()));
     deploy(&mut flock, old::nest).await;
     assert_all(&flock, (3, 0)).await;
+}
+
+#[simulated::test(virtual_only)]
+async fn a_new_field_outlasts_a_rollback_and_keeps_no_bird_on_its_build() {
+    let mut flock = carts().await;
+    deploy(&mut flock, with_views::nest).await;
+    assert_all(&flock, (3, 7)).await;
+    flock.deploy(0, old::nest).await;
+    wait_until("the old build has birds", async || !flock.nest(0).local_birds().await.is_empty())
+        .await;
+    deploy(&mut flock, old::nest).await;
+    assert_all(&flock, (3, 0)).await;
+    assert_eq!(flock.nests().flat_map(|nest| nest.health().problems).collect::<Vec<_>>(), []);
+    // Without a `hatch`, the field can only come from the snapshots.
+    let hatches = Hatches::new(|| anyhow::bail!("no hatch"));
+    deploy(&mut flock, move |nest| with_views::nest(nest.data(hatches.clone()))).await;
+    assert_all(&flock, (3, 7)).await;
+}
+
+#[simulated::test(virtual_only)]
+async fn the_field_of_a_withdrawn_build_does_not_make_another_new_field_look_renamed() {
+    for next in [with_likes::nest, with_default_likes::nest] {
+        let mut flock = carts().await;
+        deploy(&mut flock, with_views::nest).await;
+        deploy(&mut flock, old::nest).await;
+        deploy(&mut flock, next).await;
+        wait_until("all carts run", async || answers(&flock).await.iter().all(Result::is_ok)).await;
+        assert!(answers(&flock).await.iter().all(|answer| matches!(answer, Ok((3, _)))));
+    }
 }
 
 #[simulated::test(virtual_only)]
@@ -238,7 +273,7 @@ async fn a_program_can_drop_the_old_field_or_the_whole_snapshot() {
     type Build = fn(Builder) -> Builder;
     let allowing: Build = |nest| renamed::nest(nest).allow_renames("cart");
     for (build, is_loss) in
-        [(dropping::nest as Build, false), (discarding::nest, true), (allowing, true)]
+        [(dropping::nest as Build, false), (discarding::nest, true), (allowing, false)]
     {
         let mut flock = carts().await;
         flock.deploy(0, build).await;

@@ -70,6 +70,15 @@ impl Unknown {
         names_of(self.all().into_iter().filter(|field| field.is_in_list))
     }
 
+    /// Whether all fields with a value belong to the outermost struct. No change of the value loses those, unless it
+    /// is an `Option` that becomes `None`.
+    pub(crate) fn are_outermost(&self) -> bool {
+        let root = RawValue::root(&self.payload).offset_from_end();
+        let is_outermost = |field: &Field<'_>| field.owner.offset_from_end() == root;
+        self.variants.is_empty()
+            && self.all().iter().all(|field| is_outermost(field) || field.value.is_empty())
+    }
+
     /// A hash of the fields' names and structs, and one that also covers their values. Repeats don't count.
     pub(crate) fn digests(&self) -> (u64, u64) {
         let mut names = SortedSet::new();

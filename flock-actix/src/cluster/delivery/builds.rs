@@ -9,6 +9,8 @@
 //!    rest of the mailbox. The bird stays if the unknown fields only have the values that are their defaults in
 //!    that build.
 //!
+//! A bird in memory needs no other build for new fields of its snapshot's outermost struct, because it keeps them.
+//!
 //! If no build reads more, the bird handles what it can, and the nest reports the rest.
 //!
 //! - `identity`: what tells one build from another. `census`: which builds the flock has and had.
@@ -25,7 +27,7 @@ pub(crate) mod sample;
 mod search;
 pub(crate) mod types;
 pub(crate) mod unread;
-pub(super) mod wait;
+pub(crate) mod wait;
 
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -38,8 +38,8 @@ pub(crate) enum DecodeAs<'a> {
     TransactionResult,
     /// A snapshot, an event or a presence in a feed. It is delivered, and reported.
     Event(&'a FieldRules),
-    /// The snapshot of a bird in memory. The bird has moved if another build reads more. So it is restored, and the
-    /// caller reports the lost state.
+    /// The snapshot of a bird in memory. It is restored. The caller keeps the unknown fields, or else reports
+    /// the lost state.
     Snapshot(&'a FieldRules),
     /// A job. It has waited for a build that reads more. So it runs, and is reported.
     Job(&'a FieldRules),

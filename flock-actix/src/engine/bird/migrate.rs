@@ -2,6 +2,7 @@
 
 use std::any::TypeId;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,14 +12,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::codec::{self, StorableValue};
-use crate::base::codec::{Loss, MissingFields, ValueType};
+use crate::base::codec::{Loss, MissingFields, Rename, ValueType};
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::builds::types::PayloadKind;
 use crate::cluster::delivery::decode::BindingPurpose;
 use crate::cluster::delivery::field_rules::FieldRules;
 use crate::cluster::delivery::payloads::{DecodeAs, Reading};
 use crate::engine::bird::any_actor::{Measured, Merged};
+use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::bird::{Bird, Hatching, Standby};
 
 /// A bird whose state moves with it to another nest.
@@ -85,9 +86,11 @@ pub trait Migrate: Bird {
     /// A snapshot that lacks a field and has an unknown one counts as renamed, and isn't [restored](Self::restore). Give
     /// the field `#[serde(alias = "…")]`, or add the old name to [`DROPPED_FIELDS`](Bird::DROPPED_FIELDS).
     ///
-    /// A bird whose snapshot has a new field or variant goes to a build that reads it. If none is up, it is restored
-    /// without that field. [`Flock::losses`](crate::Flock::losses) and [`Event::StateLost`](crate::watching::Event::StateLost)
-    /// tell of that, unless the field is in [`DROPPED_FIELDS`](Bird::DROPPED_FIELDS).
+    /// An instance keeps the fields that its build doesn't know, and puts them into its own snapshots. So they outlast a
+    /// deploy and a rollback, but the older build doesn't update them. A field in a nested value can lose its place when
+    /// that value changes, and a new variant can't be kept. A bird with either goes to a build that reads it, if one is up.
+    /// [`Flock::losses`](crate::Flock::losses) and [`Event::StateLost`](crate::watching::Event::StateLost) tell of what
+    /// is lost, unless it is in [`DROPPED_FIELDS`](Bird::DROPPED_FIELDS).
     type Snapshot: Serialize + DeserializeOwned;
 
     /// Sets when another nest receives a copy of the state (a checkpoint). By default there are no
@@ -211,13 +214,13 @@ impl SnapshotError {
 /// [`bird!`](crate::bird!).
 pub struct Migration<B> {
     /// Takes the bird's snapshot and encodes it. A panic in `snapshot` becomes an error.
-    pub(crate) take: fn(&Arc<DataPlane>, &mut B) -> Result<StorableValue, String>,
+    pub(crate) take: Take<B>,
     /// Encodes the state of a running bird, and returns its size.
     pub(crate) measure: fn(&Arc<DataPlane>, &mut B) -> Measured,
     /// Builds a bird from its arguments and a snapshot. A panic in `restore` becomes an error.
-    pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
+    pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Encoded, &Hatching) -> Result<B, String>,
     /// Whether a snapshot can't be decoded because it lacks a field. Fails if it seems to have a renamed one.
-    pub(crate) lacks_field: fn(&Arc<DataPlane>, &[u8]) -> Result<bool, String>,
+    pub(crate) lacks_field: fn(&Arc<DataPlane>, &Encoded) -> Result<bool, String>,
     /// Adds those fields to a snapshot, from a bird that has just hatched.
     pub(crate) fill: Fill<B>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
@@ -229,7 +232,17 @@ pub struct Migration<B> {
     pub(crate) snapshot: ValueType,
 }
 
-type Fill<B> = fn(&Arc<DataPlane>, &[u8], &mut B) -> Result<Bytes, String>;
+type Take<B> =
+    fn(&Arc<DataPlane>, &mut B, Option<&mut ForeignFields>) -> Result<StorableValue, String>;
+type Fill<B> = fn(&Arc<DataPlane>, &Encoded, &mut B) -> Result<Encoded, String>;
+
+/// A snapshot that is to be restored.
+#[derive(Clone, Default)]
+pub(crate) struct Encoded {
+    pub(crate) bytes: Bytes,
+    /// The fields that its writer has only kept for another build. None of them can be the old name of a new field.
+    pub(crate) foreign_fields: BTreeSet<String>,
+}
 
 impl<B> fmt::Debug for Migration<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -272,8 +285,25 @@ impl<B: Migrate> Default for Migration<B> {
     }
 }
 
-fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<StorableValue, String> {
-    let encode = || codec::encode_snapshot(&bird.snapshot());
+fn take<B: Migrate>(
+    plane: &Arc<DataPlane>,
+    bird: &mut B,
+    foreign_fields: Option<&mut ForeignFields>,
+) -> Result<StorableValue, String> {
+    let encode = || {
+        let snapshot = bird.snapshot();
+        let mut encoded = codec::encode_snapshot(&snapshot)?;
+        if let Some(fields) = foreign_fields {
+            let foreign_fields = fields.names();
+            let is_readable = |bytes: &Bytes| {
+                let foreign_fields = foreign_fields.clone();
+                read_to_restore::<B>(plane, &Encoded { bytes: bytes.clone(), foreign_fields })
+                    .is_ok()
+            };
+            encoded.bytes = fields.add_to(&snapshot, encoded.bytes, is_readable);
+        }
+        Ok::<_, String>(encoded)
+    };
     match plane.bound(BindingPurpose::Encoding, || caught(encode)) {
         Ok(Ok(kept)) => Ok(kept),
         Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
@@ -308,18 +338,35 @@ fn read<B: Migrate>(
     }
 }
 
+/// Refuses a snapshot that seems to have a renamed field.
+fn read_to_restore<B: Migrate>(
+    plane: &Arc<DataPlane>,
+    state: &Encoded,
+) -> Result<(B::Snapshot, Loss), SnapshotError> {
+    let strict = read::<B>(plane, state.bytes.clone(), true);
+    if strict.is_ok() || state.foreign_fields.is_empty() {
+        return strict;
+    }
+    let is_foreign = |rename: &Rename| rename.from.is_subset(&state.foreign_fields);
+    match read::<B>(plane, state.bytes.clone(), false) {
+        Ok((snapshot, loss)) if loss.rename.as_ref().is_some_and(is_foreign) => {
+            Ok((snapshot, loss))
+        }
+        _ => strict,
+    }
+}
+
 fn restore<B: Migrate>(
     plane: &Arc<DataPlane>,
     args: &Bytes,
-    state: Bytes,
+    state: Encoded,
     hatching: &Hatching,
 ) -> Result<B, String> {
     let args = super::field_rules::decode_args::<B>(plane, args)?;
-    let snapshot = read::<B>(plane, state.clone(), true).map(|(snapshot, loss)| {
-        if !loss.fields.is_empty()
-            && !plane.has_only_defaults(B::SPECIES, &PayloadKind::Snapshot, &state)
-        {
-            hatching.entry.note_partial_snapshot(loss.fields);
+    let snapshot = read_to_restore::<B>(plane, &state).map(|(snapshot, loss)| {
+        if loss.may_have_unknown {
+            let rules = super::field_rules::of::<B>();
+            hatching.entry.note_snapshot(rules, &state.bytes, &snapshot, loss);
         }
         snapshot
     });
@@ -330,22 +377,37 @@ fn restore<B: Migrate>(
         .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }
 
-fn missing_fields<B: Migrate>(plane: &DataPlane) -> MissingFields<'static> {
+fn with_missing_fields<B: Migrate, T>(
+    plane: &DataPlane,
+    state: &Encoded,
+    look: impl FnOnce(MissingFields<'_>) -> T,
+) -> T {
     let allows_renames = plane.settings.allow_renames.iter().any(|name| name == B::SPECIES);
-    let declared = (!allows_renames).then_some(B::DROPPED_FIELDS);
-    MissingFields { value_type: ValueType::of::<B::Snapshot>(1), declared }
+    let foreign = state.foreign_fields.iter().map(String::as_str);
+    let declared: Vec<_> = B::DROPPED_FIELDS.iter().copied().chain(foreign).collect();
+    let declared = (!allows_renames).then_some(&declared[..]);
+    look(MissingFields { value_type: ValueType::of::<B::Snapshot>(1), declared })
 }
 
-fn lacks_field<B: Migrate>(plane: &Arc<DataPlane>, state: &[u8]) -> Result<bool, String> {
-    let first = plane.bound(BindingPurpose::Decoding, || missing_fields::<B>(plane).first(state));
-    first.map(|name| name.is_some())
+fn lacks_field<B: Migrate>(plane: &Arc<DataPlane>, state: &Encoded) -> Result<bool, String> {
+    let first = || with_missing_fields::<B, _>(plane, state, |fields| fields.first(&state.bytes));
+    plane.bound(BindingPurpose::Decoding, first).map(|name| name.is_some())
 }
 
-fn fill<B: Migrate>(plane: &Arc<DataPlane>, state: &[u8], new: &mut B) -> Result<Bytes, String> {
-    let fill = || missing_fields::<B>(plane).fill(state, &new.snapshot()).map(Bytes::from);
-    plane
+fn fill<B: Migrate>(
+    plane: &Arc<DataPlane>,
+    state: &Encoded,
+    new: &mut B,
+) -> Result<Encoded, String> {
+    let fill = || {
+        with_missing_fields::<B, _>(plane, state, |fields| {
+            fields.fill(&state.bytes, &new.snapshot())
+        })
+    };
+    let bytes = plane
         .bound(BindingPurpose::Encoding, || caught(fill))
-        .unwrap_or_else(|panic| Err(format!("taking a snapshot {panic}")))
+        .unwrap_or_else(|panic| Err(format!("taking a snapshot {panic}")))?;
+    Ok(Encoded { bytes: bytes.into(), foreign_fields: state.foreign_fields.clone() })
 }
 
 fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<Merged, String> {

@@ -11,6 +11,7 @@ use crate::base::codec::StorableValue;
 use crate::cluster::delivery::DataPlane;
 use crate::engine::bird::field_rules::decode_args;
 use crate::engine::bird::handlers::Handlers;
+use crate::engine::bird::migrate::Encoded;
 use crate::engine::bird::{Bird, Hatching, Standby, message_handler};
 use crate::engine::feeds::Feeds;
 use crate::engine::supervision::context::{self, ActorContext};
@@ -44,7 +45,7 @@ pub(super) struct Blueprint {
     /// Like `hatch`, but also yields a snapshot of the new state.
     pub(super) hatch_and_restore: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
     /// Makes the actor from a snapshot.
-    pub(super) restore: fn(Arguments<'_>, Bytes, &Hatching) -> Result<NewActor, String>,
+    pub(super) restore: fn(Arguments<'_>, Encoded, &Hatching) -> Result<NewActor, String>,
     /// Goes on after `restore` has failed with this error.
     pub(super) recover:
         fn(Arguments<'_>, BirdState, String, Hatching) -> Result<HatchFuture, String>,
@@ -110,9 +111,11 @@ fn hatch_and_restore<B: Bird>(
     let plane = args.plane.clone();
     let args = args.bytes.clone();
     Ok(Box::pin(async move {
-        let first = look_at_new(&args, &hatching, |bird| (migration.take)(&plane, bird)).await?;
+        let first =
+            look_at_new(&args, &hatching, |bird| (migration.take)(&plane, bird, None)).await?;
         if let Ok(StorableValue { bytes, round_trip_error: None }) = first
-            && let Ok(bird) = (migration.restore)(&plane, &args, bytes.clone(), &hatching)
+            && let state = (Encoded { bytes: bytes.clone(), ..Encoded::default() })
+            && let Ok(bird) = (migration.restore)(&plane, &args, state, &hatching)
         {
             return Ok((context::new(bird), Source::Hatch(Some(bytes))));
         }
@@ -155,7 +158,7 @@ fn end_feed(hatching: &Hatching) {
 
 fn restore<B: Bird>(
     args: Arguments<'_>,
-    snapshot: Bytes,
+    snapshot: Encoded,
     hatching: &Hatching,
 ) -> Result<NewActor, String> {
     let Some(migration) = B::MIGRATION else {

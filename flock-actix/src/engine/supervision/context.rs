@@ -298,7 +298,9 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
     }
 
     fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<StorableValue, String>> {
-        Some((B::MIGRATION?.take)(plane, self.bird))
+        let migration = B::MIGRATION?;
+        let mut foreign_fields = self.shared.in_flight().foreign_fields.borrow_mut();
+        Some((migration.take)(plane, self.bird, foreign_fields.as_deref_mut()))
     }
 
     fn snapshot_size(&mut self, plane: &Arc<DataPlane>) -> Measured {

@@ -15,7 +15,7 @@ use crate::engine::bird::{FenceHandle, Gone, HatchWhy, Hatching};
 use crate::engine::durability::{Engine, StoredBird};
 use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::blueprint::{Arguments, HatchFuture};
-use crate::engine::supervision::history::Source;
+use crate::engine::supervision::history::{History, Source};
 use crate::engine::supervision::instance::Hatched;
 use crate::engine::supervision::own_work::set_up::SetUpTasks;
 use crate::engine::supervision::restore::keep_snapshot;
@@ -64,7 +64,7 @@ impl Hatch {
         let keeps_snapshot = snapshot.is_some() && !blueprint.discards_unreadable_snapshots;
         let future = match snapshot {
             Some(snapshot) => {
-                let restore = || (blueprint.restore)(args, snapshot.bytes.clone(), &hatching);
+                let restore = || (blueprint.restore)(args, History::encoded(&snapshot), &hatching);
                 match tasks.collect(|| running.run(restore)) {
                     Ok(actor) => Ok(Box::pin(ready(Ok((actor, Source::Snapshot(snapshot))))) as _),
                     Err(why) => (blueprint.recover)(args, snapshot, why, hatching),

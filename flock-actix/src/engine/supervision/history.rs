@@ -1,6 +1,8 @@
 //! The metadata that is sent with a snapshot, and that a new instance inherits. It has the state's ancestry, which
 //! decides between rivals, and its epoch, which changes whenever state may have been lost.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use flock_proto::{BirdState, Why};
 use serde::{Deserialize, Serialize};
@@ -8,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::runtime::lock;
 use crate::cluster::delivery::epoch::{Loss, SentEpoch};
 use crate::engine::ancestry::Ancestry;
+use crate::engine::bird::migrate::Encoded;
 use crate::engine::in_flight::InFlight;
 use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::instance::Instance;
@@ -18,6 +21,7 @@ pub(super) struct History {
     pub(super) ancestry: Ancestry,
     /// Only in the last snapshot of an instance, because a checkpoint may lack changes.
     epoch: Option<SentEpoch>,
+    foreign_fields: BTreeSet<String>,
 }
 
 impl History {
@@ -25,10 +29,17 @@ impl History {
         rmp_serde::from_slice(&state.history).unwrap_or_default()
     }
 
+    pub(super) fn encoded(state: &BirdState) -> Encoded {
+        Encoded { bytes: state.bytes.clone(), foreign_fields: Self::of(state).foreign_fields }
+    }
+
     /// Adds the history to a snapshot that this instance has just taken.
     pub(super) fn attach(bytes: Bytes, in_flight: &InFlight) -> BirdState {
         let ancestry = in_flight.ancestry.borrow_mut().next_snapshot();
-        Self { ancestry, epoch: None }.with(bytes)
+        let foreign_fields =
+            in_flight.foreign_fields.borrow().as_ref().map(|fields| fields.names());
+        Self { ancestry, epoch: None, foreign_fields: foreign_fields.unwrap_or_default() }
+            .with(bytes)
     }
 
     /// Makes this the last snapshot of an instance, whose epoch goes on.
@@ -100,8 +111,8 @@ impl Restarter {
             rare.snapshot = None;
             rare.restarts_for.take()
         });
-        let is_partial =
-            self.blueprint.standby.is_some() && self.report_partial_snapshot(is_restored);
+        let is_partial = self.blueprint.standby.is_some()
+            && self.keep_unknown_fields(instance.shared.in_flight(), is_restored);
         let cause = match self.why {
             _ if self.is_reported => restart.or(Some(Loss::Crash)),
             Why::Move if self.blueprint.rehatches && restart.is_some() => restart,

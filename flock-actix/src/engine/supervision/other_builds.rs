@@ -13,11 +13,14 @@ use crate::cluster::delivery::builds::moves::{CallKey, MAX_MOVES};
 use crate::cluster::delivery::builds::sample::is_readable;
 use crate::cluster::delivery::builds::types::PayloadKind;
 use crate::cluster::delivery::builds::unread::{Method, Mismatch};
+use crate::cluster::delivery::builds::wait::UnreadSnapshot;
 use crate::cluster::delivery::envelope::EncodedCall;
 use crate::cluster::delivery::orders::InstanceEnd;
+use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::bird::handlers::Handlers;
 use crate::engine::durability::Engine;
 use crate::engine::feeds::wire::{self, FOLLOW, LOCATE};
+use crate::engine::in_flight::InFlight;
 use crate::engine::supervision::bird_task::Restarter;
 
 /// Whether the bird may take this message now. A typed one comes from its own build, and needs no check.
@@ -86,10 +89,16 @@ impl Restarter {
         Ok(())
     }
 
-    /// Reports the fields of its snapshot that a new instance lacks. Returns whether there are any.
-    pub(super) fn report_partial_snapshot(&self, is_restored: bool) -> bool {
-        let fields = self.entry().take_partial_snapshot();
-        let Some(field) = fields.first().filter(|_| is_restored) else { return false };
+    /// Gives a new instance the unknown fields of its snapshot, and reports those that it can't keep. Returns whether
+    /// there are any of the latter.
+    pub(super) fn keep_unknown_fields(&self, in_flight: &InFlight, is_restored: bool) -> bool {
+        let UnreadSnapshot { kept, lost } = self.entry().take_unread_snapshot();
+        if !is_restored {
+            return false;
+        }
+        let kept = kept.map(|unknown| Box::new(ForeignFields::new(self.entry().clone(), unknown)));
+        in_flight.foreign_fields.replace(kept);
+        let Some(field) = lost.first() else { return false };
         let why = format!(
             "it is restored without the field or variant `{field}` of its snapshot, which this build doesn't \
              know. If the species has removed it, add {field:?} to its `DROPPED_FIELDS`"

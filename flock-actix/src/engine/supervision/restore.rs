@@ -22,9 +22,10 @@ pub(super) fn recover<B: Bird>(
     let Some(migration) = B::MIGRATION else { return Err(why) };
     let (plane, args) = (args.plane.clone(), args.bytes.clone());
     Ok(Box::pin(async move {
-        let restored = match (migration.lacks_field)(&plane, &snapshot.bytes) {
+        let state = History::encoded(&snapshot);
+        let restored = match (migration.lacks_field)(&plane, &state) {
             Ok(true) => {
-                let fill = |new: &mut B| (migration.fill)(&plane, &snapshot.bytes, new);
+                let fill = |new: &mut B| (migration.fill)(&plane, &state, new);
                 let filled = look_at_new(&args, &hatching, fill).await;
                 filled
                     .map_err(|error| error.context("the `hatch` for its new fields has failed"))?

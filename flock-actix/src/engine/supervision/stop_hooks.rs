@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use actix::{ActorContext, Context};
 use bytes::Bytes;
-use flock_proto::{BirdState, EndWhy, Event, Suspension};
+use flock_proto::{EndWhy, Event, Suspension};
 
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::task_set::TaskSet;
@@ -19,6 +19,7 @@ use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::orders::InstanceEnd;
 use crate::cluster::delivery::shutdown::LeftBehind;
+use crate::engine::bird::migrate::Encoded;
 use crate::engine::bird::{Bird, Hatching};
 use crate::engine::supervision::bird_task::Restarter;
 use crate::engine::supervision::hatch::hatching;
@@ -26,7 +27,8 @@ use crate::engine::supervision::history::History;
 use crate::engine::supervision::own_work::scope::await_last_tasks;
 
 /// Gets the bird's arguments and its snapshot.
-pub(super) type RunStopHooks = fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<(), String>;
+pub(super) type RunStopHooks =
+    fn(&Arc<DataPlane>, &Bytes, Encoded, &Hatching) -> Result<(), String>;
 
 /// `None` unless the species defers its hooks.
 pub(super) const fn of<B: Bird>() -> Option<RunStopHooks> {
@@ -39,7 +41,7 @@ pub(super) const fn of<B: Bird>() -> Option<RunStopHooks> {
 fn run<B: Bird>(
     plane: &Arc<DataPlane>,
     args: &Bytes,
-    snapshot: Bytes,
+    snapshot: Encoded,
     hatching: &Hatching,
 ) -> Result<(), String> {
     let Some(migration) = B::MIGRATION else { return Ok(()) };
@@ -97,12 +99,11 @@ impl Restarter {
     fn run_stop_hooks(&mut self, why: Ending) {
         let snapshot = self.rare.as_mut().and_then(|rare| rare.snapshot.take());
         let snapshot = snapshot.filter(|state| !History::is_placeholder(state));
-        let Some((run, BirdState { bytes, .. })) = self.blueprint.run_stop_hooks.zip(snapshot)
-        else {
+        let Some((run, snapshot)) = self.blueprint.run_stop_hooks.zip(snapshot) else {
             return;
         };
         let hatching = hatching(self, None);
-        let run = || run(self.plane(), &self.args, bytes, &hatching);
+        let run = || run(self.plane(), &self.args, History::encoded(&snapshot), &hatching);
         let mut tasks = TaskSet::default();
         let stopped = tasks.collect(|| why.during(|| self.running().run(run)));
         await_last_tasks(tasks, self.entry(), self.blueprint.is_scoped);

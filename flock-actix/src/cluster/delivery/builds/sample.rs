@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flock_proto::{MessageId, SpeciesId};
 use serde::{Deserialize, Serialize};
 
-use crate::base::codec::{self, Loss, Value, filled};
+use crate::base::codec::{self, Loss, Unknown, Value, filled};
 use crate::base::runtime::lock;
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
@@ -62,6 +62,10 @@ impl PayloadSample {
             ReadOutcome::Unreadable(why) => (Err(why), None),
             ReadOutcome::Untyped => return None,
         };
+        // The instance keeps these fields for its next snapshot, so it needs no other build.
+        if *part == PayloadKind::Snapshot && unknown.as_ref().is_some_and(Unknown::are_outermost) {
+            return None;
+        }
         let mut hasher = DefaultHasher::new();
         match &unknown {
             Some(unknown) => (species.name, part, unknown.digests()).hash(&mut hasher),

@@ -12,17 +12,20 @@ use flock_proto::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::codec::{self, Unknown};
+use crate::base::codec::{self, Loss, Unknown, Value};
 use crate::base::collections::SortedMap;
 use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::runtime::lock;
+use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, State};
 use crate::cluster::delivery::builds::moves::CallKey;
 use crate::cluster::delivery::builds::sample::PayloadSample;
 use crate::cluster::delivery::builds::types::PayloadKind;
-use crate::cluster::delivery::builds::wait::{BuildWait, SearchProgress};
+use crate::cluster::delivery::builds::wait::{BuildWait, SearchProgress, UnreadSnapshot};
 use crate::cluster::delivery::builds::{BuildVerdict, Generation};
+use crate::cluster::delivery::decode::BindingPurpose;
+use crate::cluster::delivery::field_rules::FieldRules;
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::cluster::delivery::service::{self, READS};
 
@@ -149,17 +152,28 @@ impl BirdEntry {
         }
     }
 
-    /// Notes that the hatching bird lacks these fields of its snapshot.
-    pub(crate) fn note_partial_snapshot(&self, fields: BTreeSet<String>) {
-        lock(&self.state).build_wait().lacks_of_snapshot = fields;
+    /// Notes what the hatching bird can't read of its snapshot. `value` and `loss` are the results of decoding `bytes`.
+    #[cold]
+    pub(crate) fn note_snapshot(
+        &self,
+        rules: FieldRules,
+        bytes: &[u8],
+        value: &dyn Value,
+        mut loss: Loss,
+    ) {
+        let plane = &self.home;
+        if plane.has_only_defaults(rules.species, &PayloadKind::Snapshot, bytes) {
+            return;
+        }
+        // The value is encoded again. If it contains a `Recipient`, that needs a binding to this nest.
+        let find = || plane.decoder(rules).unknown_fields(bytes, value, &mut loss);
+        let kept = plane.bound(BindingPurpose::Encoding, || caught(find)).unwrap_or_default();
+        lock(&self.state).build_wait().snapshot = UnreadSnapshot { kept, lost: loss.fields };
     }
 
-    pub(crate) fn take_partial_snapshot(&self) -> BTreeSet<String> {
+    pub(crate) fn take_unread_snapshot(&self) -> UnreadSnapshot {
         let mut state = lock(&self.state);
-        state
-            .build_wait_if_any()
-            .map(|wait| std::mem::take(&mut wait.lacks_of_snapshot))
-            .unwrap_or_default()
+        state.build_wait_if_any().map(|wait| std::mem::take(&mut wait.snapshot)).unwrap_or_default()
     }
 
     /// Ends the wait of the entry's instance, if `is_meant` returns `true` for its fencing token.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::base::codec::Unknown;
 use crate::cluster::delivery::builds::Generation;
 use crate::cluster::delivery::builds::types::PayloadKind;
 
@@ -18,8 +19,16 @@ pub(in crate::cluster::delivery) struct BuildWait {
     /// come later.
     pub(super) stored: Vec<StoredValue>,
     pub(super) progress: SearchProgress,
-    /// The fields of its snapshot that the hatching bird has dropped.
-    pub(super) lacks_of_snapshot: BTreeSet<String>,
+    pub(super) snapshot: UnreadSnapshot,
+}
+
+/// What a hatching bird can't read of its snapshot.
+#[derive(Default)]
+pub(crate) struct UnreadSnapshot {
+    /// The fields that its instance can keep.
+    pub(crate) kept: Option<Unknown>,
+    /// The other fields, and the variants that have become another.
+    pub(crate) lost: BTreeSet<String>,
 }
 
 #[derive(Clone)]
