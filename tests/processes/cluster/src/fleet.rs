@@ -2,17 +2,21 @@
 //!
 //! - `nest_program`: what runs in a nest's process. It uses only what the manual shows.
 //! - `device`, `biller`: the birds. `habits`: how a device leaves work for later.
+//! - `meters`: birds of which there are two builds, and the readings that they count.
 //! - `sender`: sends numbered messages to them, in every way.
 //! - `tally`: the file in which all processes note what they handle, and its check.
 //!
-//! The test is `tests/fleet.rs`.
+//! The tests are in `tests/fleet`.
 
 mod biller;
 mod device;
 mod habits;
+pub mod meters;
 pub mod nest_program;
 mod sender;
 pub mod tally;
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -88,7 +92,13 @@ pub enum Order {
         /// The size of each.
         bytes: usize,
     },
-    /// Ends the flow, and waits for the answers and echoes.
+    /// From now on sends a steady flow of readings to the meters.
+    FeedMeters,
+    /// Sends each meter one reading as a call, and reports the sum of their counts.
+    CountReadings,
+    /// Does nothing, apart from the report.
+    Report,
+    /// Ends the flows, and waits for the answers and echoes.
     Rest,
     /// Leaves the flock, and ends the process.
     Leave,
@@ -103,4 +113,14 @@ pub struct Report {
     pub failed: Vec<(Way, u32, String)>,
     /// The casts that the nest has counted as lost.
     pub lost_casts: u64,
+    /// What it has sent to the meters, and heard from them.
+    pub meters: meters::Totals,
+    /// How many birds have hatched on the nest.
+    pub hatches: u64,
+    /// How often it has suspected a peer.
+    pub suspicions: u64,
+    /// The longest step of its control thread.
+    pub longest_step: Duration,
+    /// The CPU time of its process.
+    pub cpu: Duration,
 }

@@ -2,22 +2,25 @@
 
 use std::fs::File;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use flock_actix::Flock;
 use flock_actix::calls::Chirp;
+use flock_actix::{Builder, Flock};
 use harness::PATIENCE;
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::fleet::biller::Biller;
 use crate::fleet::device::Device;
+use crate::fleet::meters::{Build, Feeder, Species};
 use crate::fleet::sender::Sender;
 use crate::fleet::tally::Tally;
-use crate::fleet::{Order, Way};
+use crate::fleet::{Order, Report, Way};
 
 /// The pause of the steady flow, which sends one message in each way.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -27,8 +30,12 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub struct Launch {
     /// Counts the processes of the fleet.
     pub number: u32,
-    /// How many devices there are.
+    /// How many devices there are, and how many meters.
     pub devices: u32,
+    /// The build of the meters.
+    pub build: Build,
+    /// The URL of the store, if the meters are durable.
+    pub store: Option<String>,
     /// Where the nest listens.
     pub bind: String,
     /// The address of the proxy in front of it.
@@ -56,13 +63,21 @@ pub async fn run() -> Result<()> {
         .init();
     let tally = Arc::new(Tally::open(&launch.tally)?);
     let nest = Flock::builder("fleet").species::<Device>().species::<Biller>().data(tally.clone());
+    let meters = Species::of(launch.build, launch.store.is_some());
+    let nest = launch.store.into_iter().fold((meters.add_to)(nest), Builder::store);
     let flock =
         nest.bind(launch.bind).advertise(launch.advertise).seeds(launch.seeds).join().await?;
     let mut sender = Sender::new(flock.clone(), launch.number, launch.devices, tally);
     let mut flowing: Vec<Way> = Vec::new();
+    let mut feeder = Feeder::new(flock.clone(), meters, launch.devices, launch.number);
+    let mut is_feeding = false;
+    let mut report = Report::default();
     loop {
+        if is_feeding {
+            feeder.feed();
+        }
         flowing.iter().for_each(|way| sender.send(*way, 16));
-        let Ok(line) = tokio::time::timeout(PAUSE, lines.recv()).await else { continue };
+        let Ok(line) = timeout(PAUSE, lines.recv()).await else { continue };
         let order = serde_json::from_str(&line.context("the test has ended")?)?;
         match &order {
             Order::AwaitNests(count) => flock.ready(*count, PATIENCE).await?,
@@ -71,10 +86,16 @@ pub async fn run() -> Result<()> {
             Order::Burst { count, bytes } => {
                 (0..*count).for_each(|_| flowing.iter().for_each(|way| sender.send(*way, *bytes)));
             }
+            Order::FeedMeters => is_feeding = true,
+            Order::CountReadings => feeder.count_readings().await,
+            Order::Report => {}
             Order::Rest => {
                 flowing.clear();
+                is_feeding = false;
                 let begun = Instant::now();
-                while sender.awaited() > 0 && begun.elapsed() < PATIENCE / 2 {
+                while (sender.awaited() > 0 || feeder.has_open_calls())
+                    && begun.elapsed() < PATIENCE / 2
+                {
                     sleep(PAUSE).await;
                 }
             }
@@ -85,14 +106,30 @@ pub async fn run() -> Result<()> {
                     .cycle()
                     .take(300)
                     .for_each(|way| sender.send(way, 16));
-                flock.leave().await?;
+                // A nest that has left has no counters, so they are read until then.
+                let mut leave = pin!(flock.leave());
+                while timeout(PAUSE, &mut leave).await.ok().transpose()?.is_none() {
+                    note_counters(&flock, &mut report).await;
+                }
             }
         }
-        println!("{}", serde_json::to_string(&sender.report(flock.counters().await.lost_casts))?);
+        note_counters(&flock, &mut report).await;
+        sender.fill(&mut report);
+        report.meters = feeder.totals();
+        report.cpu = clock_gettime(ClockId::ProcessCPUTime).try_into()?;
+        println!("{}", serde_json::to_string(&report)?);
         if matches!(order, Order::Leave) {
             return Ok(());
         }
     }
+}
+
+async fn note_counters(flock: &Flock, report: &mut Report) {
+    let counters = flock.counters().await;
+    report.lost_casts = report.lost_casts.max(counters.lost_casts);
+    report.hatches = report.hatches.max(counters.hatches);
+    report.suspicions = report.suspicions.max(counters.suspicions);
+    report.longest_step = report.longest_step.max(counters.longest_step);
 }
 
 async fn wake_devices(sender: &Sender, count: u32) -> Result<()> {

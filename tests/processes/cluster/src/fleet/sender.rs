@@ -134,8 +134,8 @@ impl Sender {
         self.outcomes.awaited.get()
     }
 
-    pub(super) fn report(&self, lost_casts: u64) -> Report {
-        let sent = self.sent.iter().map(|(way, count)| (*way, *count)).collect();
-        Report { sent, failed: self.outcomes.failed.borrow().clone(), lost_casts }
+    pub(super) fn fill(&self, report: &mut Report) {
+        report.sent = self.sent.iter().map(|(way, count)| (*way, *count)).collect();
+        report.failed.clone_from(&self.outcomes.failed.borrow());
     }
 }

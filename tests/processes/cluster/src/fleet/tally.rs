@@ -96,7 +96,7 @@ mod tests {
     fn lost_doubled_and_late_messages_are_found_and_failed_calls_are_not_lost() {
         let mark = |number| Mark { sender: 0, way: Way::Call, number, device: 7 };
         let failed = vec![(Way::Call, 4, "TimedOut".into())];
-        let reports = [Report { sent: vec![(Way::Call, 5)], failed, lost_casts: 0 }];
+        let reports = [Report { sent: vec![(Way::Call, 5)], failed, ..Report::default() }];
         assert_eq!(check(&[0, 1, 2, 3].map(mark), &reports), Faults::default());
         let one = || BTreeMap::from([(Way::Call, 1)]);
         let expected = Faults { lost: one(), doubled: one(), late: one() };

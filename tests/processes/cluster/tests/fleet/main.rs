@@ -1,4 +1,7 @@
-//! While no nest dies, a fleet on default settings loses no message, doubles none, and keeps their order.
+//! A fleet of nests on default settings, each in its own process. This file starts them, and gives them orders.
+
+mod deploys;
+mod messages;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,89 +10,16 @@ use std::time::{Duration, Instant};
 use std::{fs, hint, thread};
 
 use flock_tests::LatencyProxy;
+use flock_tests::fleet::meters::Build;
 use flock_tests::fleet::nest_program::Launch;
 use flock_tests::fleet::tally::{self, Faults};
 use flock_tests::fleet::{Order, Report, Way};
 use harness::{PATIENCE, Process, TempDir, reserve_address};
 
-#[test]
-fn a_fleet_of_2000_devices_loses_nothing() {
-    run_fleet(2_000);
-}
-
-#[test]
-#[ignore = "long: ten times the devices and the bursts"]
-fn a_fleet_of_20000_devices_loses_nothing() {
-    run_fleet(20_000);
-}
-
-fn run_fleet(devices: u32) {
-    let mut fleet = Fleet::new(devices);
-    (0..3).for_each(|_| fleet.add_nest());
-    fleet.order(0, &Order::AwaitNests(3));
-    fleet.order(0, &Order::WakeDevices);
-    fleet.order_all(|| Order::Flow(Way::ALL.into()));
-    let busy = keep_cores_busy();
-    let burst = Order::Burst { count: devices / 10, bytes: 16 };
-
-    fleet.step("bursts", |fleet| fleet.order(0, &burst));
-    fleet.step("large messages", |fleet| {
-        fleet.order(1, &Order::Burst { count: devices / 1000, bytes: 1 << 20 })
-    });
-    fleet.step("from three nests to four", Fleet::add_sending_nest);
-    fleet.step("from four nests to two", |fleet| {
-        fleet.order(2, &burst);
-        (0..2).for_each(|_| fleet.retire_oldest());
-    });
-    fleet.step("a rolling restart", |fleet| {
-        fleet.add_sending_nest();
-        for _ in 0..3 {
-            fleet.add_sending_nest();
-            fleet.retire_oldest();
-        }
-    });
-    fleet.step("broken connections", |fleet| {
-        for nest in fleet.nests.iter().cycle().take(6) {
-            nest.proxy.break_connections();
-            thread::sleep(Duration::from_millis(500));
-        }
-    });
-    for nest in 0..2 {
-        fleet.step("a pause of 3 s", |fleet| {
-            fleet.nests[nest].process.freeze().unwrap();
-            thread::sleep(Duration::from_secs(3));
-            fleet.nests[nest].process.thaw().unwrap();
-        });
-    }
-    fleet.order_all(|| Order::Rest);
-    drop(busy);
-    let faults = fleet.faults_once(|faults, _| faults.lost.is_empty());
-    assert_eq!(fs::read_to_string(fleet.file("warnings")).unwrap(), "");
-    assert_eq!((faults, fleet.counted()), (Faults::default(), 0));
-    let mut errors = fleet.reports.iter().flat_map(|report| &report.failed);
-    assert_eq!(errors.find(|(.., error)| !error.contains("TimedOut")), None);
-
-    fleet.step("a kill", |fleet| {
-        (1..3).for_each(|nest| fleet.order(nest, &Order::Flow(Way::DIRECT.into())));
-        fleet.order(1, &burst);
-        fleet.nests.remove(0).process.kill();
-        thread::sleep(Duration::from_secs(2));
-    });
-    fleet.order_all(|| Order::Rest);
-    let lost = |faults: &Faults| faults.lost.values().sum::<u64>();
-    let faults = fleet.faults_once(|faults, counted| lost(faults) <= counted);
-    println!(
-        "after the kill, {} casts are lost, and {} are counted",
-        lost(&faults),
-        fleet.counted()
-    );
-    assert!(lost(&faults) <= fleet.counted() && faults.doubled.is_empty(), "{faults:?}");
-}
-
-/// The threads end when the result is dropped.
-fn keep_cores_busy() -> Arc<()> {
+/// Starts busy loops. They end when the result is dropped.
+fn keep_busy(threads: usize) -> Arc<()> {
     let alive = Arc::new(());
-    for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+    for _ in 0..threads {
         let alive = Arc::downgrade(&alive);
         thread::spawn(move || {
             while alive.strong_count() > 0 {
@@ -108,6 +38,9 @@ struct Nest {
 
 struct Fleet {
     devices: u32,
+    /// The build and the store of the next nest.
+    build: Build,
+    store: Option<String>,
     /// The running nests, the oldest first.
     nests: Vec<Nest>,
     /// The last report of each process so far.
@@ -117,7 +50,14 @@ struct Fleet {
 
 impl Fleet {
     fn new(devices: u32) -> Self {
-        Self { devices, nests: Vec::new(), reports: Vec::new(), folder: TempDir::new().unwrap() }
+        Self {
+            devices,
+            build: Build::Old,
+            store: None,
+            nests: Vec::new(),
+            reports: Vec::new(),
+            folder: TempDir::new().unwrap(),
+        }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -131,6 +71,8 @@ impl Fleet {
         let launch = Launch {
             number: number as u32,
             devices: self.devices,
+            build: self.build,
+            store: self.store.clone(),
             bind,
             advertise: proxy.address().into(),
             seeds: self.nests.iter().map(|nest| nest.proxy.address().into()).collect(),
@@ -157,8 +99,10 @@ impl Fleet {
 
     fn order(&mut self, nest: usize, order: &Order) {
         let warnings = self.file("warnings");
+        // Some orders call each bird.
+        let patience = PATIENCE * (1 + self.devices / 50_000);
         let Nest { number, process, .. } = &mut self.nests[nest];
-        self.reports[*number] = process.ask(order, PATIENCE).unwrap_or_else(|error| {
+        self.reports[*number] = process.ask(order, patience).unwrap_or_else(|error| {
             panic!(
                 "{order:?}: {error:#}\n{:.4000}",
                 fs::read_to_string(warnings).unwrap_or_default()
