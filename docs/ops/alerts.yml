@@ -177,6 +177,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The view {{ $labels.view }} lacks {{ $value }} birds, so its queries fail. Wait if that number falls in `flockctl views`. Otherwise mend the bird that it names."
+      # /alive fails after 30 s, so a liveness probe usually restarts the nest before this fires.
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m

@@ -17,6 +17,7 @@ x-nest: &nest
     additional_contexts: { flock: ../flock }
   depends_on:
     postgres: { condition: service_healthy }
+  # Docker only marks a stuck nest as unhealthy, and doesn't restart it. Watch the alert FlockThreadBlocked.
   restart: unless-stopped
   mem_limit: 768m
   # 5 s for open requests, FLOCK_LEAVE_TIMEOUT, and a margin. Docker's default is 10 s.

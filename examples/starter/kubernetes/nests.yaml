@@ -68,6 +68,7 @@ spec:
           readinessProbe:
             httpGet: { path: /ready, port: page }
             periodSeconds: 2
+          # This also restarts a nest in which a handler has blocked its thread for FLOCK_STUCK_AFTER (30s).
           livenessProbe:
             httpGet: { path: /alive, port: page }
             timeoutSeconds: 5

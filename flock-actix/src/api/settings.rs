@@ -141,6 +141,8 @@ settings! {
         /// See [`Builder::workers`](crate::Builder::workers). As text, `cores` means
         /// [one for each core](crate::Builder::worker_per_core).
         workers: usize as kinds::Workers,
+        /// See [`Builder::stuck_after`](crate::Builder::stuck_after).
+        stuck_after: Duration as kinds::Span,
         /// How often a bird may be restarted: see [`Builder::restarts`](crate::Builder::restarts).
         restarts: u32 as kinds::Count<0, 1_000_000>,
         /// The time in which the restarts count.

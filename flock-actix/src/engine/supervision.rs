@@ -28,7 +28,7 @@
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
 //! - `stop_hooks`: defers `stopping` and `stopped` in a move that carries the whole state.
 //! - `saving`: runs the future of a hook that saves.
-//! - `watchdog`: warns if code blocks a worker thread.
+//! - `watchdog`: notices if code blocks a worker thread.
 
 mod backlog;
 pub(crate) mod bird_supervisor;

@@ -1,13 +1,17 @@
 //! The probes `/alive` and `/ready`.
 
 use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use flock_actix::Flock;
+use flock_actix::nests::Settings;
+use flock_actix::testing::TestFlock;
 use flock_actix::watching::Problem;
 
 use crate::client::{api, fetch, poll, url};
 use crate::common::{Add, Counter, Ponder, lone, seed, start_on};
-use crate::fixtures::{GATE, Troubled, flock_with};
+use crate::fixtures::{GATE, Troubled, flock_with, watched};
 use crate::metrics::value;
 
 fn probe(nest: &Flock, path: &str) -> (u16, String) {
@@ -61,6 +65,51 @@ async fn a_nest_that_is_alone_says_so_and_can_count_as_not_ready() {
         let _second = lone("alone").seeds([seed(&nest)]).join().await.unwrap();
         poll(|| probe(&nest, "/ready"), |seen| *seen == (200, "ready\n".into()));
     }
+}
+
+/// Blocks the nest's worker until the result is dropped.
+fn block_worker(nest: &Flock) -> mpsc::Sender<()> {
+    let (release, blocked) = mpsc::channel();
+    nest.arbiters()[0].spawn_fn(move || _ = blocked.recv());
+    release
+}
+
+/// How long the nest's worker has been blocked, and whether the nest is alive.
+fn blocked_time(nest: &Flock) -> (Duration, bool) {
+    let health = nest.health();
+    let time = health.problems.iter().find_map(|problem| match problem {
+        Problem::Blocked { time, .. } => Some(*time),
+        _ => None,
+    });
+    (time.unwrap_or_default(), health.alive)
+}
+
+#[tokio::test]
+async fn a_nest_is_not_alive_while_a_worker_is_stuck() {
+    const LIMIT: Duration = Duration::from_secs(2);
+    let settings = || serde_json::from_str::<Settings>(r#"{ "stuck_after": "2s" }"#).unwrap();
+    let flock = TestFlock::with(2, move |nest| watched(nest).settings(settings())).await;
+    let nest = flock.nest(0);
+    let blocker = block_worker(nest);
+    let is_stuck = |(time, is_alive): &(Duration, bool)| {
+        assert_eq!(*is_alive, *time < LIMIT);
+        !is_alive
+    };
+    poll(|| blocked_time(nest), is_stuck);
+    assert_eq!(probe(nest, "/alive"), (503, "not alive\n".into()));
+    assert_eq!(probe(nest, "/ready").0, 503);
+    assert!(!nest.health().problems.contains(&Problem::Stuck), "the control thread runs");
+    assert_eq!(probe(flock.nest(1), "/alive").0, 200);
+    drop(blocker);
+    poll(|| probe(nest, "/alive").0, |status| *status == 200);
+}
+
+#[tokio::test]
+async fn a_stuck_after_of_zero_turns_the_check_off() {
+    let flock = TestFlock::with(1, |nest| watched(nest).stuck_after(Duration::ZERO)).await;
+    let _blocker = block_worker(flock.nest(0));
+    poll(|| blocked_time(flock.nest(0)), |(time, _)| !time.is_zero());
+    assert_eq!(probe(flock.nest(0), "/alive").0, 200);
 }
 
 #[tokio::test]

@@ -19,6 +19,19 @@ impl Builder {
         self.workers(crate::base::runtime::threads::cores())
     }
 
+    /// Sets how long code may block a worker thread before this nest no longer counts as
+    /// [alive](crate::watching::Health::alive). `/alive` then fails, so that your platform restarts the process. Nothing
+    /// else can end a handler that is deadlocked, and the other birds of its thread don't answer meanwhile.
+    ///
+    /// Default: 30 s. The least is 1 s, and zero turns the check off.
+    ///
+    /// Only one uninterrupted run of a handler or a task counts. A backlog of messages doesn't, nor does the time that a
+    /// handler awaits something, or for which the process is suspended. The nest is alive again when the code returns.
+    pub const fn stuck_after(mut self, time: Duration) -> Self {
+        self.chosen.stuck_after = Some(time);
+        self
+    }
+
     /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events
     /// and snapshots that wait for followers. Beyond it, durable birds that are idle sleep before their
     /// [time](Self::idle_after). No call fails because of the budget.

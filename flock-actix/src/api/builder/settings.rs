@@ -90,6 +90,7 @@ impl Builder {
         apply_or_default(&mut chosen.leave_timeout, &mut plane.leave_timeout);
         apply_or_default(&mut chosen.drain_timeout, &mut plane.drain_timeout);
         apply_or_default(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
+        apply_or_default(&mut chosen.stuck_after, &mut plane.stuck_after);
         apply_or_default(&mut chosen.restarts, &mut plane.restarts);
         apply_or_default(&mut chosen.restart_window, &mut plane.restart_window);
         plane.default_budget.take_if(|_| chosen.memory_bytes.is_some());

@@ -18,6 +18,8 @@ thread_local! {
 pub(crate) struct Activity {
     /// Incremented whenever a bird's code or a message handler starts to run.
     steps: AtomicU64,
+    /// Incremented by [`note_progress`].
+    task_steps: AtomicU64,
     /// The name hash of the bird that is currently running, or 0 if there is none.
     bird: AtomicU64,
     species: AtomicU64,
@@ -31,6 +33,7 @@ pub(crate) struct Activity {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     steps: u64,
+    task_steps: u64,
     pub(crate) bird: u64,
     pub(crate) species: u64,
     pub(crate) message: u64,
@@ -48,6 +51,7 @@ impl Activity {
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             steps: self.steps.load(Relaxed),
+            task_steps: self.task_steps.load(Relaxed),
             bird: self.bird.load(Relaxed),
             species: self.species.load(Relaxed),
             message: self.message.load(Relaxed),
@@ -145,6 +149,15 @@ fn end_message() {
     let _ = ACTIVITY.try_with(|activity| {
         if let Some(activity) = activity.get() {
             activity.message.store(0, Relaxed);
+        }
+    });
+}
+
+/// Shows the watchdog that the thread goes on with the tasks or the futures of a bird, and so isn't blocked.
+pub(crate) fn note_progress() {
+    let _ = ACTIVITY.try_with(|activity| {
+        if let Some(Activity { task_steps, .. }) = activity.get().map(Arc::as_ref) {
+            task_steps.store(task_steps.load(Relaxed).wrapping_add(1), Relaxed);
         }
     });
 }

@@ -42,6 +42,8 @@ pub(crate) struct Settings {
     pub(crate) call_deadline: Duration,
     /// The wait above which this nest refuses new calls to durable birds.
     pub(crate) shed_after: Option<Duration>,
+    /// The nest isn't alive while a worker thread has been blocked for this long. Zero means never.
+    pub(crate) stuck_after: Duration,
     /// How long the receipt of a keyed call lives.
     pub(crate) keep_keys_for: Duration,
     /// How long a copy of overwritten values lives.
@@ -122,6 +124,7 @@ impl Default for Settings {
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
             shed_after: None,
+            stuck_after: Duration::from_secs(30),
             keep_keys_for: Duration::from_secs(24 * 3600),
             keep_copies_for: Duration::from_hours(14 * 24),
             deliver_within: Duration::from_secs(3600),

@@ -15,7 +15,13 @@ use crate::engine::durability::{Engine, UndoWatcher};
 /// If `response` is a future in an `Option`, adds the time of its polls to that of its handler.
 pub(super) fn time<B: Actor, R: 'static>(handler: HandlerId, response: &mut dyn Any) {
     if cfg!(feature = "metrics") {
-        each_poll::<B, R>(response, move |poll, task| activity::timed(handler, || poll(task)));
+        each_poll::<B, R>(response, move |poll, task| {
+            let polled = activity::timed(handler, || poll(task));
+            if polled.is_ready() {
+                activity::note_progress();
+            }
+            polled
+        });
     }
 }
 

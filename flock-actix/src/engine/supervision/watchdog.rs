@@ -1,5 +1,5 @@
 //! The watchdog logs a warning if code blocks a worker thread. The warning names the bird and the
-//! message.
+//! message. The nest's health reports the thread, too, and the nest isn't alive if the thread stays blocked.
 //!
 //! The watchdog runs on the control thread. Twice a second it checks each worker, and sends a ping
 //! to it. A worker counts as blocked if it doesn't answer the ping and hasn't started anything else
@@ -27,7 +27,7 @@ const FIRST_WARNING: Duration = Duration::from_secs(1);
 
 /// One check adds at most this much to a worker's measured blocking time. If the whole process is
 /// suspended, a long time passes between two checks. This cap is below [`FIRST_WARNING`], so such a
-/// gap doesn't cause a false warning.
+/// gap causes no false warning, and doesn't make the nest seem stuck.
 const MAX_PER_CHECK: Duration = Duration::from_millis(750);
 
 pub(crate) struct Watchdog(Vec<Watched>);

@@ -40,8 +40,8 @@ const ROLLBACK_SHOWN_FOR: Duration = Duration::from_secs(3600);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// False if the nest is shut down or its control thread is stuck. This doesn't depend on the
-    /// state of other nests.
+    /// False if the nest is shut down, if its control thread is stuck, or if a worker thread has been blocked for
+    /// [30 s](crate::Builder::stuck_after). This doesn't depend on the state of other nests.
     pub alive: bool,
     /// Becomes true once all members have acknowledged this nest. Becomes false again when the nest
     /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone),
@@ -271,7 +271,8 @@ pub enum Problem {
         /// That error, if there is one.
         error: Option<String>,
     },
-    /// A worker thread has been blocked for at least a second.
+    /// A worker thread has been blocked for at least a second. After [30 s](crate::Builder::stuck_after), the nest
+    /// isn't alive.
     Blocked {
         /// The bird and the message that block the thread.
         by: String,
@@ -477,7 +478,7 @@ impl Flock {
         }
         let storage = self.storage();
         let status = lock(&self.core().status).clone();
-        let alive = status.updated.is_none_or(|at| at.elapsed() < STUCK_AFTER);
+        let is_control_stuck = status.updated.is_some_and(|at| at.elapsed() >= STUCK_AFTER);
         let (leaves, is_alone) =
             (self.parts().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
@@ -493,7 +494,7 @@ impl Flock {
             .collect();
         let has_lost_store = !species.is_empty();
         let problems = [
-            (!alive).then_some(Problem::Stuck),
+            is_control_stuck.then_some(Problem::Stuck),
             (!status.has_settled).then_some(Problem::Joining),
             leaves.then_some(Problem::Leaving),
             (!cut.is_empty()).then_some(Problem::CutOff(cut)),
@@ -558,6 +559,9 @@ impl Flock {
         let bottleneck = plane.shedder.as_ref().and_then(|shedder| shedder.bottleneck(plane.now()));
         problems.extend(bottleneck.map(|bottleneck| Problem::Shedding { bottleneck }));
         let blocked = lock(&plane.stats.blocked).clone();
+        let limit = plane.settings.stuck_after;
+        let is_worker_stuck = !limit.is_zero() && blocked.iter().any(|(_, time)| *time >= limit);
+        let alive = !is_control_stuck && !is_worker_stuck;
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive
             && status.has_settled
