@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Sleep, sleep};
 
 use crate::base::error::CallError;
+use crate::base::runtime::backoff::Backoff;
 use crate::cluster::control::loss_watches::LossWatches;
 use crate::cluster::control::losses::Losses;
 use crate::cluster::delivery::recipients::warn;
@@ -26,7 +27,8 @@ use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::flock::Flock;
 use crate::recipient::proxy::{Forward, Proxy};
 
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 
 /// Registers an actor with a bird now, and again whenever that bird [may have lost its state](Flock::losses). Call
 /// this in `started`.
@@ -66,7 +68,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// [`monitor`](super::monitor()) lets the bird forget the earlier recipients.
 ///
 /// - The actor handles nothing else until the call has ended, as with `ctx.wait`.
-/// - A call that fails is logged, and repeated after a second. That goes on while the bird doesn't exist.
+/// - A call that fails is logged, and repeated within a second. The pause doubles with each further failure, up to 15 s,
+///   and differs between actors. That goes on while the bird doesn't exist.
 /// - An idle end is a loss, too. So a bird that starts on demand wakes again at once.
 /// - The recipient ends with the actor, or when you pass the returned handle to `ctx.cancel_future`. It isn't equal to
 ///   `ctx.address().recipient()`.
@@ -98,7 +101,8 @@ where
             runtime: Handle::current(),
         }),
         proxy: RefCell::default(),
-        has_failed: Cell::new(false),
+        backoff: Cell::new(BACKOFF),
+        pause: Cell::default(),
     });
     ctx.wait(registration.attempt());
     ctx.spawn(Renewals { registration, losses, retry: None })
@@ -115,7 +119,9 @@ struct Registration<A, B, M: Wire, R: Wire> {
     actor: Arc<LocalTarget<R>>,
     /// Stands behind the recipient of the latest attempt.
     proxy: RefCell<Option<LocalProxy<R>>>,
-    has_failed: Cell<bool>,
+    backoff: Cell<Backoff>,
+    /// The pause before the next attempt, from a failure until that pause begins.
+    pause: Cell<Option<Duration>>,
 }
 
 impl<A: Actor, B: Hears<M>, M: Wire, R: Wire> Registration<A, B, M, R> {
@@ -132,14 +138,24 @@ impl<A: Actor, B: Hears<M>, M: Wire, R: Wire> Registration<A, B, M, R> {
             fut::wrap_future(async { Some(call?.await) })
         });
         Box::pin(call.map(move |answer, actor, _| match after.upgrade().zip(answer) {
-            Some((this, Ok(answer))) => (this.on_answer)(actor, answer),
+            Some((this, Ok(answer))) => {
+                this.backoff.set(BACKOFF);
+                (this.on_answer)(actor, answer);
+            }
             Some((this, Err(error))) => this.on_failure(&error),
             None => {}
         }))
     }
 
     fn on_failure(&self, error: &CallError) {
-        self.has_failed.set(true);
+        // Without jitter, the actors that have failed together would all try again together.
+        let jitter =
+            self.bird.to.home().map_or(0, |plane| {
+                plane.settings.system_clock.host.seed(self.bird.name().as_str())
+            });
+        let mut backoff = self.backoff.get();
+        self.pause.set(Some(backoff.advance_with_jitter(jitter)));
+        self.backoff.set(backoff);
         let text = format_args!("an actor couldn't register with {}: {error}", self.bird.name());
         match self.bird.to.home() {
             Some(plane) => warn(plane, &text),
@@ -158,8 +174,8 @@ struct Renewals<A, B, M: Wire, R: Wire> {
 
 impl<A, B, M: Wire, R: Wire> Renewals<A, B, M, R> {
     fn is_due(&mut self, task: &mut Context<'_>) -> bool {
-        if self.registration.has_failed.take() {
-            self.retry = Some(Box::pin(sleep(RETRY_AFTER)));
+        if let Some(pause) = self.registration.pause.take() {
+            self.retry = Some(Box::pin(sleep(pause)));
         }
         let mut is_due =
             self.retry.as_mut().is_some_and(|retry| retry.as_mut().poll(task).is_ready());

@@ -199,6 +199,18 @@ async fn a_registration_whose_answer_is_lost_doubles_nothing() {
 }
 
 #[simulated::test(virtual_only)]
+async fn the_pauses_between_failed_registrations_grow() {
+    let flock = TestFlock::with(1, servers(8)).await;
+    let (name, _) = start_on::<Server>(&flock, 0, || ()).await;
+    let (_session, seen) = session(flock.nest(0), &name);
+    // The eight calls that time out take 40 s, and the pauses after them from 37 s to 75 s.
+    sleep(Duration::from_secs(70)).await;
+    assert!(seen.lock().unwrap().ids.is_empty());
+    sleep(Duration::from_secs(50)).await;
+    assert_eq!(seen.lock().unwrap().ids, [9]);
+}
+
+#[simulated::test(virtual_only)]
 async fn a_session_waits_for_its_server_with_a_warning_and_can_cancel() {
     let log = Warnings::install();
     let flock = TestFlock::with(2, servers(0)).await;

@@ -21,4 +21,10 @@ impl Backoff {
         self.next = (pause * 2).min(self.longest);
         pause
     }
+
+    /// Like [`Self::advance`], but the random number `jitter` shortens the pause by up to half.
+    pub(crate) fn advance_with_jitter(&mut self, jitter: u64) -> Duration {
+        let pause = self.advance();
+        pause - pause * (jitter % 128) as u32 / 256
+    }
 }

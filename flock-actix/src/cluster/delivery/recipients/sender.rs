@@ -11,6 +11,7 @@ use std::time::Duration;
 use flock_proto::NestName;
 use tokio::time::{sleep, timeout};
 
+use crate::base::runtime::backoff::Backoff;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients::batch::{Batch, newest_member};
 use crate::cluster::delivery::recipients::peer::{OwnTurn, Peer};
@@ -19,7 +20,8 @@ use crate::cluster::delivery::recipients::wire::{Ack, Id, Item};
 /// How often an empty batch asks whether the other nest is still the same process.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
-const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// The pauses between the attempts at one batch.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(400));
 
 /// Makes the first attempt on the current thread, and leaves the rest to the queue's task.
 pub(super) fn send_now(plane: &Arc<DataPlane>, to: &NestName, turn: OwnTurn) {
@@ -76,6 +78,7 @@ impl Sender {
 
     /// Repeats a batch until it is acknowledged. Returns the id of the other nest's queue.
     async fn deliver(&self, batch: &mut Batch) -> Option<Id> {
+        let mut backoff = BACKOFF;
         loop {
             // Don't repeat a batch after a long freeze of this process. The receiver may have forgotten it, and
             // would handle it twice.
@@ -91,8 +94,11 @@ impl Sender {
                     Ok(Ack(their_queue)) => return Some(their_queue),
                     Err(error) => tracing::trace!(to = %self.to, "a batch is repeated: {error}"),
                 }
+            } else {
+                // Nothing was sent, so the next look burdens nobody.
+                backoff = BACKOFF;
             }
-            sleep(RETRY_AFTER).await;
+            sleep(backoff.advance()).await;
         }
     }
 
