@@ -13,7 +13,7 @@
 //!   introduce themselves. `admission`: whether a peer is admitted. `store_check`: whether it has
 //!   the same store. `name_check`: whether it may have its name. `version_check`: refuses other wire versions.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
-//!   received frames. `frame`: splits a byte stream into frames.
+//!   received frames. `frame`: splits a byte stream into frames. `send_times`: when each frame was sent.
 //! - `resume`: gives a data link a new connection when one breaks. `acks`: tells the peer what has arrived.
 //!   `tunnel`: a connection through a third nest. `keep_alive`: notices dead connections.
 //! - `config`: the settings. `log_limiter`: a rate limit for log messages and events. `partition`:
@@ -41,6 +41,7 @@ mod partition;
 mod reader;
 mod resume;
 mod send_buffer;
+mod send_times;
 mod store_check;
 #[cfg(test)]
 mod tests;

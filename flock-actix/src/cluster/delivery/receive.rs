@@ -71,7 +71,7 @@ impl DataSink for Arc<DataPlane> {
 
     fn on_closed(&self, link: &Arc<dyn DataLink>, undelivered: &Undelivered) {
         self.count_unconfirmed_casts(&**link, undelivered);
-        let rerouted = self.reroute(&undelivered.unsent);
+        let rerouted = self.reroute(undelivered);
         if self.forwarded.has_peer_left(link.id()) {
             // The peer has left the flock gracefully, so it has answered or forwarded every call
             // that it received. Don't fail the calls that were sent over this link.
@@ -134,11 +134,13 @@ impl DataPlane {
     }
 
     /// Routes the frames again that an ended link has never sent. Returns the calls of other nests among them.
-    fn reroute(self: &Arc<Self>, unsent: &[u8]) -> Vec<(NestId, CallId)> {
+    fn reroute(self: &Arc<Self>, undelivered: &Undelivered) -> Vec<(NestId, CallId)> {
         let mut by_bird: SortedMap<&str, Vec<Envelope>> = SortedMap::new();
         let (mut calls, mut others) = (Vec::new(), Vec::new());
-        for frame in frames(unsent).flat_map(DataFrame::read) {
-            let DataFrame::Call(head, body) = frame else {
+        let now = self.now();
+        for (frame, appended_at) in undelivered.unsent_frames() {
+            let Ok(frame) = DataFrame::read(frame) else { continue };
+            let DataFrame::Call(mut head, body) = frame else {
                 others.push(frame);
                 continue;
             };
@@ -150,6 +152,8 @@ impl DataPlane {
             if head.species == SERVICE {
                 others.push(frame);
             } else {
+                head.remaining =
+                    head.remaining.saturating_sub(now.since(appended_at.unwrap_or(now)));
                 by_bird.entry(head.name).or_default().push(self.envelope(None, &head, body));
             }
         }
@@ -221,13 +225,13 @@ impl DataPlane {
     ) -> Envelope {
         let is_call = head.kind == CallKind::Call;
         let counts_if_lost = counts_if_lost(is_call, head.message);
-        let now = link.and_then(|link| link.frame_received_at()).unwrap_or_else(|| self.now());
+        let sent_at = link.and_then(|link| link.frame_sent_at()).unwrap_or_else(|| self.now());
         let mut call = BoxedCall::new(
             #[inline(always)]
             || EncodedCall {
                 info: CallInfo {
                     id: head.id,
-                    deadline: now + head.remaining,
+                    deadline: sent_at + head.remaining,
                     species: head.species,
                     message: head.message,
                     made: head.hlc,

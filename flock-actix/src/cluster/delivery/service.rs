@@ -198,7 +198,11 @@ impl DataPlane {
                 answer(reply, &());
             }
             (IS_CROWDED, _) => answer(reply, &self.is_crowded(number())),
-            (BATCH, _) => reply.send(receiver::on_batch(self, body)),
+            (BATCH, _) => {
+                let sent_at = link.and_then(|link| link.frame_sent_at());
+                let age = sent_at.map_or(Duration::ZERO, |sent_at| self.now().since(sent_at));
+                reply.send(receiver::on_batch(self, body, age));
+            }
             (HAS_STORE, store) => {
                 let unwritten_for = store.and_then(|store| store.unwritten_for());
                 answer(reply, &unwritten_for.is_some_and(|elapsed| elapsed < RECENT_WRITE));

@@ -77,7 +77,7 @@ impl Link {
         self.inflow.reported_casts.store(casts, SeqCst);
         let casts = u32::try_from(casts).unwrap_or(u32::MAX);
         let frame = [&[WIRE, ACK][..], &position.to_le_bytes(), &casts.to_le_bytes()].concat();
-        self.buffer.append_ack(&frame);
+        self.buffer.append_ack(self.send_times.mark(self.clock.now()), &frame);
     }
 }
 

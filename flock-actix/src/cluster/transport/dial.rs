@@ -293,6 +293,7 @@ impl Links {
     ) -> Result<(Hello, NewConnection), DialFailed> {
         self.secure(&mut connection, true).await?;
         hello.clock = self.stamp(ahead);
+        hello.sent_at = hello.stream.map(|_| self.now().as_micros());
         let frame = HandshakeFrame::Hello(hello.clone()).encode();
         connection.outgoing.write_all(&frame).await.map_err(HandshakeError::from)?;
         match connection.read_frame(HandshakeFrame::decode).await? {

@@ -41,9 +41,11 @@ impl FrameDecoder {
         &mut self.bytes
     }
 
-    /// Whether the buffer holds exactly one complete frame and nothing else.
-    pub(crate) fn holds_one(&self) -> bool {
-        length(&self.bytes).is_some_and(|length| self.bytes.len() == PREFIX + length)
+    /// Whether the buffer holds exactly one complete frame and nothing else. A frame before it may be ignored.
+    pub(crate) fn holds_one(&self, is_ignored: impl Fn(&[u8]) -> bool) -> bool {
+        let ignored = frames(&self.bytes).next().filter(|frame| is_ignored(frame));
+        let rest = &self.bytes[ignored.map_or(0, |frame| PREFIX + frame.len())..];
+        length(rest).is_some_and(|length| rest.len() == PREFIX + length)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -140,13 +142,15 @@ mod tests {
     fn only_a_single_complete_frame_counts_as_alone() {
         let (mut decoder, mut wire) = (FrameDecoder::new(MAX_FRAME), BytesMut::new());
         put(&mut wire, b"abc");
-        assert!(!decoder.holds_one());
+        assert!(!decoder.holds_one(|_| false));
         for (bytes, alone) in [(&wire[..5], false), (&wire[5..], true), (&wire[..], false)] {
             decoder.room().extend_from_slice(bytes);
-            assert_eq!(decoder.holds_one(), alone);
+            assert_eq!(decoder.holds_one(|_| false), alone);
         }
         assert_eq!(decoder.next(<[u8]>::to_vec), Ok(Some(b"abc".to_vec())));
-        assert!(decoder.holds_one());
+        assert!(decoder.holds_one(|_| false));
+        put(decoder.room(), b"next");
+        assert!(decoder.holds_one(|frame| frame == b"abc"));
     }
 
     #[test]

@@ -72,6 +72,9 @@ pub(crate) struct Hello {
     pub(crate) stream: Option<StreamPosition>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) relay: Option<Relay>,
+    /// When the dialler of a data link has sent this hello, in microseconds by the clock of its time marks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sent_at: Option<u64>,
 }
 
 /// Where a data link goes on over a new connection.
@@ -309,6 +312,7 @@ impl Identity {
             accepted: false,
             stream: None,
             relay: None,
+            sent_at: None,
         }
     }
 }

@@ -14,6 +14,8 @@ use flock_proto::{Event, Input, NameRefusal, NestId, Peer, Time};
 use tokio::sync::oneshot;
 
 use crate::base::runtime::threads::Lane;
+use crate::cluster::transport::frame::frames;
+use crate::cluster::transport::send_times::TimeMark;
 
 /// Identifies one link of a nest. The nest never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,8 +50,24 @@ pub(crate) struct Undelivered {
     pub(crate) unacknowledged: BytesMut,
     /// These can't have arrived.
     pub(crate) unsent: BytesMut,
+    /// When the first of these was appended, or a later time.
+    pub(crate) unsent_since: Option<Time>,
     /// How many casts had arrived, but weren't handled yet when the peer last said so.
     pub(crate) unhandled_casts: u32,
+}
+
+impl Undelivered {
+    /// Each frame that can't have arrived, with the time at which it was appended if that is known.
+    pub(crate) fn unsent_frames(&self) -> impl Iterator<Item = (&[u8], Option<Time>)> {
+        let mut appended_at = self.unsent_since;
+        frames(&self.unsent).filter_map(move |frame| match TimeMark::decode(frame) {
+            Some(mark) => {
+                appended_at = Some(mark.sent_at);
+                None
+            }
+            None => Some((frame, appended_at)),
+        })
+    }
 }
 
 /// A data link to a peer. Until it ends, each frame is delivered once, in the order in which they are appended.
@@ -95,9 +113,9 @@ pub(crate) trait DataLink: Debug + Send + Sync {
         false
     }
 
-    /// When the current frame was received, if the link knows. Only valid while a received frame is
-    /// being handled, on the thread that reads the link.
-    fn frame_received_at(&self) -> Option<Time> {
+    /// When the peer sent the current frame, by this nest's clock, if the link knows. Only valid while a received frame
+    /// is being handled, on the thread that reads the link.
+    fn frame_sent_at(&self) -> Option<Time> {
         None
     }
 

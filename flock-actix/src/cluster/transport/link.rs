@@ -16,6 +16,7 @@ use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::{LinkId, Undelivered};
 use crate::cluster::transport::partition::Partition;
 use crate::cluster::transport::send_buffer::SendBuffer;
+use crate::cluster::transport::send_times::{SendTimes, TimeMark};
 
 /// Upper limit for the moving average `frames_per_read`, which determines how many replies are
 /// batched into one write. A higher limit would have no effect, because batches are also limited in
@@ -40,7 +41,8 @@ pub(crate) struct Link {
     pub(super) alone: AtomicBool,
     /// A moving average of how many frames are read before the socket runs out of data.
     pub(super) frames_per_read: AtomicUsize,
-    clock: Clock,
+    pub(super) clock: Clock,
+    pub(super) send_times: SendTimes,
     pub(super) buffer: SendBuffer,
     pub(super) partition: Arc<Partition>,
     pub(super) inflow: Inflow,
@@ -85,6 +87,7 @@ impl Link {
             alone: AtomicBool::new(false),
             frames_per_read: AtomicUsize::new(MAX_FRAMES_PER_READ),
             clock,
+            send_times: SendTimes::default(),
             buffer,
             partition,
             tasks: Mutex::new(Some(Tasks::default())),
@@ -97,6 +100,14 @@ impl Link {
 
     pub(crate) fn received_at(&self) -> Time {
         Time::from_micros(self.received_at.load(Ordering::Relaxed))
+    }
+
+    /// The time mark for a frame that is appended now. Only calls need one, and these take the data links that their
+    /// nest has dialled.
+    #[inline]
+    pub(super) fn mark_for_call(&self) -> Option<TimeMark> {
+        (self.dialled && self.kind == LinkKind::Data)
+            .then(|| self.send_times.mark(self.clock.now()))
     }
 
     pub(super) fn note_received(&self) {

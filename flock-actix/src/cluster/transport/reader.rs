@@ -20,9 +20,11 @@ use crate::cluster::transport::hello::LinkKind;
 use crate::cluster::transport::interface::{DataLink, DataSink};
 use crate::cluster::transport::link::Link;
 use crate::cluster::transport::links::Links;
+use crate::cluster::transport::send_times::TimeMark;
 
-/// After this many reads without waiting, the reader yields to the other tasks of its thread.
+/// After this many reads or this time without waiting, the reader yields to the other tasks of its thread.
 const READS_IN_A_ROW: u32 = 16;
+const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// How long to keep sending after a peer half-closes the connection.
 const LAST_REPLIES: Duration = Duration::from_millis(500);
@@ -134,6 +136,7 @@ impl Links {
         reading.decoder.allow(MAX_FRAME);
         // The number of reads and frames since this task last waited.
         let (mut reads, mut frames) = (0, 0);
+        let mut first_read_at = link.received_at();
         loop {
             frames += self.dispatch(link, &mut reading)?;
             while link.kind == LinkKind::Control && self.control.is_full() {
@@ -145,8 +148,11 @@ impl Links {
                 Ok(0) => return Ok(()),
                 Ok(_) => {
                     link.note_received();
+                    if reads == 0 {
+                        first_read_at = link.received_at();
+                    }
                     reads += 1;
-                    if reads < READS_IN_A_ROW {
+                    if reads < READS_IN_A_ROW && link.received_at() < first_read_at + TIME_SLICE {
                         continue;
                     }
                 }
@@ -167,7 +173,7 @@ impl Links {
         }
     }
 
-    /// Dispatches all complete frames, and returns their number without the acknowledgements.
+    /// Dispatches all complete frames, and returns their number without the acknowledgements and time marks.
     fn dispatch(&self, link: &Arc<Link>, reading: &mut Reading) -> Result<usize, String> {
         if reading.decoder.is_empty() {
             return Ok(0);
@@ -178,7 +184,7 @@ impl Links {
         // The link's last connection may have brought the first bytes of this one.
         let received = link.inflow.received();
         reading.position += reading.decoder.skip(received.saturating_sub(reading.position));
-        link.alone.store(reading.decoder.holds_one(), Ordering::Relaxed);
+        link.alone.store(reading.decoder.holds_one(TimeMark::is_frame), Ordering::Relaxed);
         let mut dispatched = Ok(0);
         // Only for this batch of frames, so that links don't keep the data plane alive.
         self.data.hold(&mut |held| {
@@ -214,6 +220,9 @@ impl Links {
         let on_frame = |frame: &[u8]| {
             if let Some(Ack { position, unhandled_casts }) = Ack::decode(frame) {
                 return is_valid &= link.buffer.acknowledge(position, unhandled_casts);
+            }
+            if let Some(mark) = TimeMark::decode(frame) {
+                return link.send_times.on_mark(mark, self.now());
             }
             frames += 1;
             if LinkKind::of(frame) != Some(LinkKind::Data) {

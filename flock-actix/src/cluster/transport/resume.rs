@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{NestId, NestName, Via, View};
+use flock_proto::{NestId, NestName, Time, Via, View};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -160,6 +160,9 @@ impl Links {
         }
         let generation = link.interrupt(None).ok_or_else(link_ended)?;
         link.set_next_hop(self.next_hop_of(hello));
+        if let Some(sent_at) = hello.sent_at {
+            link.send_times.on_hello(Time::from_micros(sent_at), self.now());
+        }
         let reads_from = link.inflow.received();
         Ok((link, Resumption { generation, writes_from, reads_from }))
     }

@@ -33,6 +33,7 @@ use crate::cluster::transport::interface::{
     DataLink, LinkError, LinkId, Undelivered, UnhandledCast,
 };
 use crate::cluster::transport::link::Link;
+use crate::cluster::transport::send_times::{RESOLUTION, TimeMark};
 
 /// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
 const MAX_BATCH: usize = 12 * 1024;
@@ -81,7 +82,7 @@ impl DataLink for Link {
         };
         let is_due =
             |buffered| (calls_in_flight == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
-        self.buffer.append(None, head, body, is_due)
+        self.buffer.append(self.mark_for_call(), None, head, body, is_due)
     }
 
     fn append_traced(
@@ -92,7 +93,13 @@ impl DataLink for Link {
         body: &[u8],
     ) -> Result<(), LinkError> {
         match context.filter(|_| head.len() + body.len() <= MAX_FRAME) {
-            Some(context) => self.buffer.append(Some(&context.encode()), head, body, |_| false),
+            Some(context) => self.buffer.append(
+                self.mark_for_call(),
+                Some(&context.encode()),
+                head,
+                body,
+                |_| false,
+            ),
             None => self.append_with_hint(calls_in_flight, head, body),
         }
     }
@@ -101,8 +108,9 @@ impl DataLink for Link {
         self.alone.load(Ordering::Relaxed)
     }
 
-    fn frame_received_at(&self) -> Option<Time> {
-        Some(self.received_at())
+    fn frame_sent_at(&self) -> Option<Time> {
+        let marked = self.send_times.current().filter(|_| !self.dialled);
+        Some(marked.unwrap_or_else(|| self.received_at()))
     }
 
     fn is_over_high_water(&self) -> bool {
@@ -160,6 +168,8 @@ struct State {
     own_acks: std::ops::Range<u64>,
     /// What the peer's last acknowledgement has said.
     unhandled_casts: u32,
+    /// The time in the last mark that was appended.
+    marked_at: Option<Time>,
     /// `None` for a control link, which keeps no written bytes.
     charge: Option<QueueCharge>,
     phase: BufferPhase,
@@ -198,6 +208,7 @@ impl SendBuffer {
     #[inline(always)]
     fn append(
         &self,
+        mark: Option<TimeMark>,
         first: Option<&[u8]>,
         head: &[u8],
         body: &[u8],
@@ -213,9 +224,11 @@ impl SendBuffer {
             return Err(LinkError::Full);
         }
         let was_written = state.unwritten() == 0;
+        if let Some(mark) = mark {
+            state.put_mark(mark);
+        }
         if let Some(first) = first {
-            state.buffer.put_u32_le(first.len() as u32);
-            state.buffer.put_slice(first);
+            state.put(first);
         }
         state.buffer.extend_from_slice(&(length as u32).to_le_bytes());
         state.buffer.extend_from_slice(head);
@@ -236,12 +249,12 @@ impl SendBuffer {
     }
 
     /// Appends an acknowledgement, even if the buffer is full.
-    pub(super) fn append_ack(&self, frame: &[u8]) {
+    pub(super) fn append_ack(&self, mark: TimeMark, frame: &[u8]) {
         let mut state = lock(&self.state);
         if state.phase == BufferPhase::Open {
             let before = state.end();
-            state.buffer.put_u32_le(frame.len() as u32);
-            state.buffer.put_slice(frame);
+            state.put_mark(mark);
+            state.put(frame);
             let first = if state.own_acks.end == before { state.own_acks.start } else { before };
             state.own_acks = first..state.end();
             drop(state);
@@ -318,7 +331,14 @@ impl SendBuffer {
         unsent.advance((state.acknowledged - state.start) as usize);
         let sent = sent_frames(&unsent, (state.reached - state.acknowledged) as usize);
         let unacknowledged = unsent.split_to(sent);
-        Some(Undelivered { unacknowledged, unsent, unhandled_casts: state.unhandled_casts })
+        let last_sent_mark = frames(&unacknowledged).filter_map(TimeMark::decode).last();
+        let unsent_since = last_sent_mark.map(|mark| mark.sent_at).or(state.marked_at);
+        Some(Undelivered {
+            unacknowledged,
+            unsent,
+            unsent_since,
+            unhandled_casts: state.unhandled_casts,
+        })
     }
 
     pub(super) fn generation(&self) -> u64 {
@@ -408,6 +428,20 @@ impl State {
         self.buffer.len() - self.cursor
     }
 
+    fn put(&mut self, frame: &[u8]) {
+        self.buffer.put_u32_le(frame.len() as u32);
+        self.buffer.put_slice(frame);
+    }
+
+    /// Appends the mark, unless the last one still applies.
+    #[inline(always)]
+    fn put_mark(&mut self, mark: TimeMark) {
+        if self.marked_at.is_none_or(|last| mark.sent_at >= last + RESOLUTION) {
+            self.marked_at = Some(mark.sent_at);
+            self.put(&mark.encode());
+        }
+    }
+
     fn end(&self) -> u64 {
         self.start + self.buffer.len() as u64
     }
@@ -467,13 +501,14 @@ fn sent_frames(buffer: &[u8], written: usize) -> usize {
 mod tests {
     use crate::base::runtime::sockets::tcp;
     use crate::cluster::transport::send_buffer::*;
+    use crate::cluster::transport::send_times::SendTimes;
 
     fn data_buffer() -> SendBuffer {
         SendBuffer::for_data(&MessageBudget::with_limits(usize::MAX, 0, 100), Arc::default())
     }
 
     fn append(buffer: &SendBuffer, frame: &[u8]) -> Result<(), LinkError> {
-        buffer.append(None, frame, &[], |_| false)
+        buffer.append(None, None, frame, &[], |_| false)
     }
 
     #[test]
@@ -506,6 +541,23 @@ mod tests {
     }
 
     #[test]
+    fn a_closed_buffer_tells_when_its_unsent_frames_were_appended() {
+        let out = data_buffer();
+        for (frame, micros) in [(b"a", 5000), (b"b", 5999), (b"c", 6000)] {
+            let mark = SendTimes::default().mark(Time::from_micros(micros));
+            out.append(Some(mark), None, frame, &[], |_| false).unwrap();
+        }
+        // The first mark and the first frame are sent.
+        lock(&out.state).reached = 27;
+        let rest = out.close().unwrap();
+        let at = |micros| Some(Time::from_micros(micros));
+        assert_eq!(
+            Vec::from_iter(rest.unsent_frames()),
+            [(&b"b"[..], at(5000)), (&b"c"[..], at(6000))]
+        );
+    }
+
+    #[test]
     fn an_empty_buffer_accepts_a_frame_of_any_size() {
         for out in [data_buffer(), SendBuffer::for_control(100)] {
             assert_eq!(append(&out, &[0; 5000]), Ok(()));
@@ -520,7 +572,7 @@ mod tests {
         (state.cursor, state.reached) = (17, 17);
         drop(state);
         assert!(out.acknowledge(5, 1) && !out.acknowledge(18, 0));
-        let Undelivered { unacknowledged, unsent, unhandled_casts } = out.close().unwrap();
+        let Undelivered { unacknowledged, unsent, unhandled_casts, .. } = out.close().unwrap();
         assert_eq!(&unacknowledged[..], b"\x02\0\0\0bc");
         assert_eq!((&unsent[..], unhandled_casts), (&b"\x03\0\0\0def"[..], 1));
     }

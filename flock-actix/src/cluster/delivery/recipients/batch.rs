@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{NestId, NestName};
+use flock_proto::{NestId, NestName, Time};
 
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::pending_calls::Completion;
@@ -18,8 +18,10 @@ const SLOWEST_LINK: u64 = 128 << 10;
 
 pub(super) struct Batch {
     pub(super) items: Vec<Item>,
-    /// The bytes that each repeat has, too.
-    encoded: Option<Vec<u8>>,
+    /// The index of each item that has a deadline, with that deadline.
+    deadlines: Vec<(usize, Time)>,
+    /// The head that each repeat has, too.
+    head: Option<Head>,
     /// The attempt whose outcome nobody has looked at yet.
     pub(super) attempt: Option<Arc<Completion<Ack>>>,
 }
@@ -35,18 +37,23 @@ pub(super) fn newest_member(plane: &DataPlane, name: &NestName) -> Option<NestId
 }
 
 impl Batch {
-    pub(super) const fn new(items: Vec<Item>) -> Self {
-        Self { items, encoded: None, attempt: None }
+    pub(super) const fn new(items: Vec<Item>, deadlines: Vec<(usize, Time)>) -> Self {
+        Self { items, deadlines, head: None, attempt: None }
     }
 
     pub(super) fn send(&mut self, plane: &Arc<DataPlane>, name: &NestName, to: NestId) {
-        let body = self.encoded.get_or_insert_with(|| {
+        let head = self.head.get_or_insert_with(|| {
             let from = plane.name.clone();
             let batch = new_id(plane);
-            let head = Head { from, to: name.clone(), batch, first_receiver: to };
-            wire::encode_batch(&head, &self.items)
+            Head { from, to: name.clone(), batch, first_receiver: to }
         });
+        for &(index, deadline) in &self.deadlines {
+            if let Some(within) = self.items[index].within_mut() {
+                *within = deadline.since(plane.now());
+            }
+        }
+        let body = wire::encode_batch(head, &self.items);
         let within = ACK_WITHIN + Duration::from_secs(body.len() as u64 / SLOWEST_LINK);
-        self.attempt = Some(plane.begin_service_call(to, BATCH, body, within));
+        self.attempt = Some(plane.begin_service_call(to, BATCH, &body, within));
     }
 }

@@ -27,7 +27,7 @@ pub(crate) enum PendingAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Terms {
     Unlimited,
-    /// Only birds use the deadline.
+    /// A plain actor also handles the call if the deadline passes in its mailbox.
     Within(Duration),
     /// A plain actor declines the call with `NotDecodable`, unless its build reads the message whole.
     Offer,

@@ -51,6 +51,8 @@ pub(super) struct Peer {
     task: Waker,
     pub(super) calls: SortedMap<Id, Box<dyn Caller>>,
     queue: VecDeque<Item>,
+    /// The deadlines of the items in the queue, by the number of items that were queued before each.
+    deadlines: VecDeque<(u64, Time)>,
     /// An estimate from `Item::size`.
     size: usize,
     charge: QueueCharge,
@@ -77,6 +79,7 @@ impl Peer {
             task: Waker::noop().clone(),
             calls: SortedMap::new(),
             queue: VecDeque::new(),
+            deadlines: VecDeque::new(),
             size: 0,
             charge: QueueCharge::new(budget),
             queued: 0,
@@ -151,6 +154,13 @@ impl Peer {
         Ok(())
     }
 
+    /// Makes the deadline of the item that was just queued count from now, if it has one.
+    pub(super) fn start_deadline(&mut self, now: impl FnOnce() -> Time) {
+        if let Some(within) = self.queue.back_mut().and_then(Item::within_mut) {
+            self.deadlines.push_back((self.queued - 1, now() + *within));
+        }
+    }
+
     pub(super) fn note_process(&mut self, Id(process, _): Id) {
         self.process = self.process.max(process);
     }
@@ -158,6 +168,7 @@ impl Peer {
     /// Takes the items for the next batch, without the calls for which nobody waits any more.
     fn take_batch(&mut self) -> Batch {
         let mut batch = Vec::with_capacity(self.queue.len().min(MAX_ITEMS));
+        let mut deadlines = Vec::new();
         let mut size = 0;
         let mut broadcasts = 0;
         while batch.len() < MAX_ITEMS
@@ -165,11 +176,13 @@ impl Peer {
             && let Some(item) =
                 self.queue.pop_front_if(|item| size == 0 || size + item.size() <= MAX_BATCH_BYTES)
         {
+            let deadline = self.deadlines.pop_front_if(|(number, _)| *number == self.taken);
             self.taken += 1;
             broadcasts += usize::from(matches!(item, Item::Broadcast(_) | Item::Calls(_)));
             size += item.size();
             let is_awaited = |call| self.calls.get(&call).is_some_and(|caller| caller.is_waiting());
             if item.calls().next().is_none() || item.calls().any(is_awaited) {
+                deadlines.extend(deadline.map(|(_, deadline)| (batch.len(), deadline)));
                 batch.push(item);
             }
         }
@@ -177,8 +190,9 @@ impl Peer {
         self.charge.set(self.size);
         if self.queue.is_empty() {
             self.queue.shrink_to(MAX_ITEMS);
+            self.deadlines.shrink_to(MAX_ITEMS);
         }
-        Batch::new(batch)
+        Batch::new(batch, deadlines)
     }
 
     /// Returns whether the peer has forgotten the earlier batches. Their calls end then.

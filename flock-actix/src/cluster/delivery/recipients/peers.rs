@@ -74,6 +74,7 @@ impl Peers {
             // The id is made under the lock, so that the ids grow along the queue.
             let call = new_id(plane);
             if peer.enqueue(Item::Call(call, question)).is_ok() {
+                peer.start_deadline(|| plane.now());
                 peer.calls.extend(refused.take().map(|caller| (call, caller)));
             }
         });
@@ -104,6 +105,7 @@ impl Peers {
                 if peer.push(Item::Calls(Box::new(calls))).is_err() {
                     break;
                 }
+                peer.start_deadline(|| plane.now());
                 let sent = callers.drain(..members.len()).zip(members);
                 peer.calls.extend(sent.map(|((_, caller), (call, _))| (call, caller)));
             }

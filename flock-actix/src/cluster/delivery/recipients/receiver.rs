@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{NestId, NestName, Time};
@@ -12,7 +13,7 @@ use crate::base::error::CallError;
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::{inline, lock};
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::recipients::endpoints::{Caller, Destination, PendingAnswer};
+use crate::cluster::delivery::recipients::endpoints::{Caller, Destination, PendingAnswer, Terms};
 use crate::cluster::delivery::recipients::groups::member_calls::OpenCall;
 use crate::cluster::delivery::recipients::groups::{broadcasts, questions};
 use crate::cluster::delivery::recipients::wire::{
@@ -51,8 +52,12 @@ impl HandledBatches {
     }
 }
 
-/// Returns the encoded [`Ack`].
-pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, CallError> {
+/// Handles a batch that was sent `age` ago. Returns the encoded [`Ack`].
+pub(crate) fn on_batch(
+    plane: &Arc<DataPlane>,
+    body: &[u8],
+    age: Duration,
+) -> Result<Bytes, CallError> {
     let Some((Head { from, to, batch, first_receiver }, items)) = wire::decode_batch(body) else {
         plane.losses.count_bad_frame();
         return Err(CallError::NotDecodable("a batch for recipients".into()));
@@ -70,7 +75,10 @@ pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, Cal
     if earlier.is_none() {
         let is_first_receiver = plane.members.is_me(first_receiver);
         let on_item = if is_first_receiver { on_item } else { on_item_for_earlier_process };
-        for item in items {
+        for mut item in items {
+            if let Some(within) = item.within_mut() {
+                *within = within.saturating_sub(age);
+            }
             // A message's `drop` may panic. The panic hook has reported that.
             let _ = caught(|| on_item(plane, &from, item));
         }
@@ -141,6 +149,9 @@ pub(super) fn on_call(plane: &Arc<DataPlane>, question: Question, caller: Box<dy
         Question::Message(to, message, terms) => (to, message, terms),
         Question::Group(question) => return questions::answer(plane, question, caller),
     };
+    if terms == Terms::Within(Duration::ZERO) {
+        return caller.finish(plane, Err(CallError::TimedOut.into()));
+    }
     let Some(actor) = find(plane, &to) else { return caller.finish(plane, Err(Failure::Gone)) };
     let home = plane.clone();
     match caught(|| actor.call(plane, &message, terms)).unwrap_or(Err(CallError::Crashed)) {

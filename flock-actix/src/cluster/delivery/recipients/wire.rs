@@ -4,6 +4,7 @@
 //! `groups/wire.rs` has the parts that only groups use.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, MessageId, NestId, NestName};
@@ -136,6 +137,15 @@ impl Item {
         one.into_iter().chain(many.iter().map(|(call, _)| *call))
     }
 
+    /// The time that the item's calls have left, if they have a deadline.
+    pub(super) fn within_mut(&mut self) -> Option<&mut Duration> {
+        match self {
+            Self::Call(_, Question::Message(_, _, Terms::Within(within))) => Some(within),
+            Self::Calls(calls) => Some(&mut calls.within),
+            _ => None,
+        }
+    }
+
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Answer(_, Err(Failure::Error(_, text))) => OVERHEAD + text.len(),
@@ -196,8 +206,6 @@ mod shared {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use crate::base::codec;
     use crate::cluster::delivery::recipients::groups::message_types::MessageType;
     use crate::cluster::delivery::recipients::wire::*;

@@ -74,7 +74,8 @@ impl DataSink for Recorder {
     }
 
     fn on_closed(&self, _: &Arc<dyn DataLink>, undelivered: &Undelivered) {
-        lock(&self.closed).push(undelivered.unsent.to_vec());
+        let framed = |(frame, _): (&[u8], _)| [&(frame.len() as u32).to_le_bytes(), frame].concat();
+        lock(&self.closed).push(undelivered.unsent_frames().flat_map(framed).collect());
     }
 }
 
