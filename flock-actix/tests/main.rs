@@ -9,6 +9,7 @@ mod authority;
 mod backlogs;
 mod bad_input;
 mod becoming_durable;
+mod busy_birds;
 mod by_id;
 mod call_errors;
 mod callers;

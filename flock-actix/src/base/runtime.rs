@@ -26,6 +26,7 @@ pub(crate) mod tasks;
 pub(crate) mod test_time;
 pub(crate) mod text_file;
 pub(crate) mod threads;
+pub(crate) mod time_slice;
 pub(crate) mod watched;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -14,6 +14,9 @@ use std::thread;
 
 use tokio::task::{JoinHandle, LocalEnterGuard, LocalSet};
 
+use crate::base::runtime::activity;
+use crate::base::runtime::time_slice::IoYield;
+
 thread_local! {
     static COLLECTOR: Collector = Collector::default();
 }
@@ -145,6 +148,7 @@ pub(crate) fn collect_apart<R>(run: impl FnOnce() -> R) -> (thread::Result<R>, V
 
 /// Runs the tasks of a set that are ready. Returns whether all have finished.
 pub(crate) fn poll_set(set: &mut LocalSet, running: Running, waker: &Waker) -> bool {
+    activity::note_progress();
     COLLECTOR.with(|collector| {
         let outer = collector.running.replace(running);
         let polled = Pin::new(set).poll(&mut Context::from_waker(waker));
@@ -228,9 +232,10 @@ impl Tasks {
         let driver = RefCell::new(Waker::noop().clone());
         let tasks = Rc::new(Self { set: Some(set).into(), driver, on_empty: Cell::default() });
         let driven = tasks.clone();
+        let mut io_yield = IoYield::default();
         detach(Box::pin(poll_fn(move |task| {
             driven.driver.borrow_mut().clone_from(task.waker());
-            if driven.poll() { Poll::Ready(()) } else { Poll::Pending }
+            io_yield.poll(task, |_| if driven.poll() { Poll::Ready(()) } else { Poll::Pending })
         })));
         tasks
     }

@@ -516,6 +516,10 @@ impl BirdEntry {
         self.awaits_message.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn waiting_messages(&self) -> usize {
+        lock(&self.state).inbox.len()
+    }
+
     /// Pops the next message for a running instance, and returns whether more are queued. Once the
     /// mailbox is empty, the next message to arrive wakes the instance.
     #[inline(always)]

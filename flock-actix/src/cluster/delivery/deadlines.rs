@@ -8,6 +8,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Input, Time};
 
 use crate::base::error::CallError;
+use crate::base::runtime::time_slice;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 
@@ -48,6 +49,7 @@ impl DataPlane {
                 let Some(plane) = weak.upgrade().filter(|plane| !plane.is_closed()) else { return };
                 if let Some(due) = due {
                     plane.stats.add_lag("data", due.elapsed());
+                    time_slice::tick();
                     plane.sweep();
                 }
                 if queues.is_active() {

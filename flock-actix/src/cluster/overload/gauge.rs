@@ -55,7 +55,13 @@ impl Gauge {
 
 impl OpenWait {
     pub(crate) fn succeed(self, now: Time) {
-        lock(&self.gauge.0).last = Some((self.since, now));
+        self.succeed_with_extra(now, Duration::ZERO);
+    }
+
+    /// Records the wait as longer than it was.
+    pub(super) fn succeed_with_extra(self, now: Time, extra: Duration) {
+        let since = self.since.as_micros().saturating_sub(extra.as_micros() as u64);
+        lock(&self.gauge.0).last = Some((Time::from_micros(since), now));
     }
 }
 

@@ -1,4 +1,5 @@
-//! Measures how long a task waits for a worker thread, by sending it an empty one.
+//! Measures how long a task waits for a worker thread, by sending it an empty one. That task overtakes the backlogs
+//! of busy durable birds, so their time is added.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,7 +8,7 @@ use flock_proto::Time;
 
 use crate::base::runtime::activity::{Activity, Snapshot};
 use crate::base::runtime::clock::Clock;
-use crate::base::runtime::lock;
+use crate::base::runtime::{lock, time_slice};
 use crate::cluster::overload::gauge::{Gauge, RECENT};
 use crate::cluster::overload::load::Wait;
 
@@ -30,7 +31,9 @@ impl ThreadGauge {
         let time = self.gauge.read(now).time;
         if !self.gauge.has_open_wait() {
             let wait = self.gauge.begin(now);
-            self.thread.spawn(async move { wait.succeed(clock.now()) });
+            self.thread.spawn(async move {
+                wait.succeed_with_extra(clock.now(), time_slice::queued_work())
+            });
         }
         let (activity, since) = &mut *lock(&self.seen);
         if std::mem::replace(activity, self.activity.snapshot()) != *activity {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use actix::SpawnHandle;
 
+use crate::base::runtime::time_slice::TimeSlice;
 use crate::engine::durability::Engine;
 use crate::engine::in_flight::{InFlight, LazyInFlight};
 
@@ -14,6 +15,7 @@ pub(crate) struct Shared {
     pub(crate) engine: Option<Box<Engine>>,
     pub(crate) set_up: SetUp,
     pub(crate) work_check: Cell<WorkCheck>,
+    pub(crate) time_slice: TimeSlice,
 }
 
 /// The idle timer's question whether the actor has work of its own. The timer runs within the actor, but only the
@@ -59,7 +61,19 @@ impl Shared {
     pub(crate) fn new(engine: Option<Box<Engine>>) -> Rc<Self> {
         let lazy =
             engine.as_ref().map(|engine| engine.in_flight().clone().into()).unwrap_or_default();
-        Rc::new(Self { lazy, engine, set_up: SetUp::default(), work_check: Cell::default() })
+        Rc::new(Self {
+            lazy,
+            engine,
+            set_up: SetUp::default(),
+            work_check: Cell::default(),
+            time_slice: TimeSlice::default(),
+        })
+    }
+
+    /// How many calls are in progress.
+    #[inline]
+    pub(crate) fn open_calls(&self) -> u32 {
+        self.lazy.get().map_or(0, |in_flight| in_flight.calls())
     }
 
     pub(crate) fn in_flight(&self) -> &Rc<InFlight> {

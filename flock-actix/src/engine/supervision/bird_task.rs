@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::base::runtime::activity::RunningBird;
 use crate::base::runtime::panics::caught;
+use crate::base::runtime::time_slice::IoYield;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::checkpoint_requests::CheckpointRequests;
@@ -65,6 +66,7 @@ enum BirdTask {
 struct Running {
     restarter: Restarter,
     instance: Instance,
+    io_yield: IoYield,
 }
 
 impl Future for BirdTask {
@@ -74,8 +76,8 @@ impl Future for BirdTask {
         loop {
             let task = &mut *self;
             match task {
-                Self::Running(Running { restarter, instance }) => {
-                    let end = ready!(restarter.poll(instance, cx));
+                Self::Running(Running { restarter, instance, io_yield }) => {
+                    let end = ready!(io_yield.poll(cx, |cx| restarter.poll(instance, cx)));
                     if let Self::Running(running) = std::mem::replace(task, Self::Ended) {
                         *task = Self::Waiting(Box::pin(running.end(end)));
                     }
@@ -103,9 +105,13 @@ impl Future for BirdTask {
 }
 
 impl Running {
+    fn new(restarter: Restarter, instance: Instance) -> Self {
+        Self { restarter, instance, io_yield: IoYield::default() }
+    }
+
     /// Handles the end of the instance, and hatches the next one.
     async fn end(self, end: InstanceEnd) -> Option<Self> {
-        let Self { mut restarter, instance } = self;
+        let Self { mut restarter, instance, .. } = self;
         if matches!(end, InstanceEnd::Departed(Suspension::Move, _))
             && restarter.is_unused(&instance)
         {
@@ -307,7 +313,7 @@ impl Restarter {
             }
         };
         match instance {
-            Ok(instance) => BirdTask::Running(Running { restarter: self, instance }),
+            Ok(instance) => BirdTask::Running(Running::new(self, instance)),
             Err(end) => BirdTask::Waiting(Box::pin(self.next_instance(Err(end)))),
         }
     }
@@ -317,7 +323,7 @@ impl Restarter {
     async fn next_instance(mut self, mut last: Result<Instance, InstanceEnd>) -> Option<Running> {
         loop {
             match last {
-                Ok(instance) => return Some(Running { restarter: self, instance }),
+                Ok(instance) => return Some(Running::new(self, instance)),
                 Err(end) => {
                     if self.has_ended(end).await {
                         return None;

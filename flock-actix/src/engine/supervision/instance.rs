@@ -105,7 +105,7 @@ impl Instance {
     #[inline]
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         let Self { actor, shared } = self;
-        actor.running().run(|| {
+        let polled = actor.running().run(|| {
             let polled = match &shared.engine {
                 None => actor.poll(shared, cx),
                 Some(engine) => match engine.poll(|| actor.poll(shared, cx)) {
@@ -118,7 +118,14 @@ impl Instance {
                 Polled::Stopped { .. } => Poll::Ready(Ok(())),
                 Polled::Crashed(panic) => Poll::Ready(Err(Fault::Panic(panic))),
             }
-        })
+        });
+        shared.time_slice.end_poll(|| {
+            // A `ResponseFuture` runs as a task, and its time belongs to the bird's slice.
+            if polled.is_pending() && shared.open_calls() > 0 {
+                actor.scope.run_ready();
+            }
+        });
+        polled
     }
 
     /// Polls the instance until it ends.

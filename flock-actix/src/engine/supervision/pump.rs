@@ -10,6 +10,7 @@ use std::task::Context;
 use flock_proto::MessageId;
 
 use crate::base::error::CallError;
+use crate::base::runtime::time_slice::{Backlog, Verdict};
 use crate::base::spans;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::call_info::CallInfo;
@@ -27,8 +28,8 @@ use crate::engine::supervision::other_builds;
 use crate::engine::supervision::rivals::merge_states;
 use crate::engine::supervision::snapshot_size::SnapshotSize;
 
-/// How many messages the bird handles per poll before yielding to its other futures and to other
-/// tasks.
+/// How many messages the bird handles before it yields to its other futures and to other tasks. It yields earlier if
+/// its [time slice](crate::base::runtime::time_slice) is used up.
 const MESSAGES_PER_POLL: usize = 64;
 
 pub(super) struct Pump {
@@ -149,14 +150,22 @@ impl Pump {
         task: &mut Context<'_>,
     ) {
         // Skip the deadline check where possible, because reading the clock costs as much as
-        // everything else in this function. A message that arrives while the bird is idle is
-        // handled at once, so it needs no check.
+        // everything else in this function. A typed message that arrives while the bird is idle needs no check,
+        // because the table of pending calls cancels it.
         let mut may_have_waited = std::mem::replace(&mut self.may_have_waited, true);
         let mut now = None;
+        let mut max_open_calls = None;
         for _ in 0..MESSAGES_PER_POLL {
             // The context polls this future again when the actor no longer waits, so no waker is needed.
             if actor.is_waiting() || engine.is_some_and(|engine| engine.must_yield(task)) {
                 return;
+            }
+            let backlog =
+                || Backlog { messages: self.entry.waiting_messages(), is_load: engine.is_some() };
+            match shared.time_slice.check(task, backlog) {
+                Verdict::GoOn => {}
+                Verdict::GoOnLater => now = None,
+                Verdict::Wait => return,
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let envelope = envelope.or_else(|| more.then(|| self.pop_while_ending(shared))?);
@@ -189,7 +198,14 @@ impl Pump {
             } else if self.rehatches && shared.in_flight().was_frozen(&self.entry) {
                 return self.leave_to_next_instance(envelope, task);
             }
-            may_have_waited |= more;
+            // Other birds may have run since an encoded message was sent, or since its frame was read.
+            may_have_waited |= more || matches!(envelope, Envelope::Encoded(_));
+            shared.time_slice.on_message(more);
+            if more && max_open_calls.is_none() && shared.time_slice.is_timed() {
+                // Each batch makes actix poll all futures of the actor, so a batch grows with their number.
+                let open = shared.open_calls();
+                max_open_calls = Some(open + open.max(shared.time_slice.futures_per_batch()));
+            }
             if let Some(idle) = &mut self.idle {
                 idle.touch();
             }
@@ -214,6 +230,10 @@ impl Pump {
                 // `AtomicResponse` may delay it.
                 self.may_have_waited = actor.is_waiting() || !self.entry.awaits_message();
                 return;
+            }
+            if max_open_calls.is_some_and(|max| shared.open_calls() >= max) {
+                shared.time_slice.on_full_batch();
+                break;
             }
         }
         task.waker().wake_by_ref();

@@ -19,11 +19,11 @@ use actix_rt::ArbiterHandle;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
-use crate::base::runtime::callers;
 use crate::base::runtime::host::Host;
 use crate::base::runtime::threads::{
     Control, Executor, Executors, IS_WORKER, LANE, Lane, Threads, Worker, mark_nest_thread,
 };
+use crate::base::runtime::{callers, time_slice};
 
 /// How long shutdown waits for the threads to exit. A thread that takes longer is considered
 /// blocked.
@@ -117,6 +117,9 @@ impl BirdThreads {
                 IS_WORKER.set(true);
                 LANE.set(Some((nest, Lane::Worker(index))));
             });
+        }
+        for worker in &workers {
+            worker.spawn(time_slice::serve_run_queue());
         }
         let (tell, worker_ended) = watch::channel(false);
         let tell = Arc::new(tell);
