@@ -96,9 +96,9 @@ async fn casts_keep_their_order_when_all_connections_break() {
     let behind_proxy = async |nest: flock_actix::Builder| {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let nest = up(nest.advertise(&address)).await;
-        actix::spawn(proxy(listener, nest.address().unwrap(), is_down.clone()));
-        (nest, address)
+        let inner = free_address();
+        actix::spawn(proxy(listener, inner, is_down.clone()));
+        (up(nest.bind(inner.to_string()).advertise(&address)).await, address)
     };
     let (_home, address) = behind_proxy(lone("order").species::<Room>().data(heard.clone())).await;
     let (edge, _) = behind_proxy(Flock::builder("order").weight(0).seeds([address])).await;

@@ -107,6 +107,33 @@ async fn a_first_nest_founds_the_flock_and_reports_each_seed_that_does_not_answe
     assert_eq!(nest.nests().await.len(), 1);
 }
 
+#[simulated::test]
+async fn a_nest_that_is_not_among_its_seeds_fails_after_a_minute_and_says_what_to_do() {
+    let seeds = [closed_port(), closed_port()];
+    let begun = Instant::now();
+    let (named, text) = not_joined(Flock::builder("shop").seeds(&seeds).join().await);
+    assert!(begun.elapsed() >= Duration::from_secs(60), "{:?}", begun.elapsed());
+    assert!(seeds.iter().all(|seed| named.contains(seed) && text.contains(seed)), "{text}");
+    assert!(text.ends_with("add its own address to its seeds"), "{text}");
+}
+
+#[simulated::test]
+async fn a_nest_joins_a_seed_that_answers_late_and_founds_no_flock_meanwhile() {
+    let seed = closed_port();
+    let joining = actix::spawn(Flock::builder("shop").seeds([&seed]).join());
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert!(!joining.is_finished());
+    let _first = up(lone("shop").bind(seed)).await;
+    assert_eq!(outcome(joining).await.expect("up").nests().await.len(), 2);
+}
+
+#[tokio::test]
+async fn a_first_nest_founds_the_flock_if_its_seed_resolves_to_itself_and_to_a_closed_port() {
+    let all = ports(2);
+    let nest = Flock::builder("shop").bind(all[0].to_string()).seeds([EVERYWHERE]);
+    up(nest.resolver(move |_| Ok(all.clone()))).await;
+}
+
 #[tokio::test]
 async fn a_nest_with_join_only_fails_without_an_answer_and_frees_its_port() {
     let (here, seed) = (closed_port(), closed_port());
@@ -196,7 +223,7 @@ async fn a_nest_waits_for_the_name_of_its_seed_and_says_so_instead_of_founding_a
     let joining = tokio::spawn(nest.join());
     let alone = |event: &Event| matches!(event, Event::Alone { .. }).then(|| event.to_string());
     let told = until(&mut events, alone).await;
-    assert!(told.contains("waits up to 40s") && told.contains("no such name"), "{told}");
+    assert!(told.contains("waits up to 60s") && told.contains("no such name"), "{told}");
     record.set(first.address().into_iter().collect::<Vec<_>>()).expect("it is set once");
     let nest = joining.await.expect("no panic").expect("up");
     assert_eq!(nest.nests().await.len(), 2);

@@ -74,6 +74,7 @@ mod standby;
 mod supervised;
 mod supervision;
 mod threads;
+mod undialable;
 mod unproven;
 
 use flock_actix::nests::Tls;

@@ -83,7 +83,7 @@ pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::reminders::firing::MAX_REMINDERS;
 pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
-    Share, Suspension, WhatIf, WhatIfError,
+    Share, Suspension, UndialableNest, WhatIf, WhatIfError,
 };
 pub use crate::placement::arguments::{Arguments, Needs, with_labels};
 pub use crate::placement::profile::Profile;

@@ -80,11 +80,13 @@ pub use crate::nest::inspect::{BirdInfo, BirdSummary};
 pub use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
 pub use crate::nest::io::counters::Counters;
+pub use crate::nest::io::dial_backs::UndialableNest;
 pub use crate::nest::io::peers::LostNest;
 use crate::nest::leave::Leave;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::names::Names;
+use crate::nest::membership::reachability::Reachability;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
 pub use crate::nest::moves::{Move, MoveReason};
@@ -98,6 +100,7 @@ pub struct Nest {
     joining: Joining,
     names: Names,
     balance: Balance,
+    reachability: Reachability,
     probes: Probes,
     seeds: Seeds,
     gossip: Gossip,
@@ -182,6 +185,8 @@ impl Nest {
             Input::LinkOpened { peer, dialled } => self.on_link_opened(peer, dialled),
             Input::LinkClosed { peer } => self.on_link_closed(peer),
             Input::Reached { address, nest } => self.seeds.on_reached(&mut self.io, address, nest),
+            Input::ReachedItself(address) => self.seeds.on_reached_itself(&self.io, &address),
+            Input::DialledBack { peer, result } => self.on_dialled_back(peer, result),
             Input::DialFailed { address, how, why } => {
                 self.on_dial_failed(&address, how, why);
             }

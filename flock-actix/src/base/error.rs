@@ -144,8 +144,8 @@ pub enum StartError {
         /// What is wrong with the seed.
         why: &'static str,
     },
-    /// No seed accepted this nest within [`form_after`](crate::Builder::form_after). The nest
-    /// didn't form a new flock either: a seed refused it, or
+    /// No seed accepted this nest [in time](crate::Builder::join). The nest didn't form a new flock
+    /// either: a seed refused it, it isn't among its seeds, or
     /// [`join_only`](crate::Builder::join_only) is set.
     ///
     /// A nest also fails with this error if it finds a running nest of an incompatible version of Flock, among its

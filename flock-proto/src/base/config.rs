@@ -70,6 +70,10 @@ pub struct Config {
     /// Replaces [`form_after`](Self::form_after) while the host name of a seed hasn't resolved. A
     /// resolver may remember a failed look-up long after the seed has come up.
     pub resolve_for: Duration,
+    /// Whether a nest without a store allows for a late network. It then waits much longer than
+    /// [`form_after`](Self::form_after) for a silent seed, and founds a flock alone only if it is among
+    /// its seeds.
+    pub waits_for_seeds: bool,
     /// How long a nest without seeds waits before it forms a flock alone. The wait lets a restarted
     /// nest rejoin its previous flock, whose members dial its address once a second.
     pub listen_for: Duration,
@@ -292,6 +296,7 @@ impl Default for Config {
         Self {
             form_after: Duration::from_secs(2),
             resolve_for: Duration::ZERO,
+            waits_for_seeds: false,
             listen_for: Duration::ZERO,
             wait_for_name: Duration::from_secs(60),
             ask_name_every: Duration::from_millis(250),

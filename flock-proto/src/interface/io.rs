@@ -59,6 +59,16 @@ pub enum Input {
         /// The nest that listens there.
         nest: NestName,
     },
+    /// The driver carried out [`Effect::Dial`], and one of the addresses of this `host:port` has led to
+    /// this nest itself. The result of the dial follows.
+    ReachedItself(String),
+    /// The result of [`Effect::DialBack`].
+    DialledBack {
+        /// The nest that was dialled.
+        peer: NestId,
+        /// The error message, unless that nest has answered.
+        result: Result<(), String>,
+    },
     /// A dial requested by [`Effect::Dial`] failed.
     DialFailed {
         /// The address that was dialled.
@@ -569,9 +579,17 @@ pub enum Effect {
         /// The address, as `host:port`.
         address: String,
     },
-    /// This nest found no flock within [`Config::form_after`](crate::Config::form_after), and may
-    /// not form one alone. Either a seed rejected the nest, or
-    /// [`Config::founds`](crate::Config::founds) is off.
+    /// Connect to a peer as for a call, close the connection after the handshake, and report
+    /// [`Input::DialledBack`].
+    DialBack {
+        /// The nest that must answer.
+        peer: NestId,
+        /// The address that the peer advertises.
+        address: String,
+    },
+    /// This nest found no flock in time, and may not form one alone. A seed rejected the nest,
+    /// [`Config::founds`](crate::Config::founds) is off, or the nest
+    /// [isn't among its seeds](crate::Config::waits_for_seeds).
     ///
     /// Sent only once. The nest keeps dialling until the driver drops it.
     NotJoined {

@@ -1,6 +1,7 @@
 //! How this nest finds its flock, and finds out that a peer is dead.
 //!
 //! - `seeds.rs`: which addresses are dialled, and what happens if no seed accepts this nest.
+//! - `patience.rs`: how long a nest that reaches no other nest waits for its seeds.
 //! - `hints.rs`: addresses from the store, which are seeds for a while.
 //! - `name_claim.rs`: how a joining nest waits while another nest has its name.
 //! - `pauses.rs`: time in which the process doesn't run isn't time spent waiting for the seeds.
@@ -10,6 +11,7 @@
 
 pub(crate) mod hints;
 mod name_claim;
+mod patience;
 mod pauses;
 pub(super) mod probes;
 mod seeds;
@@ -38,6 +40,8 @@ pub(crate) struct Seeds {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
+    /// True if a seed has led to this nest itself.
+    has_reached_itself: bool,
     hints: Hints,
     /// The hash of the missing address whose turn to be dialled came last.
     last_turn: u64,

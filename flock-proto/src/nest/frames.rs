@@ -19,6 +19,7 @@ impl Nest {
                     self.declare_down(probed.target);
                 }
             }
+            Frame::DialledBack(()) => self.reachability.on_dialled_by(self.io.peers_mut(), from),
             Frame::Goodbye(()) => self.on_goodbye(from),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),

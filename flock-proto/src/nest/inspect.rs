@@ -298,6 +298,11 @@ impl Nest {
         self.io.peers().lost(self.birds.registry().vector())
     }
 
+    /// The members that this nest can't call, and this nest itself if a member can't call it.
+    pub fn undialable_nests(&self) -> Vec<crate::UndialableNest> {
+        self.io.peers().undialable_nests()
+    }
+
     /// The greatest timestamp that this nest has issued or received. The driver must put it into
     /// data frames.
     pub const fn last_stamp(&self) -> Hlc {

@@ -6,11 +6,13 @@
 //! - `frames.rs`: sending, receiving and relaying frames.
 //! - `transfers.rs`: sending large states in parts.
 //! - `links.rs`, `dials.rs`: the open links, and the addresses that are being dialled.
+//! - `dial_backs.rs`: which peers this nest can dial for its calls.
 //! - `clocks.rs`, `flock_time.rs`: the time for timestamps and fencing tokens.
 //! - `counters.rs`: what the nest counts.
 
 mod clocks;
 pub(super) mod counters;
+pub(super) mod dial_backs;
 pub(super) mod dials;
 mod flock_time;
 mod frames;

@@ -5,6 +5,7 @@
 //! - `names.rs`: which nest may have a name.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `views.rs`: from the list of members to the view.
+//! - `reachability.rs`: a nest has no share of the ring while calls can't reach it.
 //! - `rebalance.rs`: when a new nest takes its share of the ring.
 //! - `builds.rs`: when placement tells the builds of a program apart.
 //! - `withholding.rs`: the species that this nest leaves to others for a while.
@@ -17,6 +18,7 @@ pub(super) mod builds;
 pub(super) mod card_gossip;
 pub(super) mod join;
 pub(super) mod names;
+pub(super) mod reachability;
 pub(super) mod rebalance;
 pub(super) mod views;
 pub(super) mod withholding;

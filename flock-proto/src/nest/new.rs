@@ -8,6 +8,7 @@ use crate::nest::io::Io;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::names::Names;
+use crate::nest::membership::reachability::Reachability;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
 use crate::nest::requests::Requests;
@@ -34,6 +35,7 @@ impl Nest {
             joining: Joining::default(),
             names: Names::default(),
             balance: Balance::new(io.me.weight, &io.config),
+            reachability: Reachability::default(),
             io,
         };
 

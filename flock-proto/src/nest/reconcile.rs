@@ -16,6 +16,7 @@ impl Nest {
         // This nest's ID and state come next, because the view shows both.
         self.follow_watermark();
         self.try_up();
+        self.review_reachability();
         self.refresh_view();
         // A new view may end this nest's wait for its share, which changes the view again.
         self.rebalance_if_due();

@@ -117,6 +117,7 @@ impl Nest {
         );
         self.seeds.dial_missing(&mut self.io);
         self.announce_to_unknown_peers();
+        self.check_dial_backs();
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.io.notify_suspects(|_| true);
         self.birds.drop_late(&self.io);

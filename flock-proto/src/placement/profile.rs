@@ -53,6 +53,13 @@ impl Profile {
             && (!needs.is_durable() || self.is_durable(needs.species))
     }
 
+    /// Whether the nest is eligible for all birds for which a nest with the `other` profile is.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.species.is_superset(&other.species)
+            && self.durable.is_superset(&other.durable)
+            && self.labels.is_superset(&other.labels)
+    }
+
     /// Whether the nest runs this species, and keeps its birds in a store.
     pub fn is_durable(&self, species: SpeciesId) -> bool {
         self.durable.contains(&species)

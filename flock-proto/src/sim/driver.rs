@@ -99,6 +99,9 @@ impl World {
                 let delay = self.latency();
                 self.later(delay, host, Later::Dial(address, 0));
             }
+            Effect::DialBack { peer, address } => {
+                self.later(Duration::ZERO, host, Later::DialBack(peer, address, 0));
+            }
             // Simulated seeds never reject a nest permanently.
             Effect::NotJoined { .. } => {}
             Effect::HangUp { peer, .. } | Effect::Exclude { peer, .. } => {

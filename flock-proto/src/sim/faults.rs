@@ -93,7 +93,14 @@ impl World {
     /// can still reach both.
     pub fn firewall_pair(&mut self, a: usize, b: usize) {
         self.net.add_firewall(a, b);
+        self.net.add_firewall(b, a);
         self.break_link(a, b);
+    }
+
+    /// Refuses the connections that `from` dials to `to`, as a stale DNS record does. Open links
+    /// stay, and `to` can still dial `from`.
+    pub fn refuse_dials(&mut self, from: usize, to: usize) {
+        self.net.add_firewall(from, to);
     }
 
     /// Drops everything that `from` sends to `to`. The other direction still works.

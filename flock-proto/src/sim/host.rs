@@ -184,6 +184,8 @@ pub(super) enum Later {
     SystemClock,
     /// Try to open a control link to this address. Contains the number of earlier attempts.
     Dial(String, u8),
+    /// Try to reach this nest at this address. Contains the number of earlier attempts.
+    DialBack(NestId, String, u8),
     /// Try to open this data link. Contains the number of earlier attempts.
     DialData(LinkId, u8),
     /// The dialling end of a link learns that the link is open.

@@ -69,8 +69,8 @@ pub(super) struct Net {
     by_host: Vec<Vec<LinkId>>,
     /// The `(sender, receiver)` pairs of hosts whose frames are held back.
     cuts: BTreeSet<(usize, usize)>,
-    /// Pairs of hosts, the lower number first, that refuse connections from each other.
-    firewalls: BTreeSet<[usize; 2]>,
+    /// The `(dialler, target)` pairs of hosts whose new connections are refused.
+    firewalls: BTreeSet<(usize, usize)>,
 }
 
 impl Net {
@@ -92,13 +92,13 @@ impl Net {
         self.cuts.is_empty() && self.firewalls.is_empty()
     }
 
-    /// Whether a simulated firewall refuses connections between two hosts.
-    pub(super) fn is_firewalled(&self, a: usize, b: usize) -> bool {
-        self.firewalls.contains(&[a.min(b), a.max(b)])
+    /// Whether a simulated firewall refuses the connections that one host dials to the other.
+    pub(super) fn refuses(&self, from: usize, to: usize) -> bool {
+        self.firewalls.contains(&(from, to))
     }
 
-    pub(super) fn add_firewall(&mut self, a: usize, b: usize) {
-        self.firewalls.insert([a.min(b), a.max(b)]);
+    pub(super) fn add_firewall(&mut self, from: usize, to: usize) {
+        self.firewalls.insert((from, to));
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) {
@@ -110,7 +110,8 @@ impl Net {
     pub(super) fn mend(&mut self, a: usize, b: usize) {
         self.cuts.remove(&(a, b));
         self.cuts.remove(&(b, a));
-        self.firewalls.remove(&[a.min(b), a.max(b)]);
+        self.firewalls.remove(&(a, b));
+        self.firewalls.remove(&(b, a));
     }
 
     pub(super) fn heal(&mut self) {

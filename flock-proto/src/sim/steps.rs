@@ -134,6 +134,7 @@ impl World {
                 self.feed(host, Input::SystemClock { ahead });
             }
             Later::Dial(address, tries) => self.on_dial(host, address, tries),
+            Later::DialBack(peer, address, tries) => self.on_dial_back(host, peer, address, tries),
             Later::DialData(link, tries) => self.on_data_dial(host, link, tries),
             Later::Connected(link) => self.on_connected(host, link),
             Later::LinkGone(link, side) => self.on_link_gone(link, side),

@@ -42,7 +42,7 @@ impl World {
             return None;
         }
         let machine = &self.hosts[target];
-        if machine.nest.is_none() || self.net.is_firewalled(host, target) {
+        if machine.nest.is_none() || self.net.refuses(host, target) {
             return Some(false);
         }
         // A frozen process counts as not responding. Its operating system accepts the connection,
@@ -114,7 +114,20 @@ impl World {
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
 
-    /// Asks the nest on `host` about a peer's name. No simulated nest advertises a wrong address.
+    pub(super) fn on_dial_back(&mut self, host: usize, peer: NestId, address: String, tries: u8) {
+        let Some(target) = self.host_at(&address) else { return };
+        let result = match self.reaches(host, target) {
+            Some(true) if self.hosts[target].id() == Some(peer) => Ok(()),
+            Some(_) => Err("refused".to_owned()),
+            None if tries < TRIES => {
+                return self.later(SYN_AGAIN, host, Later::DialBack(peer, address, tries + 1));
+            }
+            None => Err("timed out".to_owned()),
+        };
+        self.feed(host, Input::DialledBack { peer, result });
+    }
+
+    /// Asks the nest on `host` about a peer's name. No simulated nest advertises another's address.
     fn refusal_by(&self, host: usize, peer: &Peer) -> Option<NameRefusal> {
         let nest = self.nest(host).filter(|_| self.now >= self.names_unchecked_until)?;
         nest.judge_claim(self.local(host), NameClaim::proven(peer)).err()

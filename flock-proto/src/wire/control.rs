@@ -130,6 +130,8 @@ frames! {
     /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
     17 Suspected(Suspected),
+    /// Tells a nest that waits for its share that the sender has dialled it at its advertised address.
+    18 DialledBack(()),
     /// Tells a joining nest that it can't become `Up`, because the flock has no quorum.
     19 KeptOut(KeptOut),
     /// Digests of the sender's registry, to detect differences.
@@ -311,6 +313,18 @@ pub struct Card {
     /// Members to which the nest has no link. The nest can't relay frames to these members.
     #[serde(deserialize_with = "without_preallocation")]
     pub unlinked: Vec<NestId>,
+    /// Peers that the nest has failed to dial at their advertised addresses. The nest can't relay calls
+    /// to these peers, even if they have dialled a link to it.
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub undialable: Vec<NestId>,
+    /// The weight that the nest will have once calls can reach it, or 0 if they can. Until then, the nest
+    /// publishes 0 for `weight` and `due`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unreached: u32,
     /// Whether the nest has left the flock gracefully.
     pub left: bool,
     /// Whether the nest is rejoining while it still runs birds. That happens when a nest was
@@ -332,6 +346,11 @@ pub struct Card {
 }
 
 impl Card {
+    /// Whether the nest can dial this member, as far as it has published.
+    pub(crate) fn can_dial(&self, member: NestId) -> bool {
+        !self.unlinked.contains(&member) && !self.undialable.contains(&member)
+    }
+
     /// Whether the nest is or was a full member of a flock, so that it may run birds.
     pub(crate) fn has_been_up(&self) -> bool {
         self.state != NestState::Joining || self.renewed
@@ -425,6 +444,9 @@ pub struct JoinAck {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub waits: Vec<(NestName, Duration)>,
+    /// Whether the sender has dialled the joining nest at its advertised address.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dialled: bool,
 }
 
 /// The body of [`Frame::Ops`], which replicates registry operations.
@@ -653,6 +675,8 @@ mod tests {
             unlinked: vec![NestId(9)],
             left: false,
             renewed: true,
+            undialable: Vec::new(),
+            unreached: 0,
             due: 0,
             rebalances: 0,
             profile: Arc::default(),

@@ -321,6 +321,9 @@ impl Direct {
                     self.break_link(at, other);
                 }
                 Effect::Dial { address } => self.dial(at, address),
+                Effect::DialBack { peer, .. } => {
+                    self.feed(at, Input::DialledBack { peer, result: Ok(()) });
+                }
                 Effect::Hatch { name, fence, why, snapshot, merges, .. } => {
                     self.merged
                         .extend(merges.into_iter().map(|state| (at, name.clone(), state.bytes)));
@@ -353,7 +356,8 @@ impl Direct {
     }
 
     fn dial(&mut self, at: usize, address: String) {
-        let other: usize = address.parse().expect("the address is a nest's number");
+        // An address is a nest's number. Nothing answers at any other.
+        let Ok(other) = address.parse::<usize>() else { return };
         if self.dead.contains(&other) {
             let why = "the nest is dead".into();
             return self.feed(at, Input::DialFailed { address, how: DialFailure::Closed, why });

@@ -12,6 +12,9 @@ impl Builder {
     /// a deployment the same list: a nest skips its own address, and the first nest to start founds
     /// the flock.
     ///
+    /// Without a store, a nest founds a flock alone only if it is among its seeds: see
+    /// [`join`](Self::join).
+    ///
     /// Host names are resolved again for each dial. Empty strings are ignored, because splitting an
     /// empty comma-separated list yields `""`. Any other text that isn't `host:port` makes
     /// [`join`](Self::join) fail with [`StartError::BadSeed`].
@@ -21,8 +24,8 @@ impl Builder {
     }
 
     /// Makes [`join`](Self::join) fail with [`StartError::NotJoined`] if no seed accepts this nest
-    /// within [`form_after`](Self::form_after). Without this setting the nest would found a flock
-    /// alone.
+    /// in time, even if the nest is among its seeds. That time is [`form_after`](Self::form_after) if you
+    /// set it. Otherwise it is 60 s without a store, and 2 s with one.
     ///
     /// Use it for nests that are added to a running flock, and for tools that connect to one. Nests
     /// that start at the same moment and reach each other can still form a new flock together.
@@ -32,7 +35,8 @@ impl Builder {
     }
 
     /// Sets how long [`join`](Self::join) looks for an existing flock before it founds a new one.
-    /// Default: 2 s, and up to 40 s while the host name of a seed doesn't resolve.
+    /// This replaces all the default waits that `join` describes, and lets a nest found a flock even if
+    /// it isn't among its seeds.
     pub const fn form_after(mut self, wait: Duration) -> Self {
         self.chosen.form_after = Some(wait);
         self

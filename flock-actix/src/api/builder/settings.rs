@@ -59,6 +59,7 @@ impl Builder {
     pub(super) fn apply_settings(&mut self) {
         let (chosen, core, plane) = (&mut self.chosen, &mut self.config, &mut self.settings);
         core.resolve_for = chosen.form_after.unwrap_or(core.resolve_for);
+        core.waits_for_seeds = chosen.form_after.is_none();
         core.founds = !*chosen.join_only.get_or_insert(false);
         core.moves_at_once = chosen.moves_at_once.unwrap_or(core.moves_at_once);
         core.moves_per_second = chosen.moves_per_second;

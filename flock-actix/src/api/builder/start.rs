@@ -55,10 +55,21 @@ impl Builder {
     /// its share of the bird names. If the nest is set to
     /// [take its share later](Self::rebalancing), the future doesn't wait for that.
     ///
-    /// If no seed answers within [`form_after`](Self::form_after), the nest founds a flock, because
-    /// the first nest of a deployment has no other nest to join. It logs a warning
-    /// ([`Event::Alone`](crate::watching::Event::Alone)) and keeps dialling the seeds. If two flocks find
-    /// each other later, they merge.
+    /// The future doesn't wait until the other nests can dial this one. Until they can, this nest
+    /// gets no birds, and health reports [`Undialable`](crate::watching::Problem::Undialable).
+    ///
+    /// A nest that reaches no other nest may be the first of its deployment, or its network may be
+    /// late. Unless [`form_after`](Self::form_after) is set, a nest without a store decides by its seeds:
+    ///
+    /// - If it isn't among them, it keeps dialling, and `join` fails after 60 s.
+    /// - If it is among them, it founds a flock: after 2 s if the other seeds refuse the connection,
+    ///   after 30 s if one is silent, and after 40 s if a host name doesn't resolve. A host name that
+    ///   leads to this nest counts as its own address.
+    ///
+    /// Nests that reach each other form a flock within 2 s.
+    ///
+    /// A nest that has founded a flock alone logs a warning ([`Event::Alone`](crate::watching::Event::Alone))
+    /// and keeps dialling the seeds. If two flocks find each other later, they merge.
     ///
     /// A nest without seeds founds a flock immediately. But if it has a fixed port, it first
     /// listens for 1.5 s. This gives the former peers of a restarted nest time to dial it.
@@ -66,6 +77,8 @@ impl Builder {
     /// Dropping the future ends the nest at once. Dropping the last [`Flock`] handle later makes it leave.
     ///
     /// # With a store
+    /// A nest founds a flock if no seed answers within 2 s, or within 40 s while a host name doesn't resolve.
+    ///
     /// The addresses in the store serve as seeds until they are 6 s old. If nothing answers there, this
     /// nest waits at most 10 s. If it is refused there, it founds a flock, keeps dialling, and isn't
     /// ready. So nests that start together with different keys may wait for each other.
@@ -74,8 +87,8 @@ impl Builder {
     /// After 10 s, `join` takes that as a refusal.
     ///
     /// # Errors
-    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and at least one refused
-    ///   its key, certificate, flock name or clock. Or a nest of an incompatible version of Flock runs at a
+    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and it may not found a flock, or a
+    ///   seed refused its key, certificate, flock name or clock. Or a nest of an incompatible version of Flock runs at a
     ///   seed, or on the store. If such a nest was killed, `join` waits up to 6 s to see that it is dead.
     /// - [`NameTaken`](StartError::NameTaken): another nest of the flock has this nest's name.
     /// - [`TooFewNests`](StartError::TooFewNests): the flock's [policy](Self::policy) doesn't allow

@@ -210,6 +210,7 @@ impl NestActor {
         match effect {
             Effect::Send { to, frame } => self.links.send(to, &frame),
             Effect::Dial { address } => self.links.dial(address),
+            Effect::DialBack { peer, address } => self.links.dial_back(peer, address),
             Effect::NotJoined { seeds } => self.end_joining(Err(StartError::NotJoined { seeds })),
             Effect::HangUp { peer, why } => {
                 // Escape `why`, because it may contain an untrusted name from another nest.

@@ -1,7 +1,9 @@
 //! The part of the core's state that health checks need. The core publishes it, so that a check
 //! never waits for the core.
 
-use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
+use flock_proto::{
+    LostNest, Nest, NestName, NestState, Shown, SpeciesId, Time, UndialableNest, Via,
+};
 use tokio::time::Instant;
 
 use crate::base::collections::SortedMap;
@@ -24,6 +26,7 @@ pub(crate) struct Status {
     /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
     pub(crate) lost: Vec<LostNest>,
+    pub(crate) undialable: Vec<UndialableNest>,
     /// The members that haven't yet proved that they share this nest's store.
     pub(crate) unproven: Vec<NestName>,
     /// The durable species that this nest leaves to others, because it has lost the store.
@@ -43,6 +46,7 @@ impl Status {
         self.lost = nest.lost_nests();
         let unproven = view.members().iter().filter(|member| nest.is_unproven(member.id));
         self.unproven = unproven.map(|member| member.name.clone()).collect();
+        self.note_undialable(nest.undialable_nests());
         self.note_withheld(nest.withheld());
         self.unplaced = nest.unplaced();
         let members = view.members().iter().map(|member| {
@@ -60,6 +64,20 @@ impl Status {
             (name.clone(), unchanged.copied().unwrap_or((state, now)))
         });
         self.states = all.collect();
+    }
+
+    fn note_undialable(&mut self, nests: Vec<UndialableNest>) {
+        let is_new =
+            |nest: &&UndialableNest| self.undialable.iter().all(|known| known.name != nest.name);
+        for nest in nests.iter().filter(is_new) {
+            tracing::warn!(
+                "the nest {} can't be dialled at {}; check its advertised address, and the DNS and \
+                 firewall on the way",
+                Shown(nest.name.as_str()),
+                Shown(&nest.address)
+            );
+        }
+        self.undialable = nests;
     }
 
     fn note_withheld(&mut self, species: Vec<SpeciesId>) {

@@ -69,6 +69,10 @@ impl Links {
                 {
                     links.fail_join(&address, failed.to_string());
                 }
+                // The combined result doesn't show this if the name has further addresses.
+                if end.as_ref().is_err_and(|failed| failed.how() == DialFailure::Myself) {
+                    links.control.submit(Input::ReachedItself(address));
+                }
                 (at.to_string(), end)
             });
         }
@@ -107,6 +111,18 @@ impl Links {
         let (by, _) =
             self.handshake_with(at, self.hello(LinkKind::Data, self.fresh_number())).await?;
         Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
+    }
+
+    /// Tests whether a call could reach the peer at this address. Applies
+    /// [`Effect::DialBack`](flock_proto::Effect::DialBack).
+    pub(crate) fn dial_back(&self, peer: NestId, address: String) {
+        let Some(links) = self.this.upgrade() else { return };
+        self.spawn(async move {
+            let hello = links.hello(LinkKind::Data, links.fresh_number());
+            let dialled = links.handshake_with_peer(peer, &address, hello).await;
+            let result = dialled.map(drop).map_err(|failed| failed.to_string());
+            links.control.submit(Input::DialledBack { peer, result });
+        });
     }
 
     /// Dials one address of each seed at growing intervals, until the links are closed.

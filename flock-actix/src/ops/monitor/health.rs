@@ -6,7 +6,7 @@ pub(crate) mod wording;
 
 use std::time::Duration;
 
-use flock_proto::{BirdName, NestName, SpeciesId};
+use flock_proto::{BirdName, NestName, SpeciesId, UndialableNest};
 
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
@@ -71,6 +71,20 @@ pub enum Problem {
     /// These former members aren't responding. They may still be running behind a network
     /// partition.
     CutOff(Vec<NestName>),
+    /// Members can reach a nest at its [advertised address](crate::Builder::advertise) neither directly nor through
+    /// a relay. That nest and those members report this. A new nest gets no birds meanwhile, but is ready,
+    /// because DNS may publish only the addresses of ready nests.
+    #[non_exhaustive]
+    Undialable {
+        /// The nest that can't be dialled.
+        nest: NestName,
+        /// The address that it advertises.
+        address: String,
+        /// The members whose calls can't reach it.
+        by: Vec<NestName>,
+        /// Why this nest's last dial has failed. `None` on the nest that can't be dialled.
+        error: Option<String>,
+    },
     /// Too few nests are up for the flock's [policy](crate::nests::Policy).
     NoQuorum,
     /// Some birds have no eligible nest to run on. An eligible nest must know the bird's species
@@ -523,6 +537,10 @@ impl Flock {
                 .map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
+        for UndialableNest { name, address, by, why } in status.undialable {
+            let address = address.to_string();
+            problems.push(Problem::Undialable { nest: name, address, by, error: why });
+        }
         for MissingLabel { species, label, similar } in plane.missing_labels() {
             problems.push(Problem::MissingLabel { species, label, similar });
         }

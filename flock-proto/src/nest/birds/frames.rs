@@ -58,6 +58,7 @@ impl Birds {
             | Frame::Roster(_)
             | Frame::Probe(_)
             | Frame::Probed(_)
+            | Frame::DialledBack(_)
             | Frame::Goodbye(())
             | Frame::Suspected(_)
             | Frame::SystemClock(_)

@@ -79,6 +79,8 @@ impl Birds {
             | Input::LinkClosed { .. }
             | Input::Reached { .. }
             | Input::DialFailed { .. }
+            | Input::ReachedItself(_)
+            | Input::DialledBack { .. }
             | Input::Hints(_)
             | Input::SharesStore(_)
             | Input::Outdated { .. }

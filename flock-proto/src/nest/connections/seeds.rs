@@ -6,7 +6,6 @@
 //! If it finds one, the two flocks merge.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,23 +92,7 @@ impl Seeds {
         next_dials.fold(hints, Time::max)
     }
 
-    /// Until when this nest must not form a flock, because the host name of a seed may yet resolve
-    /// and lead to one.
-    pub(crate) fn awaits_names_until(&self, io: &Io) -> Time {
-        let is_unresolved = |seed: &String| match io.peers().failed.get(seed) {
-            Some(failure) => failure.how == DialFailure::Unresolved,
-            // The first look-up may hang for longer than `form_after`.
-            None => seed.parse::<SocketAddr>().is_err(),
-        };
-        let is_open =
-            |seed: &&String| **seed != io.me.address && !self.found_at.contains_key(*seed);
-        let waits = io.me.seeds.iter().filter(is_open).any(is_unresolved)
-            && !io.peers().is_renewed
-            && !Self::is_refused_by_seed(io.peers(), &io.me);
-        if waits { self.since() + io.config.resolve_for } else { Time::default() }
-    }
-
-    fn is_refused_by_seed(peers: &Peers, me: &Me) -> bool {
+    pub(super) fn is_refused_by_seed(peers: &Peers, me: &Me) -> bool {
         Self::failed_seeds(peers, me).any(|(_, failure)| failure.how == DialFailure::Barred)
     }
 
@@ -211,20 +194,17 @@ impl Seeds {
         let why: Vec<_> =
             failed.map(|(seed, failure)| format!("{seed}: {}", failure.why)).collect();
         if !why.is_empty() {
-            let (mut next, names_until) = (io.now() + pause, self.awaits_names_until(io));
-            let awaits_names = io.state() == NestState::Joining && io.now() < names_until;
-            if awaits_names {
+            let mut next = io.now() + pause;
+            let until = self.awaited_alone_until(io);
+            let is_waiting = io.state() == NestState::Joining && io.now() < until;
+            let waiting = self.wait(io).filter(|_| is_waiting).map(|wait| wait.describe(io));
+            if is_waiting {
                 // Report soon what the nest has done at the end of its wait.
-                next = next.min(names_until + FIRST_PAUSE);
+                next = next.min(until + FIRST_PAUSE);
             }
             self.alone = Some((next, (pause * 2).min(LAST_ALONE_PAUSE)));
-            let waiting = format!(
-                "it waits up to {:?} for the names of its seeds to resolve, because they may lead \
-                 to a running flock (`Builder::form_after` sets another time)",
-                io.config.resolve_for
-            );
             let state = match io.state() {
-                _ if awaits_names => &waiting,
+                _ if let Some(waiting) = &waiting => waiting,
                 NestState::Joining => "it is still joining, and keeps dialling",
                 _ if self.first_contact.is_some() => "its peers are gone, and it keeps dialling",
                 _ => {
@@ -239,17 +219,26 @@ impl Seeds {
     /// Whether this nest may form a flock alone. A rejoining nest is always allowed to, because it
     /// still has its birds. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
     /// no seed may have rejected this nest: a rejection shows that a flock already exists.
+    /// `patience.rs` has a further condition.
     pub(crate) fn may_found(&mut self, io: &mut Io) -> bool {
-        if io.peers().is_renewed
-            || (io.config.founds && !Self::is_refused_by_seed(io.peers(), &io.me))
-        {
+        let is_barred =
+            Self::is_refused_by_seed(io.peers(), &io.me) || self.is_outside_its_seeds(io);
+        if io.peers().is_renewed || (io.config.founds && !is_barred) {
             return true;
         }
         let failed = self.failed_seeds_and_hints(io);
-        self.give_up(
-            io,
-            failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect(),
-        );
+        let mut reasons: BTreeMap<_, _> =
+            failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect();
+        if let Some(advice) = self.advice(io) {
+            for (seed, why) in self.other_seeds(io) {
+                reasons.entry(seed).or_insert(why);
+            }
+            // The error lists the seeds in this order, so the advice ends its text.
+            if let Some(last) = reasons.values_mut().next_back() {
+                *last = format!("{last}. {advice}");
+            }
+        }
+        self.give_up(io, reasons);
         false
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::collections::nest_map::NestMap;
 use crate::membership::{Roster, Swim};
+use crate::nest::io::dial_backs::DialBack;
 use crate::nest::io::dials::Failure;
 use crate::nest::io::links::Link;
 use crate::registry::Vector;
@@ -27,6 +28,8 @@ pub(crate) struct Peers {
     pub(crate) is_leaving: bool,
     /// True once this nest has left. From then on it ignores all inputs.
     pub(crate) has_left: bool,
+    /// True while this nest publishes a weight of 0, because calls can't reach it.
+    pub(crate) is_unreached: bool,
     pub(crate) view: Arc<View>,
     /// Whether members may have changed since the view was built.
     pub(crate) changed: bool,
@@ -39,6 +42,8 @@ pub(crate) struct Peers {
     pub(crate) dialing: BTreeMap<String, Time>,
     /// The last failed dial of each address. Removed when the address answers.
     pub(crate) failed: BTreeMap<String, Failure>,
+    /// Whether this nest can dial each peer at the address that the peer advertises.
+    pub(super) dial_backs: NestMap<DialBack>,
     /// This nest's species, labels and zone. After a change, the nest must write its card again.
     pub(crate) profile: Arc<Profile>,
     /// The species that this nest can run, but leaves out of its profile.
@@ -58,6 +63,7 @@ impl Peers {
             is_renewed: false,
             is_leaving: false,
             has_left: false,
+            is_unreached: false,
             view: Arc::new(View::new(id, Vec::new())),
             changed: true,
             swim,
@@ -65,6 +71,7 @@ impl Peers {
             links: NestMap::new(),
             dialing: BTreeMap::new(),
             failed: BTreeMap::new(),
+            dial_backs: NestMap::new(),
             profile,
             withheld: BTreeSet::new(),
             admitted: BTreeSet::new(),
@@ -126,7 +133,7 @@ impl Peers {
         [heard_last, turn.checked_rem(relays.len()).map(|index| relays[index])]
     }
 
-    fn relays_to(&self, to: NestId) -> impl Iterator<Item = NestId> + '_ {
+    pub(super) fn relays_to(&self, to: NestId) -> impl Iterator<Item = NestId> + '_ {
         let is_reachable = self.alive().contains(&to) && !self.is_unproven(to);
         self.linked().take_while(move |_| is_reachable).filter(move |&over| {
             over != to
@@ -147,17 +154,27 @@ impl Peers {
             weight: card.weight,
             due: card.due,
             profile: card.profile.clone(),
-            via: if card.id == self.id {
-                Via::Me
-            } else if self.is_linked(card.id) {
-                Via::Link
-            } else {
-                self.relay_to(card.id).map_or(Via::Nothing, Via::Relay)
-            },
+            via: if card.id == self.id { Via::Me } else { self.way_to(card.id) },
         });
         let mut members: Vec<Member> = members.collect();
+        self.use_unreached_as_last_resort(&mut members);
         members.sort_unstable_by_key(|member| member.id);
         members
+    }
+
+    /// Gives the unreached nests their weights if a nest leaves, and no other nest can take its birds. The leaving
+    /// nest must not wait for their new cards, because it would take itself for the last nest meanwhile.
+    fn use_unreached_as_last_resort(&self, members: &mut [Member]) {
+        let has_share =
+            |member: &Member| member.state == NestState::Up && member.weight.max(member.due) > 0;
+        if members.iter().any(has_share)
+            || !members.iter().any(|member| member.state == NestState::Leaving)
+        {
+            return;
+        }
+        for member in members.iter_mut().filter(|member| member.state == NestState::Up) {
+            member.weight = self.roster.card(member.id).map_or(0, |card| card.unreached);
+        }
     }
 
     pub(crate) fn lost(&self, vector: &Vector) -> Vec<LostNest> {

@@ -46,6 +46,8 @@ impl Io {
                 state: NestState::Up,
                 weight: 1,
                 unlinked: Vec::new(),
+                undialable: Vec::new(),
+                unreached: 0,
                 left: false,
                 renewed: false,
                 due: 0,

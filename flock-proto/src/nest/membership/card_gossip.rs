@@ -109,6 +109,8 @@ impl Gossip {
     fn write_card_with(&mut self, io: &mut Io, balance: &Balance, unlinked: Vec<NestId>) {
         self.card_version += 1;
         let (weight, due, rebalances) = balance.on_card();
+        let (weight, due, unreached) =
+            if io.peers().is_unreached { (0, 0, weight.max(due)) } else { (weight, due, 0) };
         let card = Card {
             id: io.id(),
             name: io.me.name.clone(),
@@ -116,6 +118,8 @@ impl Gossip {
             state: io.state(),
             weight,
             unlinked,
+            undialable: io.peers().undialable(),
+            unreached,
             left: io.peers().has_left,
             renewed: io.peers().is_renewed,
             due,

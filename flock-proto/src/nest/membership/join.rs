@@ -134,7 +134,8 @@ impl Joining {
                 return false;
             }
             let contact = seeds.first_contact().unwrap_or(Time::NEVER);
-            let mut form_at = contact + io.config.gather_for;
+            let mut form_at =
+                (contact + io.config.gather_for).max(seeds.awaited_together_until(io));
             if !seeds.have_seeds_answered(io) {
                 form_at = form_at.max(seeds.since() + io.config.form_after);
             }
@@ -149,7 +150,8 @@ impl Joining {
         }
         let Config { listen_for, form_after, .. } = io.config;
         let patience = if io.me.seeds.is_empty() { listen_for } else { form_after };
-        Self::is_time_to_form(io, seeds, seeds.since() + patience)
+        let form_at = (seeds.since() + patience).max(seeds.awaited_alone_until(io));
+        Self::is_time_to_form(io, seeds, form_at)
             && io.peers().linked().next().is_none()
             && seeds.may_found(io)
     }
@@ -163,7 +165,7 @@ impl Joining {
     fn is_time_to_form(io: &mut Io, seeds: &Seeds, at: Time) -> bool {
         let at =
             at.max(seeds.refused_until()).max(seeds.awaits_hints_until(io.peers(), &io.config));
-        let at = at.max(seeds.awaits_names_until(io)).max(seeds.cut_off_until());
+        let at = at.max(seeds.cut_off_until());
         if io.now() < at {
             io.timers.set(Timer::Join, at);
         }
@@ -251,7 +253,8 @@ mod tests {
         /// Receives `JoinAck` from a peer that has this registry, and lists these nests as up.
         fn on_join_ack(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
-            let ack = JoinAck { vector: theirs.vector().clone(), up, waits: Vec::new() };
+            let ack =
+                JoinAck { vector: theirs.vector().clone(), up, waits: Vec::new(), dialled: true };
             self.joining.on_join_ack(NestId(from), ack);
         }
 
@@ -284,7 +287,10 @@ mod tests {
         let mut after = |from, is_up: bool, rest: Option<u64>| {
             let up = Vec::from_iter(is_up.then_some(NestId(from)));
             let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
-            joining.on_join_ack(NestId(from), JoinAck { vector: Vector::new(), up, waits });
+            joining.on_join_ack(
+                NestId(from),
+                JoinAck { vector: Vector::new(), up, waits, dialled: true },
+            );
             joining.remaining_wait(&nest(9))
         };
         assert_eq!(after(1, true, Some(3)), Some(secs(3)));

@@ -80,6 +80,9 @@ impl Balance {
     }
 
     fn may_take_share(&self, io: &Io, registry: &Registry) -> bool {
+        if io.peers().is_unreached {
+            return false;
+        }
         self.is_rebalance_requested
             // There is no reason to wait if the flock has no birds to move.
             || registry.records() == 0
@@ -104,7 +107,7 @@ impl Balance {
     #[inline]
     pub(crate) fn share_at(&self, peers: &Peers, config: &Config) -> Time {
         let by_time = config.rebalancing == Rebalancing::Active;
-        if self.waits && peers.state == NestState::Up && by_time {
+        if self.waits && peers.state == NestState::Up && !peers.is_unreached && by_time {
             self.cooled_at(config)
         } else {
             Time::NEVER

@@ -24,7 +24,7 @@ impl Nest {
         {
             return;
         }
-        if self.awaits_admission(to) {
+        if self.awaits_admission(to) || self.io.awaits_dial_back(to) {
             return;
         }
         if let Some(kept_out) = self.birds.keeps_out(&self.io, to) {
@@ -40,7 +40,8 @@ impl Nest {
         let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
         let waits = self.birds.remaining_waits(&self.io);
-        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits }));
+        let dialled = self.io.peers().has_dialled(to);
+        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits, dialled }));
     }
 
     /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the

@@ -9,6 +9,9 @@ impl Nest {
     pub(crate) fn on_join_ack(&mut self, from: NestId, ack: JoinAck) {
         if self.io.state() == NestState::Joining {
             self.birds.catch_up_with(&mut self.io, from, &ack.vector);
+            if ack.dialled {
+                self.reachability.on_dialled_by(self.io.peers_mut(), from);
+            }
             self.joining.on_join_ack(from, ack);
         }
     }
@@ -25,6 +28,9 @@ impl Nest {
             && self.try_follow()
         {
             self.birds.come_up(&self.io, |name| self.joining.remaining_wait(name));
+            if self.io.peers().is_first_join() {
+                self.io.peers_mut().is_unreached = !self.reachability.is_reachable(self.io.peers());
+            }
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.forget_held();

@@ -38,6 +38,10 @@ impl Nest {
             Ok(()) | Err(NameRefusal::Outdated { .. }) => self.names.on_link_opened(id, &name),
             Err(refusal) => return self.refuse_link(peer, dialled, refusal),
         }
+        if dialled.as_ref() == Some(&address) {
+            self.io.note_dial_back(id, Ok(()));
+            self.publish_undialable();
+        }
         for address in dialled.into_iter().chain([address]) {
             self.seeds.on_reached(&mut self.io, address, name.clone());
         }
@@ -51,6 +55,7 @@ impl Nest {
         self.io.peers_mut().links.insert(id, link);
         self.io.await_introduction(id);
         self.io.greet(id);
+        self.io.dial_back(id);
         if !self.io.peers().alive().contains(&id) {
             self.with_swim(|swim, now| swim.announce(now, id, name));
         }

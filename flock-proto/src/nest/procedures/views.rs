@@ -88,6 +88,7 @@ impl Nest {
     /// Drops what a former member has sent. Birds that it has handed over to this nest stay.
     pub(crate) fn forget_member(&mut self, id: NestId) {
         self.joining.forget_member(id);
+        self.reachability.forget_member(id);
         self.io.forget_clock_of(id);
         self.io.peers_mut().forget_admission(id);
         self.birds.forget_member(&mut self.io, id);

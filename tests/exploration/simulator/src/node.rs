@@ -359,6 +359,8 @@ impl Users {
             .bind(format!("0.0.0.0:{PORT}"))
             .advertise(format!("{name}:{PORT}"))
             .seeds(seeds)
+            // A nest isn't among its seeds here, and must come up even if all of them are down.
+            .form_after(Duration::from_secs(2))
             .clock(&self.node.0.clock);
         if let Some(program) = &self.node.0.setup.program {
             return program(name, nest);

@@ -335,12 +335,10 @@ impl Flock {
             orders.key = key.cloned();
             if n == 2 {
                 orders.advertise = Some(relay.address().into());
+                orders.bind = harness::reserve_address().to_string();
+                relay.lead_to(&orders.bind);
             }
-            let nest = Nest::start(&[program, AS_NEST], &orders);
-            if n == 2 {
-                relay.lead_to(nest.listens_at());
-            }
-            nests.add(nest);
+            nests.add(Nest::start(&[program, AS_NEST], &orders));
         }
         nests.agree();
         let names: Vec<String> = (1..=birds).map(|n| format!("tally-{n:05}")).collect();

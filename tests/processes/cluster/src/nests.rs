@@ -88,8 +88,10 @@ impl Nests {
     #[track_caller]
     pub fn join_by_detour(&mut self, name: &str, latency_proxy: &LatencyProxy) {
         let advertise = Some(latency_proxy.address().to_owned());
-        self.join_as(name, |orders| Orders { advertise, ..orders });
-        latency_proxy.lead_to(self.nest(name).listens_at());
+        // The nest comes up with its share only if the others can dial it during its join.
+        let bind = harness::reserve_address().to_string();
+        latency_proxy.lead_to(&bind);
+        self.join_as(name, |orders| Orders { bind, advertise, ..orders });
     }
 
     /// Adds a nest that is already running.

@@ -52,6 +52,15 @@ impl Problem {
                  network is partitioned",
                 names(nests)
             )),
+            Self::Undialable { nest, address, by, error } => Wording::plain(format!(
+                "the nest {} can't be dialled at {} by {}, so calls can't reach it. Check its \
+                 advertised address, and the DNS and firewall on the way. A new nest gets its \
+                 birds once that works.",
+                Shown(nest.as_str()),
+                Shown(address),
+                names(by)
+            ))
+            .quoting(error),
             Self::Refused { by } => Wording::plain(format!(
                 "the nests that run on this nest's store refuse it. It has tried {}. Correct \
                  this nest's settings, and restart it",

@@ -37,9 +37,10 @@ impl Cluster {
         for proxy in (0..NESTS).map(|nest| proxies.get(nest)) {
             let mut nest = Process::start(Command::new(std::env::current_exe()?).arg(ROLE))?;
             let advertise = proxy.map(|proxy| proxy.address().to_owned());
-            nest.tell(&Settings { seeds: seeds.clone(), advertise: advertise.clone() })?;
+            let bind = harness::reserve_address().to_string();
+            proxy.inspect(|proxy| proxy.lead_to(&bind));
+            nest.tell(&Settings { seeds: seeds.clone(), bind, advertise: advertise.clone() })?;
             let address: String = nest.next_json(PATIENCE)?;
-            proxy.inspect(|proxy| proxy.lead_to(&address));
             seeds.push(advertise.unwrap_or(address));
             nests.push(nest);
         }

@@ -30,6 +30,8 @@ const ARRIVING: usize = 256;
 #[derive(Serialize, Deserialize)]
 pub(super) struct Settings {
     pub(super) seeds: Vec<String>,
+    /// Where the nest listens if it advertises a proxy.
+    pub(super) bind: String,
     pub(super) advertise: Option<String>,
 }
 
@@ -109,11 +111,11 @@ pub(crate) fn play(word: &str) -> Option<Result<()>> {
 async fn serve() -> Result<()> {
     let (sender, mut lines) = tokio::sync::mpsc::unbounded_channel();
     thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.send(line)));
-    let Settings { seeds, advertise } =
+    let Settings { seeds, bind, advertise } =
         serde_json::from_str(&lines.recv().await.context("no settings")??)?;
     let mut builder = flock_tests::builder("bench")?.name(format!("nest-{}", seeds.len()));
     if let Some(address) = advertise {
-        builder = builder.bind("127.0.0.1:0").advertise(address);
+        builder = builder.bind(bind).advertise(address);
     }
     let flock = builder.seeds(seeds).species::<Speaker>().join().await?;
     println!("{}", json!(flock.address().context("the nest has no address")?.to_string()));

@@ -267,6 +267,9 @@ impl Cores {
                     self.wire.extend(to.map(|to| (at, to, frame)));
                 }
                 Effect::Dial { address } => self.dial(at, address),
+                Effect::DialBack { peer, .. } => {
+                    inputs.push(Input::DialledBack { peer, result: Ok(()) });
+                }
                 Effect::Hatch { name, fence, .. } => inputs.push(Input::Hatched { name, fence }),
                 Effect::End { name, fence, .. } => {
                     inputs.push(Input::Ended { name, fence, snapshot: None });

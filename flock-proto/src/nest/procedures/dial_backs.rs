@@ -1,0 +1,43 @@
+//! Tells the flock whom this nest can dial, and lets this nest have a share only while others can dial it.
+
+use crate::NestId;
+use crate::nest::Nest;
+
+impl Nest {
+    pub(crate) fn on_dialled_back(&mut self, peer: NestId, result: Result<(), String>) {
+        self.io.note_dial_back(peer, result);
+        self.publish_undialable();
+        self.io.confirm_dial_back(peer);
+        self.send_held(peer);
+    }
+
+    /// The work of each second.
+    pub(crate) fn check_dial_backs(&mut self) {
+        self.io.repeat_dial_backs();
+        self.publish_undialable();
+        if self.reachability.must_give_up_share(self.io.peers()) {
+            self.io.peers_mut().is_unreached = true;
+            self.balance.begin_to_wait(&self.io, self.birds.registry());
+            self.gossip.write_card(&mut self.io, &self.balance);
+        }
+    }
+
+    /// Publishes this nest's weight once calls can reach it.
+    #[inline]
+    pub(crate) fn review_reachability(&mut self) {
+        let peers = self.io.peers();
+        if peers.is_unreached && peers.changed && self.reachability.may_take_share(peers) {
+            self.io.peers_mut().is_unreached = false;
+            self.gossip.write_card(&mut self.io, &self.balance);
+        }
+    }
+
+    /// Sends this nest's card at once if the list of the peers that it can't dial has changed. A joining nest must
+    /// have that list before this nest confirms its join.
+    pub(super) fn publish_undialable(&mut self) {
+        let peers = self.io.peers();
+        if peers.roster.card(peers.id).is_some_and(|card| card.undialable != peers.undialable()) {
+            self.publish_profile();
+        }
+    }
+}
