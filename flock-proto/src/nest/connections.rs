@@ -2,6 +2,7 @@
 //! - `stalls.rs`: a nest that was late itself suspects no peer for a moment.
 //!
 //! - `seeds.rs`: which addresses are dialled, and what happens if no seed accepts this nest.
+//! - `patience.rs`: how long a nest that reaches no other nest waits for its seeds.
 //! - `hints.rs`: addresses from the store, which are seeds for a while.
 //! - `name_claim.rs`: how a joining nest waits while another nest has its name.
 //! - `pauses.rs`: time in which the process doesn't run isn't time spent waiting for the seeds.
@@ -11,6 +12,7 @@
 
 pub(crate) mod hints;
 mod name_claim;
+mod patience;
 mod pauses;
 pub(super) mod probes;
 mod seeds;
@@ -40,6 +42,8 @@ pub(crate) struct Seeds {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
+    /// True if a seed has led to this nest itself.
+    has_reached_itself: bool,
     hints: Hints,
     /// The hash of the missing address whose turn to be dialled came last.
     last_turn: u64,
