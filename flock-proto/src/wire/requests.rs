@@ -59,7 +59,11 @@ pub enum Action {
         or_get: bool,
     },
     /// Stop a bird.
-    Stop,
+    Stop {
+        /// The bird that the receiver may end without a claim, identified by the operation that
+        /// started it.
+        birth: Option<Dot>,
+    },
     /// Revive a grounded bird.
     Revive,
     /// Cancel a start request: stop the bird if that request created it, and ignore copies of the
@@ -81,11 +85,14 @@ pub struct Claims {
     pub ids: Vec<u64>,
     /// The sequence number of this message.
     pub number: u64,
+    /// For a stop, the bird that the sender would end. `None` if the name is free.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub birth: Option<Dot>,
 }
 
 /// The body of [`Frame::Claimed`](super::Frame::Claimed), which says which requests the receiver
 /// may execute.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claimed {
     /// Ids of requests that the receiver may execute immediately. From now on, only the receiver
     /// may answer them, unless it delegates a request to another nest.
@@ -114,8 +121,18 @@ pub struct Claimed {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub regranted: Vec<u64>,
+    /// The stops in `granted` that were also permitted to end another bird than `birth`.
+    #[serde(
+        default,
+        deserialize_with = "without_preallocation",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub retargeted: Vec<u64>,
     /// The number of the `Claims` message that this message answers.
     pub number: u64,
+    /// The bird that the `Claims` message has named. A granted stop may end no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub birth: Option<Dot>,
 }
 
 /// The body of [`Frame::Responses`](super::Frame::Responses), the answers to users' requests.
@@ -224,7 +241,7 @@ impl Action {
     pub const fn size(&self) -> usize {
         match self {
             Self::Start { args, .. } => args.size(),
-            Self::Stop | Self::Revive | Self::Undo { .. } => 0,
+            Self::Stop { .. } | Self::Revive | Self::Undo { .. } => 0,
         }
     }
 }
@@ -284,7 +301,7 @@ mod tests {
         assert_eq!((bytes[1], &bytes[HEADER..]), (42, &golden.concat()[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
 
-        let frame = Frame::Claims(Claims { number: 1, ids: vec![8] });
+        let frame = Frame::Claims(Claims { number: 1, ids: vec![8], birth: None });
         let bytes = encode(&frame);
         assert_eq!((bytes[1], &bytes[HEADER..]), (44, &b"\x82\xa3ids\x91\x08\xa6number\x01"[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
@@ -296,6 +313,8 @@ mod tests {
             made: vec![Hlc(7)],
             fully_tracked: Vec::new(),
             regranted: Vec::new(),
+            retargeted: Vec::new(),
+            birth: None,
         });
         let bytes = encode(&frame);
         let golden = b"\x84\xa7granted\x91\x08\xa6closed\x91\x09\xa4made\x91\x07\xa6number\x01";
@@ -324,7 +343,7 @@ mod tests {
                 args: bytes::Bytes::from(vec![7; 70_000]).into(),
                 or_get: true,
             },
-            Action::Stop,
+            Action::Stop { birth: Some(Dot { origin: NestId(most), seq: most }) },
             Action::Revive,
             Action::Undo { start: most, token: most },
         ];

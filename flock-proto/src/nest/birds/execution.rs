@@ -91,8 +91,17 @@ impl Birds {
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
     /// permission, so that only one copy is executed.
     fn decide_if_granted(&mut self, io: &mut Io, name: &BirdName, key: Key) {
+        let Some(incoming) = self.requests.incoming(name, key) else { return };
+        let (birth, is_unnamed) = match incoming.request.action {
+            Action::Stop { birth: named } => {
+                let birth = self.registry.registration(name).map(|bird| bird.birth);
+                (birth, birth.is_some() && birth != named)
+            }
+            _ => (None, false),
+        };
+        let needs_claim = incoming.needs_claim || is_unnamed;
         if key.0 == io.id() {
-            let grant = self.requests.grant(io, key.1, io.id());
+            let grant = self.requests.grant(io, key.1, io.id(), birth);
             if self.requests.is_regranted(key.1) {
                 self.requests.count_as_retry(name, key);
             }
@@ -100,16 +109,17 @@ impl Birds {
                 Some(grant) => self.decide(io, name, key, Some(grant)),
                 None => drop(self.requests.remove(name, key)),
             }
-        } else if self.requests.incoming(name, key).is_some_and(|incoming| !incoming.needs_claim) {
-            self.decide(io, name, key, None);
-        } else {
+        } else if needs_claim {
+            self.requests.require_claim(name, key);
             let (requests, cx) = &mut self.requests_with(io);
-            requests.claim_once(cx, name, key);
+            requests.claim_once(cx, name, key, birth);
+        } else {
+            self.decide(io, name, key, None);
         }
     }
 
     /// Executes a request. `grant` is the requesting nest's permission. It is `None` if the request
-    /// needed none, or if the permission has no timestamp that can be trusted.
+    /// needed none.
     fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, grant: Option<Grant>) {
         let Some(IncomingRequest { request, .. }) = self.requests.incoming(name, key) else {
             return;
@@ -119,24 +129,22 @@ impl Birds {
             Action::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),
             _ if self.quorum.lacks_quorum() => self.answer(io, name, key, Outcome::NoQuorum, None),
             Action::Start { .. } => self.decide_start(io, name, key),
-            Action::Stop => {
+            Action::Stop { .. } => {
                 // A retry counts as the first attempt if no earlier one can have been executed.
                 let is_untouched = grant.is_some_and(|grant| grant.is_fully_tracked)
                     && self.requests.executed.get(name, key).is_none();
                 let again = again && !is_untouched;
-                let spares =
-                    again && grant.is_some_and(|grant| self.is_younger(io, name, grant.made));
-                self.decide_stop(io, name, key, !spares, again);
+                let removes = grant.is_none_or(|grant| self.may_end(name, grant, again));
+                self.decide_stop(io, name, key, removes, again);
             }
             Action::Revive => self.decide_revive(io, name, key, again),
         }
     }
 
     pub(super) fn on_claimed(&mut self, io: &mut Io, from: NestId, stamp: Hlc, claimed: Claimed) {
-        // Ignore the sender's timestamps if its clock is far behind. A retried stop request skips
-        // any bird that was started after the request was made, and with a slow clock every bird
-        // would appear to be such a bird.
-        let is_behind = io.wall_time().since(stamp.time()) > io.config.max_clock_skew;
+        // Ignore the sender's timestamps if its clock is far ahead. Every bird would appear to be
+        // older than its requests.
+        let is_ahead = stamp.time().since(io.wall_time()) > io.config.max_clock_skew;
         for (id, made) in claimed.granted.into_iter().zip(claimed.made) {
             let key = (from, id);
             let Some(name) = self.requests.take_claim(key, claimed.number) else { continue };
@@ -147,9 +155,13 @@ impl Birds {
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.
             if self.owns(io, &name, hash) && self.may_execute(io, &name, hash, key) {
-                let is_fully_tracked = claimed.fully_tracked.contains(&id);
-                let grant = (!is_behind).then_some(Grant { made, is_fully_tracked });
-                self.decide(io, &name, key, grant);
+                let grant = Grant {
+                    made: (!is_ahead).then_some(made),
+                    birth: claimed.birth,
+                    is_retargeted: claimed.retargeted.contains(&id),
+                    is_fully_tracked: claimed.fully_tracked.contains(&id),
+                };
+                self.decide(io, &name, key, Some(grant));
                 // Other requests may have waited for this one.
                 self.dirty.insert(name);
             }

@@ -15,7 +15,10 @@ impl Birds {
                 self.submit(io, req, name, Action::Start { species, args, or_get }, deadline);
             }
             Input::Stop { req, name, deadline } => {
-                self.submit(io, req, name, Action::Stop, deadline)
+                // If nests differ in species or labels, each request needs a claim anyway.
+                let known = self.registry.registration(&name).filter(|_| io.view().is_uniform());
+                let birth = known.map(|bird| bird.birth);
+                self.submit(io, req, name, Action::Stop { birth }, deadline)
             }
             Input::Revive { req, name, deadline } => {
                 self.submit(io, req, name, Action::Revive, deadline)

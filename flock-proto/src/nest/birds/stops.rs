@@ -2,14 +2,11 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
+use crate::nest::requests::claims::Grant;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::registry::StartedBy;
 use crate::wire::Outcome;
-use crate::{BirdName, Cause, Dot, Hlc};
-
-/// A margin for comparing a copied record's timestamp with that of a stop request. Each copy by
-/// `Registry::change_needs` raises the timestamp by 1, which must not make the bird look younger.
-const ADDED_BY_COPIES: u64 = 8;
+use crate::{BirdName, Cause, Dot};
 
 impl Birds {
     /// Executes a stop request. Removes the bird's record if `removes` is true.
@@ -58,25 +55,19 @@ impl Birds {
         }
     }
 
-    /// Whether the current bird of this name was started after `made`, the time of a stop request.
+    /// Whether a stop with this permission may end the current bird of this name. `again` is true if
+    /// an earlier attempt may have been executed.
     ///
-    /// A retried stop request must not stop such a bird: the first attempt may have succeeded, and
-    /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
-    /// so only the timestamps can tell.
-    pub(super) fn is_younger(&self, io: &Io, name: &BirdName, made: Hlc) -> bool {
-        // `record.hlc` is the bird's start time in three kinds of records: the original, a copy of a
-        // dead nest's record, and a copy with a diversion. It isn't trusted if it is more than
-        // `max_clock_skew` ahead of this nest's clock.
-        let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
-        self.registry.winner(name).is_some_and(|record| {
-            let started = record.hlc.before_yielding();
-            let keeps_time = record.is_copy
-                && (io.view().member(record.birth.origin).is_none()
-                    || record.needs().diversion().is_some());
-            let is_later = (record.dot == record.birth && started > made)
-                || (keeps_time && started.0 > made.0.saturating_add(ADDED_BY_COPIES));
-            is_later && started <= latest
-        })
+    /// If the permission names another bird, or none, the name has been free since the stop was
+    /// requested. The stop then counts as executed at that moment.
+    pub(super) fn may_end(&self, name: &BirdName, grant: Grant, again: bool) -> bool {
+        let Some(record) = self.registry.winner(name) else { return false };
+        // The requesting nest may have named a bird that was gone already. No attempt can have ended
+        // that one if its successor is older than the request. A rewritten record only looks younger.
+        let started = record.hlc.before_yielding();
+        let is_older = grant.made.is_some_and(|made| started.time() < made.time());
+        let may_have_ended_another = again && grant.is_retargeted && !is_older;
+        grant.birth == Some(record.birth) && !may_have_ended_another
     }
 
     /// Undoes a start request. Stops the bird only if that request created it. Late copies of the
@@ -103,28 +94,32 @@ impl Birds {
 mod tests {
     use std::time::Duration;
 
-    use crate::base::diversion::Diversion;
     use crate::nest::birds::stops::*;
     use crate::nest::io::testing::bird;
     use crate::nest::requests::Requests;
-    use crate::{BuildId, Config, SpeciesId};
+    use crate::{Config, SpeciesId};
 
     #[test]
-    fn a_retried_stop_spares_a_diverted_bird_only_if_it_was_started_later() {
+    fn a_stop_that_may_have_ended_another_bird_ends_only_one_that_is_older_than_the_request() {
         let mut io = Io::with_peers(1, Config::default());
         let mut birds = Birds::new(io.registry(), Requests::new(1));
         let name = bird("a");
-        let before = io.stamp();
-        io.pass(Duration::from_millis(1));
-        let started = io.stamp();
+        let [before, started, after] = [(); 3].map(|()| {
+            io.pass(Duration::from_millis(1));
+            io.stamp()
+        });
         birds.registry.start(&name, SpeciesId(1), b"", 1, started);
-        let record = birds.registry.winner(&name).expect("a record");
-        let diversion =
-            Diversion { to: BuildId(2), left: vec![BuildId(1)], by: io.id(), after_seal: 0 };
-        let args = record.args.with_diversion(Some(&diversion));
-        birds.registry.change_needs(record, args);
-        assert!(birds.is_younger(&io, &name, before));
-        // A stop has the very timestamp of the start if the starting nest's clock is ahead.
-        assert!(!birds.is_younger(&io, &name, started));
+        let birth = Some(birds.registry.last_dot());
+        birds.registry.keep_winner(&name);
+        for (made, birth, is_retargeted, ends) in [
+            (Some(before), birth, false, true),
+            (Some(before), birth, true, false),
+            (Some(after), birth, true, true),
+            (None, birth, true, false),
+            (Some(after), None, false, false),
+        ] {
+            let grant = Grant { made, birth, is_retargeted, is_fully_tracked: false };
+            assert_eq!(birds.may_end(&name, grant, true), ends, "{grant:?}");
+        }
     }
 }

@@ -11,6 +11,10 @@
 //! Most requests need no claim. If all nests can run the same birds, a name changes owners only
 //! with a seal from its old owner. So if the first copy comes directly from the requesting nest and
 //! can be executed at once, no other nest can have executed the request.
+//!
+//! The claim of a stop names the bird that it would end, and the permission is only for that bird. A
+//! stop that needs no claim names its bird itself. So the requesting nest knows all birds that the
+//! stop may have ended, and a retry doesn't end the next bird of the name.
 
 use std::time::Duration;
 
@@ -21,7 +25,7 @@ use crate::nest::requests::owner::{IncomingRequest, Key, Stage};
 use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
-use crate::{BirdName, Hlc, NestId, Time};
+use crate::{BirdName, Dot, Hlc, NestId, Time};
 
 /// How long other requests wait for the claim of a more urgent one. This covers two round trips
 /// over a very slow link, and limits the delay if the requesting nest is frozen.
@@ -30,10 +34,29 @@ const PRECEDENCE_FOR: Duration = Duration::from_secs(2);
 /// The permission to execute a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grant {
-    /// When the user made the request.
-    pub(crate) made: Hlc,
+    /// When the user made the request. `None` if the requesting nest's clock is far ahead.
+    pub(crate) made: Option<Hlc>,
+    /// The only bird that a stop may end with this permission.
+    pub(crate) birth: Option<Dot>,
+    /// Whether a stop was also permitted to end another bird, and may have done so.
+    pub(crate) is_retargeted: bool,
     /// Whether an earlier execution would have been listed: see `executed.rs`.
     pub(crate) is_fully_tracked: bool,
+}
+
+/// The birds that the copies of a stop were permitted to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Targets {
+    None,
+    One(Dot),
+    Several,
+}
+
+impl Targets {
+    fn add(&mut self, birth: Dot) {
+        let is_only = *self == Self::None || *self == Self::One(birth);
+        *self = if is_only { Self::One(birth) } else { Self::Several };
+    }
 }
 
 impl Requests {
@@ -41,16 +64,21 @@ impl Requests {
     /// because another nest may have received a duplicate. An earlier permission doesn't count.
     pub(crate) fn claim_later(&mut self, name: &BirdName, key: Key) {
         self.claimed.remove(&key);
+        self.require_claim(name, key);
+    }
+
+    /// Marks a request as needing permission. A permission that is on its way still counts.
+    pub(crate) fn require_claim(&mut self, name: &BirdName, key: Key) {
         if let Some(incoming) = self.incoming_mut(name, key) {
             incoming.needs_claim = true;
         }
     }
 
-    pub(super) fn claim(&mut self, cx: &mut Context<'_>, (requester, id): Key) {
+    pub(super) fn claim(&mut self, cx: &mut Context<'_>, (requester, id): Key, birth: Option<Dot>) {
         cx.replication.flush_owner_changes(cx.io, cx.registry);
         self.claims_sent += 1;
         let number = self.claims_sent;
-        cx.io.send(requester, &Frame::Claims(Claims { ids: vec![id], number }));
+        cx.io.send(requester, &Frame::Claims(Claims { ids: vec![id], number, birth }));
     }
 
     pub(crate) fn on_claims(
@@ -60,9 +88,9 @@ impl Requests {
         from: NestId,
         claims: Claims,
     ) {
-        let (mut granted, mut closed, mut made) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut fully_tracked, mut regranted) = (Vec::new(), Vec::new());
-        for id in claims.ids {
+        let Claims { ids, number, birth } = claims;
+        let mut claimed = Claimed { number, birth, ..Claimed::default() };
+        for id in ids {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
             let is_late = self.outgoing.get(id).is_some_and(|outgoing| {
@@ -74,31 +102,40 @@ impl Requests {
             if is_late {
                 continue;
             }
-            match self.grant(io, id, from) {
+            match self.grant(io, id, from, birth) {
                 Some(grant) => {
-                    granted.push(id);
-                    made.push(grant.made);
-                    fully_tracked.extend(grant.is_fully_tracked.then_some(id));
-                    regranted.extend(self.is_regranted(id).then_some(id));
+                    claimed.granted.push(id);
+                    claimed.made.extend(grant.made);
+                    claimed.fully_tracked.extend(grant.is_fully_tracked.then_some(id));
+                    claimed.regranted.extend(self.is_regranted(id).then_some(id));
+                    claimed.retargeted.extend(grant.is_retargeted.then_some(id));
                 }
-                None => closed.push(id),
+                None => claimed.closed.push(id),
             }
         }
-        let number = claims.number;
-        io.send(
-            from,
-            &Frame::Claimed(Claimed { granted, closed, made, fully_tracked, regranted, number }),
-        );
+        io.send(from, &Frame::Claimed(claimed));
     }
 
     /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None`
     /// if the request isn't open any more, or if this nest has executed it and holds the answer.
-    pub(crate) fn grant(&mut self, io: &Io, id: u64, to: NestId) -> Option<Grant> {
+    /// `birth` is the bird that a stop would end.
+    pub(crate) fn grant(
+        &mut self,
+        io: &Io,
+        id: u64,
+        to: NestId,
+        birth: Option<Dot>,
+    ) -> Option<Grant> {
         let outgoing = self.outgoing.get_mut(id).filter(|outgoing| !outgoing.is_held)?;
         outgoing.decider = Some(to);
         outgoing.grants = outgoing.grants.saturating_add(1);
+        if let Some(birth) = birth {
+            outgoing.targets.add(birth);
+        }
         Some(Grant {
-            made: outgoing.made,
+            made: Some(outgoing.made),
+            birth,
+            is_retargeted: outgoing.targets == Targets::Several,
             is_fully_tracked: outgoing.is_fully_tracked && lists_all(io.view()),
         })
     }
@@ -117,9 +154,15 @@ impl Requests {
     }
 
     /// Asks for permission to execute a request, unless this nest is waiting for it already.
-    pub(crate) fn claim_once(&mut self, cx: &mut Context<'_>, name: &BirdName, key: Key) {
+    pub(crate) fn claim_once(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &BirdName,
+        key: Key,
+        birth: Option<Dot>,
+    ) {
         if self.claimed.insert(key, name.clone()).is_none() {
-            self.claim(cx, key);
+            self.claim(cx, key, birth);
         }
     }
 

@@ -10,7 +10,7 @@
 //! meanwhile, or if nests differ in species or labels.
 //!
 //! A stop that was possibly executed differs from others in two ways. It succeeds even if it finds
-//! no bird. And it doesn't stop a bird that was started after the stop was requested.
+//! no bird. And it ends no second bird: see `claims.rs`.
 
 use crate::collections::name_map::NameMap;
 use crate::nest::requests::Requests;

@@ -187,7 +187,7 @@ impl Requests {
                 // Also ask for permission to execute the request. The requester accepts answers
                 // only from the last nest that got permission. If that is a former owner of the
                 // name, the requester would ignore the resent answer.
-                return self.claim(cx, key);
+                return self.claim(cx, key, None);
             }
             if request.id < requester.oldest {
                 return;

@@ -7,6 +7,7 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::owners::{owner_in, owner_of};
 use crate::nest::replication::Replication;
+use crate::nest::requests::claims::Targets;
 use crate::nest::requests::owner::RequestSource;
 use crate::nest::requests::{Context, Requests};
 use crate::wire::{Action, Outcome, Request, Response};
@@ -47,6 +48,7 @@ pub(crate) struct OutgoingRequest {
     pub(crate) is_held: bool,
     /// False once a nest may have executed the request without telling the next owner.
     pub(super) is_fully_tracked: bool,
+    pub(super) targets: Targets,
 }
 
 impl OutgoingRequest {
@@ -63,9 +65,11 @@ impl Requests {
         if cx.io.state() == NestState::Leaving {
             return cx.io.answer(req, Answer::Leaving);
         }
-        let now = cx.io.stamp();
-        let is_stop = matches!(action, Action::Stop);
-        let made = if is_stop { time_of_stop(cx, &name, now, deadline) } else { now };
+        let made = cx.io.stamp();
+        let targets = match action {
+            Action::Stop { birth: Some(birth) } => Targets::One(birth),
+            _ => Targets::None,
+        };
         let outgoing = OutgoingRequest {
             name,
             action,
@@ -80,6 +84,7 @@ impl Requests {
             grants: 0,
             is_held: false,
             is_fully_tracked: true,
+            targets,
         };
         self.outgoing.push(req.0, outgoing);
         cx.replication.want_ack(true);
@@ -245,21 +250,6 @@ impl Requests {
     }
 }
 
-/// Returns the timestamp for a stop request: `now`, or the start time of the known bird if that is
-/// later.
-///
-/// A retried stop skips a bird that was started after the request's timestamp. A bird that this
-/// nest already knows must not be skipped, even if a nest with a fast clock has started it.
-///
-/// A start time is ignored if it will still be more than `max_clock_skew` ahead at the deadline.
-/// The owner doesn't trust such a time either, so it stops the bird anyway.
-fn time_of_stop(cx: &Context<'_>, name: &BirdName, now: Hlc, deadline: Time) -> Hlc {
-    let believed_within = deadline.since(cx.io.now()).saturating_add(cx.io.config.max_clock_skew);
-    let latest = Hlc::at(cx.io.wall_time() + believed_within);
-    let started = cx.registry.winner(name).map(|record| record.hlc.before_yielding());
-    started.filter(|started| *started <= latest).map_or(now, |started| started.max(now))
-}
-
 #[cfg(test)]
 mod tests {
     use crate::collections::name_sets::NameList;
@@ -276,7 +266,8 @@ mod tests {
         let mut names = (0..).map(|n: u32| bird(&n.to_string()));
         let name =
             names.find(|name| io.view().owner(name.hash64()) == Some(NestId(1))).expect("a name");
-        let request = UserRequest { req: ReqId(1), name, action: Action::Stop, deadline };
+        let action = Action::Stop { birth: None };
+        let request = UserRequest { req: ReqId(1), name, action, deadline };
         let cx = &mut Context {
             io: &mut io,
             registry: &registry,
