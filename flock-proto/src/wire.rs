@@ -26,7 +26,8 @@ pub(crate) use crate::wire::control::is_replication;
 pub use crate::wire::control::{
     Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,
     Header, Heartbeat, InstanceKey, JoinAck, KeptOut, Listed, MAX_HOPS, Ops, OpsWanted, Probe,
-    Probed, Ready, Refused, Roster, Seal, SealPart, Suspected, Swim, SystemClock, WIRE_VERSION,
+    Probed, Ready, Refused, Roster, Seal, SealPart, Suffrage, Suspected, Swim, SystemClock,
+    WIRE_VERSION,
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, Course, DataFrame, HeadError, ReplyHead};
 pub use crate::wire::reminders::{

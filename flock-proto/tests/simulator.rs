@@ -120,6 +120,20 @@ fn no_script_of_three_steps_breaks_an_invariant_with_the_default_policy() {
     tell_each(3, Policy::Available);
 }
 
+/// The partition separates the first two nests from the others, at each stage of three joins.
+#[test]
+fn a_partition_during_several_joins_leaves_at_most_one_majority() {
+    let head = "rough seed 1 log 4096 retire 0 names 24 majority 1";
+    for old in [2, 3] {
+        for pause in (4..=10).chain([100, 255, 260]).map(|millis| millis * 1000) {
+            let birds = "rest | 0\nburst 0 0 | 0\nburst 0 6 | 1000000";
+            let faults = format!("boot-many 3 | {pause}\nsplit 3 | 25000000\nrest | 0");
+            let text = format!("{head}\nboot-many {old} | 0\n{birds}\n{faults}");
+            assert_eq!(perform(&text.parse().expect("a script"), None).broken, None, "\n{text}");
+        }
+    }
+}
+
 /// Five nests with a majority policy do this, and come to rest. Returns how many were restarted.
 fn restarts_after(lines: &str) -> u64 {
     let head = "rough seed 1 log 4096 retire 0 names 24 majority 1";

@@ -74,6 +74,11 @@ impl Agreement {
         self.seals.get(&id).is_some_and(|seal| seal.is_current)
     }
 
+    /// Whether all other members have entered this view, apart from joining ones.
+    pub(super) fn have_all_sealed(&self, peers: &Peers) -> bool {
+        Self::sealing(peers).all(|id| self.has_sealed(id))
+    }
+
     /// Whether nest `id` is known to have this nest's `Seal` message for the current view.
     pub(super) fn has_our_seal(&self, id: NestId) -> bool {
         self.seals.get(&id).is_some_and(|seal| seal.is_current && !seal.wants_ours)

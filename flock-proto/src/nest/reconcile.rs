@@ -26,6 +26,10 @@ impl Nest {
         if self.review_builds() {
             self.birds.reconcile(&mut self.io);
         }
+        // The last seal may have made this nest a voter, which can give it a quorum.
+        if self.try_promote() {
+            self.birds.reconcile(&mut self.io);
+        }
         // This nest may have handed over its last bird just now.
         self.try_leave();
         // The steps above may have changed this nest's card several times. Only the last version is

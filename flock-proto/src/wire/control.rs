@@ -311,11 +311,14 @@ pub struct Card {
     /// Members to which the nest has no link. The nest can't relay frames to these members.
     #[serde(deserialize_with = "without_preallocation")]
     pub unlinked: Vec<NestId>,
-    /// Whether the nest has left the flock gracefully.
+    /// Whether the nest has left the flock gracefully, or a user has declared it dead.
     pub left: bool,
     /// Whether the nest is rejoining while it still runs birds. That happens when a nest was
     /// unreachable for so long that the flock forgot its previous incarnation.
     pub renewed: bool,
+    /// How the nest counts towards a majority.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub suffrage: Suffrage,
     /// The nest's pending weight, which takes effect at the next rebalance. 0 if the nest isn't
     /// waiting for a rebalance. While it waits, the nest publishes a `weight` of 0.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -331,7 +334,35 @@ pub struct Card {
     pub version: u64,
 }
 
+/// How a nest counts under [`Policy::Majority`](crate::Policy::Majority).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Suffrage {
+    /// No nest of this name is known to have been up.
+    #[default]
+    Uncounted,
+    /// The nest has been up, but some members may not know that.
+    NonVoter,
+    /// All members of a side with a majority have confirmed that they count the nest.
+    Voter,
+}
+
 impl Card {
+    /// When a user declares a nest dead, the version of its card is raised by this much. The nest
+    /// may be alive behind a partition and keep publishing new versions. A large increase ensures
+    /// that the user's declaration overrides those versions.
+    pub(crate) const VERSION_LEAP: u64 = 1 << 32;
+
+    /// Whether a user has declared the nest dead. It then counts as having left, but has handed
+    /// nothing over.
+    pub(crate) const fn is_forgotten(&self) -> bool {
+        self.left && self.version >= Self::VERSION_LEAP
+    }
+
+    /// Whether the nest itself has said that it has left.
+    pub(crate) const fn has_left_in_order(&self) -> bool {
+        self.left && !self.is_forgotten()
+    }
+
     /// Whether the nest is or was a full member of a flock, so that it may run birds.
     pub(crate) fn has_been_up(&self) -> bool {
         self.state != NestState::Joining || self.renewed
@@ -408,7 +439,7 @@ pub struct SystemClock {
 
 /// The body of [`Frame::JoinAck`], which confirms that a joining nest is in the sender's member list.
 /// The joining nest needs this confirmation from every other nest to become `Up`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinAck {
     /// The sender's version vector. The joining nest's registry must catch up with it before the
     /// nest becomes `Up`.
@@ -425,6 +456,10 @@ pub struct JoinAck {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub waits: Vec<(NestName, Duration)>,
+    /// How the sender counts the joining nest's name. A restarted nest learns from this that it is a
+    /// former member.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub suffrage: Suffrage,
 }
 
 /// The body of [`Frame::Ops`], which replicates registry operations.
@@ -655,6 +690,7 @@ mod tests {
             renewed: true,
             due: 0,
             rebalances: 0,
+            suffrage: Suffrage::Uncounted,
             profile: Arc::default(),
             version: 3,
         };

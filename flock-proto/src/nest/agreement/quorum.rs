@@ -4,6 +4,15 @@
 //! majority or as a fixed number. Nests that have left don't count. A nest that joins again
 //! under a new ID belongs to no side, so it has no quorum until it is up.
 //!
+//! The members don't hear of a join at the same moment, so two sides of a partition may count
+//! different nests. As in Raft's joint consensus, a side therefore needs a majority both with and
+//! without the newest members. A new nest is a *non-voter*: it counts against a side that misses it,
+//! but can't outvote the missing nests. It becomes a *voter* once all members of a side with a
+//! majority have confirmed a view in which it is up. Its card then says so.
+//!
+//! A restarted nest learns from any member's `JoinAck` that it is a former member, and puts that on
+//! its card. So all members count it, even those that have never seen it up.
+//!
 //! A nest without a quorum starts no birds, and after a while suspends its own birds. It keeps
 //! their states, fails their calls, and writes nothing to the registry.
 //!
@@ -17,14 +26,14 @@
 //! A nest that joins again under a new ID gets 4 s more before it suspends its birds, if it had a
 //! quorum before.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::bugs::{Bug, planted};
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::registry::Registry;
-use crate::wire::KeptOut;
-use crate::{Config, Event, Member, NestId, NestName, NestState, Policy, Time, View};
+use crate::wire::{Card, KeptOut, Suffrage};
+use crate::{Config, Event, NestId, NestName, NestState, Policy, Time, View};
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
 #[derive(Debug, Default)]
@@ -36,9 +45,9 @@ pub(crate) struct Quorum {
     /// duration `stable_after`.
     stopped: bool,
     /// The nests from which a majority is computed: all that have been up and haven't left, even if
-    /// they are down now. The set holds names, because a restarted nest gets a new ID and would be
+    /// they are down now. The keys are names, because a restarted nest gets a new ID and would be
     /// counted twice.
-    counted: BTreeSet<NestName>,
+    counted: BTreeMap<NestName, Suffrage>,
     /// The cache key of `counted`: digests of the data from which the set was computed.
     computed_from: Option<(u64, u64, NestId)>,
 }
@@ -57,13 +66,35 @@ impl Quorum {
         up.map(|nest| &nest.name)
     }
 
-    fn enough(&self, view: &View, config: &Config) -> bool {
-        let (present, counted) = (Self::present(view).count(), self.counted.len());
+    fn enough(&self, peers: &Peers, config: &Config) -> bool {
+        let present = Self::present(&peers.view).count();
         match config.policy {
             Policy::Available => true,
             Policy::Quorum(nests) => present >= nests as usize,
-            Policy::Majority => present * 2 > counted.max(config.expected_nests as usize),
+            Policy::Majority => {
+                present * 2 > config.expected_nests as usize && self.has_majority(peers)
+            }
         }
+    }
+
+    /// Whether the nests that are up are a majority, whichever non-voters the others count.
+    pub(crate) fn has_majority(&self, peers: &Peers) -> bool {
+        let present = || Self::present(&peers.view).filter_map(|name| self.counted.get(name));
+        let up = present().count();
+        let voters = present().filter(|suffrage| **suffrage == Suffrage::Voter).count();
+        let absent = self.counted.len().saturating_sub(up);
+        up > absent
+            && (absent == 0 || voters > absent || (voters == absent && Self::wins_tie(peers)))
+    }
+
+    /// Whether a voter is leaving on this side, and none on another. Its vote then breaks a tie, so
+    /// that the nest which replaces it can become a voter while a further nest is down.
+    fn wins_tie(peers: &Peers) -> bool {
+        let is_leaving = |card: &&Card| {
+            card.state == NestState::Leaving && !card.left && card.suffrage == Suffrage::Voter
+        };
+        let mut leavers = peers.roster.cards().filter(is_leaving).peekable();
+        leavers.peek().is_some() && leavers.all(|card| peers.view.member(card.id).is_some())
     }
 
     fn count_nests(&mut self, peers: &Peers, registry: &Registry) {
@@ -75,16 +106,19 @@ impl Quorum {
         }
         let counted = &mut self.counted;
         let roster = &peers.roster;
-        counted.retain(|name| roster.named(name).is_some());
+        counted.retain(|name, _| roster.named(name).is_some());
         for card in roster.cards() {
             let is_forgotten = vector.is_retired(card.id) && view.member(card.id).is_none();
             match card.state {
                 NestState::Up if !card.left && !is_forgotten => {
-                    counted.insert(card.name.clone());
+                    counted.insert(card.name.clone(), card.suffrage.max(Suffrage::NonVoter));
                 }
-                // A joining nest changes nothing: a restarted nest is already in the set and stays
-                // there, and a new nest isn't added until it is up.
-                NestState::Joining if !card.left => {}
+                // A restarted nest stays counted, and a new nest isn't added until it is up.
+                NestState::Joining if !card.left && card.suffrage == Suffrage::Uncounted => {}
+                NestState::Joining if !card.left && !is_forgotten => {
+                    let known = counted.entry(card.name.clone()).or_default();
+                    *known = card.suffrage.max(*known);
+                }
                 _ => {
                     counted.remove(&card.name);
                 }
@@ -92,15 +126,14 @@ impl Quorum {
         }
     }
 
+    /// How this nest counts the name of nest `id`.
+    pub(crate) fn suffrage_of(&self, peers: &Peers, id: NestId) -> Suffrage {
+        let counted = peers.roster.card(id).and_then(|card| self.counted.get(&card.name));
+        counted.copied().unwrap_or_default()
+    }
+
     /// Whether a joining nest may become `Up`. Under the majority policy, the minority side of a
-    /// partition admits only former members. If it admitted new nests, it could turn itself into a
-    /// second majority.
-    ///
-    /// If the joiner is rejoining under a new ID, former members that are still joining count
-    /// towards the majority, too. This prevents a deadlock: the joiner needs the consent of all
-    /// members, but after a very long partition they may disagree on who the former members are.
-    /// The rule doesn't apply to a new nest, because a joining member may yet end up on the other
-    /// side of a partition.
+    /// partition admits only former members. A new nest couldn't become a voter there.
     pub(crate) fn may_admit(
         &mut self,
         peers: &Peers,
@@ -112,22 +145,13 @@ impl Quorum {
             return true;
         }
         self.count_nests(peers, registry);
-        let counted = &self.counted;
-        let card = peers.roster.card(joiner);
-        let was_there = card.is_some_and(|card| counted.contains(&card.name));
-        let joins_again = card.is_some_and(|card| card.renewed);
-        let counts = |nest: &&Member| match nest.state {
-            NestState::Up => true,
-            NestState::Joining => joins_again && counted.contains(&nest.name),
-            NestState::Leaving => false,
-        };
-        was_there || peers.view.members().iter().filter(counts).count() * 2 > counted.len()
+        self.suffrage_of(peers, joiner) != Suffrage::Uncounted || self.has_majority(peers)
     }
 
     /// How many nests are up, and which are missing. Users see this when too few nests are up to
     /// run birds or to admit a joining nest.
     pub(crate) fn kept_out(&self, view: &View) -> KeptOut {
-        let counted = self.counted.iter();
+        let counted = self.counted.keys();
         let missing = counted.filter(|name| !Self::present(view).any(|present| present == *name));
         let missing = missing.take(KeptOut::MAX_MISSING).cloned().collect();
         KeptOut { up: u32::try_from(Self::present(view).count()).unwrap_or(u32::MAX), missing }
@@ -141,7 +165,7 @@ impl Quorum {
         }
         self.count_nests(io.peers(), registry);
         let (now, is_member) = (io.now(), io.state() != NestState::Joining);
-        if (is_member && self.enough(io.view(), &io.config)) || planted(Bug::NoQuorum) {
+        if (is_member && self.enough(io.peers(), &io.config)) || planted(Bug::NoQuorum) {
             self.lost.take()?;
             if std::mem::take(&mut self.stopped) {
                 io.report(Event::QuorumFound);
@@ -226,16 +250,49 @@ mod tests {
     }
 
     #[test]
-    fn joining_former_members_count_only_for_a_nest_that_joins_again() {
-        for (peers, renewed, admits) in [(1, true, false), (2, true, true), (2, false, false)] {
+    fn a_minority_admits_a_nest_that_only_another_member_knows_as_a_former_one() {
+        for (suffrage, admits) in [(Suffrage::Uncounted, false), (Suffrage::NonVoter, true)] {
             let mut io =
-                Io::with_peers(5, Config { policy: Policy::Majority, ..Config::default() });
-            let (mut quorum, registry) = (Quorum::default(), io.registry());
-            io.change_card(5, |card| (card.state, card.renewed) = (NestState::Joining, renewed));
-            quorum.check(&mut io, &registry);
-            (1..=2).for_each(|peer| io.change_card(peer, |card| card.state = NestState::Joining));
-            io.see(peers);
-            assert_eq!(quorum.may_admit(io.peers(), &io.config, &registry, NestId(5)), admits);
+                Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
+            io.change_card(1, |card| card.state = NestState::Joining);
+            io.change_card(1, |card| card.suffrage = suffrage);
+            io.see(1);
+            let mut quorum = Quorum::default();
+            assert_eq!(quorum.may_admit(io.peers(), &io.config, &io.registry(), NestId(1)), admits);
         }
+    }
+
+    /// Whether this nest has a majority if it sees only the first `seen` of its peers. Each letter is a
+    /// peer: a `v`oter, a `n`on-voter, or a `l`eaving voter.
+    fn has_majority(peers: &str, seen: u64) -> bool {
+        let config = Config { policy: Policy::Majority, ..Config::default() };
+        let mut io = Io::with_peers(peers.len() as u64, config);
+        for (peer, letter) in (1..).zip(peers.chars()) {
+            match letter {
+                'n' => io.change_card(peer, |card| card.suffrage = Suffrage::Uncounted),
+                'l' => io.change_card(peer, |card| card.state = NestState::Leaving),
+                _ => {}
+            }
+        }
+        io.see(seen);
+        let (mut quorum, registry) = (Quorum::default(), io.registry());
+        quorum.check(&mut io, &registry);
+        !quorum.lacks_quorum()
+    }
+
+    #[test]
+    fn non_voters_count_against_a_side_that_misses_them_but_outvote_nobody() {
+        assert!(has_majority("nnn", 3));
+        assert!(!has_majority("nnnvv", 3));
+        assert!(has_majority("vnnnv", 4));
+        assert!(!has_majority("vvnnn", 2));
+    }
+
+    #[test]
+    fn a_leaving_voter_breaks_a_tie_unless_another_one_is_missing() {
+        assert!(!has_majority("nv", 1));
+        assert!(has_majority("nlv", 2));
+        assert!(!has_majority("nlvl", 2));
+        assert!(!has_majority("lv", 1));
     }
 }

@@ -9,7 +9,7 @@
 //!   entered the hash ring.
 //! - The bird's species is [fenced](crate::Me::fenced): its fencing tokens must always grow. The
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
-//!   last token.
+//!   last token. This wait goes on if the nest is restarted, or a user declares it dead.
 //!
 //! Under a quorum policy, the wait is `stable_after` plus 8 s. A nest starts no birds at all in
 //! that time if any bird might run on the missing nest. It must assume so just after it joins or
@@ -67,17 +67,21 @@ impl Missing {
             return;
         }
         for member in before.members() {
-            let left = io.peers().roster.card(member.id).is_none_or(|card| card.left);
+            let card = io.peers().roster.card(member.id);
+            let left = card.is_none_or(|card| card.left);
             let renamed = after.members().iter().any(|other| other.name == member.name);
             // The card of the new ID can arrive before that ID becomes a member.
             let joins_again = io.config.policy != Policy::Available
                 && io.peers().roster.named(&member.name).is_some_and(Self::is_joining_again);
             let was_up = member.state != NestState::Joining;
-            if was_up && (joins_again || (!left && !renamed)) && after.member(member.id).is_none() {
+            let may_run = joins_again || (!left && !renamed);
+            let is_lost = may_run || !card.is_some_and(Card::has_left_in_order);
+            if was_up && is_lost && after.member(member.id).is_none() {
                 // The view shows only the names that the missing nest owned. That nest may also be
                 // running birds that it no longer owned but hadn't handed over yet.
                 let view = (!owes(member.id)).then_some(before);
-                self.add_missing(io, member.id, &member.name, view, Self::full_wait(io));
+                let wait = if may_run { Self::full_wait(io) } else { Duration::ZERO };
+                self.add_missing(io, member.id, &member.name, view, wait);
             }
         }
     }
@@ -105,6 +109,9 @@ impl Missing {
         for card in Self::absent(io) {
             let wait = remaining_wait(&card.name).unwrap_or(Duration::MAX).min(Self::full_wait(io));
             self.add_missing(io, card.id, &card.name, None, wait);
+        }
+        for card in io.peers().roster.cards().filter(|card| card.is_forgotten()) {
+            self.add_missing(io, card.id, &card.name, None, Duration::ZERO);
         }
     }
 
@@ -163,10 +170,15 @@ impl Missing {
         let before = self.0.len();
         self.0.retain(|missing| {
             // Stop waiting for a nest that is back, because it now reports its running birds
-            // itself. Match it by name, because a restarted nest has a new ID.
-            let is_back =
-                |nest: &Member| nest.state != NestState::Joining && nest.name == missing.name;
+            // itself. A restarted nest runs none of them, but doesn't know their tokens either.
+            let is_back = |nest: &Member| {
+                let is_restarted = !missing.only_fenced && nest.name == missing.name;
+                nest.state != NestState::Joining && (nest.id == missing.id || is_restarted)
+            };
             let left = || {
+                if missing.only_fenced {
+                    return roster.card(missing.id).is_some_and(Card::has_left_in_order);
+                }
                 roster.named(&missing.name).is_none_or(|card| card.id == missing.id && card.left)
             };
             now < missing.until && !members.iter().any(is_back) && !left()
@@ -253,6 +265,32 @@ mod tests {
         }
         assert!(!missing.expire(io.now(), io.peers()));
         assert!(missing.expire(io.now() + io.config.take_over_after, io.peers()));
+    }
+
+    #[test]
+    fn fenced_birds_wait_for_the_clock_of_a_forgotten_nest_whenever_that_news_comes() {
+        for is_news_early in [false, true] {
+            let mut io = Io::with_peers(1, Config::default());
+            io.me.fenced.insert(SpeciesId(1));
+            let before = io.view().clone();
+            let forget = |card: &mut Card| {
+                card.left = true;
+                card.version += Card::VERSION_LEAP;
+            };
+            if is_news_early {
+                io.change_card(1, forget);
+            }
+            io.see(0);
+            let mut member = Missing::default();
+            member.note_disappeared(&io, &before, |_| true);
+            io.change_card(1, forget);
+            let mut joiner = Missing::default();
+            joiner.note_absent(&io, |_| None);
+            for mut missing in [member, joiner] {
+                assert!(!missing.expire(io.now(), io.peers()));
+                assert_eq!(missing.deadline(), io.now() + io.config.clock_skew);
+            }
+        }
     }
 
     #[test]

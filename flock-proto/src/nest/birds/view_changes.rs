@@ -11,7 +11,7 @@ use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
-use crate::wire::KeptOut;
+use crate::wire::{Card, KeptOut};
 use crate::{Member, NestId, NestName, NestState, Policy, View};
 
 impl Birds {
@@ -31,7 +31,7 @@ impl Birds {
         self.missing.note_disappeared(io, before, owes);
         // A leaving nest may die, too. Its last card can come later than the news that it is gone.
         let has_left = |member: &Member| {
-            io.peers().roster.card(member.id).is_some_and(|card| card.left)
+            io.peers().roster.card(member.id).is_some_and(Card::has_left_in_order)
                 || (member.state == NestState::Leaving && self.agreement.has_sealed(member.id))
         };
         let mut gone =
@@ -107,7 +107,7 @@ impl Birds {
     pub(crate) fn note_gone(&mut self, io: &Io, gone: &Member) {
         self.replication.note_gone(io.now(), gone.id, &gone.name);
         // It may have diverted birds, and died before it listed them.
-        let has_left = io.peers().roster.card(gone.id).is_some_and(|card| card.left);
+        let has_left = io.peers().roster.card(gone.id).is_some_and(Card::has_left_in_order);
         let may_have_diverted = !has_left && self.diversions.writers.contains(&gone.id);
         if may_have_diverted
             || self.agreement.is_newcomer(gone.id)

@@ -10,6 +10,7 @@ use crate::membership::{Roster, Swim};
 use crate::nest::io::dials::Failure;
 use crate::nest::io::links::Link;
 use crate::registry::Vector;
+use crate::wire::Suffrage;
 use crate::{
     DialFailure, Me, Member, NestId, NestName, NestState, Profile, SpeciesId, Time, Via, View,
 };
@@ -23,6 +24,8 @@ pub(crate) struct Peers {
     /// True if this nest was up before and had to rejoin under a new ID, because the others wrongly
     /// removed it as dead. Such a nest already runs birds.
     pub(crate) is_renewed: bool,
+    /// How this nest counts towards a majority. After a change, it must write its card again.
+    pub(crate) suffrage: Suffrage,
     /// True once a user has told this nest to leave, even if the nest must rejoin after that.
     pub(crate) is_leaving: bool,
     /// True once this nest has left. From then on it ignores all inputs.
@@ -56,6 +59,7 @@ impl Peers {
             id,
             state: NestState::Joining,
             is_renewed: false,
+            suffrage: Suffrage::Uncounted,
             is_leaving: false,
             has_left: false,
             view: Arc::new(View::new(id, Vec::new())),

@@ -9,7 +9,7 @@ use crate::nest::io::Io;
 use crate::nest::io::links::Link;
 use crate::nest::io::peers::own_profile;
 use crate::registry::Registry;
-use crate::wire::{Card, Frame};
+use crate::wire::{Card, Frame, Suffrage};
 use crate::{
     BirdName, Config, Effect, Event, Hosting, Me, Member, NestId, NestName, NestState, Peer,
     SpeciesId, Time, Via, View,
@@ -48,6 +48,7 @@ impl Io {
                 unlinked: Vec::new(),
                 left: false,
                 renewed: false,
+                suffrage: Suffrage::Voter,
                 due: 0,
                 rebalances: 0,
                 profile: if id == io.id() { io.peers.profile.clone() } else { Arc::default() },

@@ -38,11 +38,6 @@ pub(crate) struct Gossip {
     cards_free_at: Time,
 }
 
-/// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
-/// The nest may be alive behind a partition and keep publishing new versions. A large increase
-/// ensures that the user's declaration overrides those versions.
-const VERSION_LEAP: u64 = 1 << 32;
-
 impl Gossip {
     /// Sends this nest's metadata to all linked peers if it has changed. Changed metadata of other
     /// nests is batched, and gossiped a little later.
@@ -118,6 +113,7 @@ impl Gossip {
             unlinked,
             left: io.peers().has_left,
             renewed: io.peers().is_renewed,
+            suffrage: io.peers().suffrage,
             due,
             rebalances,
             profile: io.peers().profile.clone(),
@@ -157,7 +153,7 @@ impl Gossip {
                     // Mark the nest as having left, in its gossiped metadata. If the nest is alive
                     // after all, it receives the update and rejoins.
                     card.left = true;
-                    card.version = card.version.saturating_add(VERSION_LEAP);
+                    card.version = card.version.saturating_add(Card::VERSION_LEAP);
                     io.peers_mut().roster.put(card);
                     io.peers_mut().note_change();
                 }

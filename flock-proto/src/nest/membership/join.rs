@@ -148,7 +148,9 @@ impl Joining {
             return is_held_by_all;
         }
         let Config { listen_for, form_after, .. } = io.config;
-        let patience = if io.me.seeds.is_empty() { listen_for } else { form_after };
+        // A nest that joins again dials its former peers, even if it has no seeds.
+        let dials = !io.me.seeds.is_empty() || io.peers().is_renewed;
+        let patience = if dials { form_after } else { listen_for };
         Self::is_time_to_form(io, seeds, seeds.since() + patience)
             && io.peers().linked().next().is_none()
             && seeds.may_found(io)
@@ -224,7 +226,6 @@ impl Joining {
 mod tests {
     use crate::nest::io::testing::nest;
     use crate::nest::membership::join::*;
-    use crate::registry::Vector;
 
     /// A joining nest, with all that [`Joining`] is given.
     struct Joiner {
@@ -251,7 +252,7 @@ mod tests {
         /// Receives `JoinAck` from a peer that has this registry, and lists these nests as up.
         fn on_join_ack(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
-            let ack = JoinAck { vector: theirs.vector().clone(), up, waits: Vec::new() };
+            let ack = JoinAck { vector: theirs.vector().clone(), up, ..JoinAck::default() };
             self.joining.on_join_ack(NestId(from), ack);
         }
 
@@ -284,7 +285,7 @@ mod tests {
         let mut after = |from, is_up: bool, rest: Option<u64>| {
             let up = Vec::from_iter(is_up.then_some(NestId(from)));
             let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
-            joining.on_join_ack(NestId(from), JoinAck { vector: Vector::new(), up, waits });
+            joining.on_join_ack(NestId(from), JoinAck { up, waits, ..JoinAck::default() });
             joining.remaining_wait(&nest(9))
         };
         assert_eq!(after(1, true, Some(3)), Some(secs(3)));

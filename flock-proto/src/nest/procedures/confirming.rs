@@ -40,7 +40,8 @@ impl Nest {
         let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
         let waits = self.birds.remaining_waits(&self.io);
-        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits }));
+        let suffrage = self.birds.parts().quorum.suffrage_of(self.io.peers(), to);
+        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits, suffrage }));
     }
 
     /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the

@@ -1,14 +1,18 @@
-//! Takes this nest from `Joining` to `Up`.
+//! Takes this nest from `Joining` to `Up`, and makes it a voter.
 
 use crate::nest::Nest;
-use crate::wire::JoinAck;
-use crate::{NestId, NestState};
+use crate::wire::{JoinAck, Suffrage};
+use crate::{NestId, NestState, Policy};
 
 impl Nest {
     /// Handles a member's confirmation of this nest's join.
     pub(crate) fn on_join_ack(&mut self, from: NestId, ack: JoinAck) {
         if self.io.state() == NestState::Joining {
             self.birds.catch_up_with(&mut self.io, from, &ack.vector);
+            // A nest that joins again may count members that the flock has forgotten since.
+            if ack.up.contains(&from) {
+                self.raise_suffrage(ack.suffrage);
+            }
             self.joining.on_join_ack(from, ack);
         }
     }
@@ -27,10 +31,37 @@ impl Nest {
             self.birds.come_up(&self.io, |name| self.joining.remaining_wait(name));
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
+            let forms_flock = !self.joining.acks().iter().any(|(id, ack)| ack.up.contains(id));
+            if forms_flock || self.io.config.policy != Policy::Majority {
+                self.io.peers_mut().suffrage = Suffrage::Voter;
+            }
             self.joining.forget_held();
             self.balance.begin_to_wait(&self.io, self.birds.registry());
             self.gossip.write_card(&mut self.io, &self.balance);
             self.send_held_to_joiners();
+        }
+    }
+
+    /// Makes this nest a voter once all members have confirmed a view in which it is up. Returns
+    /// whether it has. `agreement/quorum.rs` says why.
+    #[inline]
+    pub(crate) fn try_promote(&mut self) -> bool {
+        let (peers, birds) = (self.io.peers(), self.birds.parts());
+        let is_due = peers.suffrage != Suffrage::Voter
+            && peers.state == NestState::Up
+            && peers.view.my_state() == Some(NestState::Up)
+            && birds.agreement.have_all_sealed(peers)
+            && birds.quorum.has_majority(peers);
+        if is_due {
+            self.raise_suffrage(Suffrage::Voter);
+        }
+        is_due
+    }
+
+    fn raise_suffrage(&mut self, to: Suffrage) {
+        if to > self.io.peers().suffrage {
+            self.io.peers_mut().suffrage = to;
+            self.gossip.write_card(&mut self.io, &self.balance);
         }
     }
 }

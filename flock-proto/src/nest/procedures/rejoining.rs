@@ -3,6 +3,7 @@
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::connections::probes::Probes;
+use crate::wire::Suffrage;
 use crate::{Effect, Event, NestId, NestState, View};
 
 impl Nest {
@@ -39,6 +40,7 @@ impl Nest {
         self.forget_view();
         self.io.peers_mut().state = NestState::Joining;
         self.io.peers_mut().is_renewed = true;
+        self.io.peers_mut().suffrage = Suffrage::Uncounted;
         self.seeds.begin_again(self.io.now());
         self.joining.begin_again();
         self.adopt_incarnation(id);

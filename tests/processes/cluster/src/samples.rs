@@ -102,7 +102,8 @@ pub fn control_frames() -> Vec<Frame> {
         again: id % 2 == 1,
         remaining: Duration::from_millis(7003),
     };
-    let actions = [start, Action::Stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
+    let stop = Action::Stop { birth: Some(dot(2)) };
+    let actions = [start, stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
     let outcomes = [
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: TALLY },
@@ -121,6 +122,7 @@ pub fn control_frames() -> Vec<Frame> {
         unlinked: vec![NestId(9)],
         left: false,
         renewed: true,
+        suffrage: flock_proto::wire::Suffrage::Voter,
         due: 3,
         rebalances: 1,
         profile: flock_proto::Profile {
@@ -151,6 +153,7 @@ pub fn control_frames() -> Vec<Frame> {
             vector: vector.clone(),
             up: vec![NestId(7)],
             waits: vec![(lost.clone(), Duration::from_secs(3))],
+            suffrage: flock_proto::wire::Suffrage::NonVoter,
         }),
         Frame::Suspected(Suspected { incarnation: 300 }),
         Frame::KeptOut(KeptOut { up: 1, missing: vec![lost] }),
@@ -213,13 +216,15 @@ pub fn control_frames() -> Vec<Frame> {
             responses: outcomes.map(response).into(),
             delta: Some(delta),
         }),
-        Frame::Claims(Claims { ids: vec![8, 70_000], number: 3 }),
+        Frame::Claims(Claims { ids: vec![8, 70_000], number: 3, birth: Some(dot(2)) }),
         Frame::Claimed(Claimed {
             granted: vec![8],
             closed: vec![9],
             made: vec![Hlc(7)],
             fully_tracked: vec![8],
             regranted: vec![8],
+            retargeted: vec![8],
+            birth: Some(dot(2)),
             number: 3,
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
@@ -263,7 +268,7 @@ pub fn control_frames() -> Vec<Frame> {
         }),
         Frame::Delegated(flock_proto::wire::Delegated {
             origin: SENDER,
-            request: request((9, Action::Stop)),
+            request: request((9, Action::Stop { birth: None })),
             birth: dot(3),
             claimed: true,
         }),
