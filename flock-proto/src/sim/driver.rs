@@ -229,9 +229,6 @@ impl World {
                     self.forget_stopped_states(host, name);
                 }
             }
-            Event::Ended(name, _) if self.has_short_log() => {
-                self.checks.may_be_freed.note_idle_end(name);
-            }
             Event::Outnumbered { .. } => self.checks.has_missed_nests = true,
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}

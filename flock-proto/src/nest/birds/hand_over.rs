@@ -365,10 +365,13 @@ impl Birds {
         names
     }
 
+    /// Refuses all offers, before this nest joins again. It keeps their states, because a sender may
+    /// be gone by then, as one that is leaving soon is.
     pub(super) fn refuse_all_offers(&mut self, io: &mut Io) {
         for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
             for (from, offer) in self.instances.offers.remove(&name).into_iter().flatten() {
-                self.refuse_offer(io, &name, from, offer);
+                Self::refuse(io, from, offer.key(&name));
+                self.keep_offer(io, &name, offer);
             }
         }
     }

@@ -8,6 +8,9 @@
 //! - A conflict: the new bird's record was rewritten, as it is when a conflict is settled.
 //! - An idle end: a call had started the old bird, and it runs or sleeps on this nest, or did so in
 //!   the last minute.
+//!
+//! If the name is free, it assumes a stop, too, unless a call has started the bird and it runs here.
+//! That bird may have ended as idle on the other side of a partition, so it keeps running.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
@@ -50,6 +53,9 @@ impl Birds {
             // Casts may wait for the bird. After a stop, they must not reach the next bird of this name.
             self.callers.insert(name.clone(), None);
         }
+        let is_freed = before.filter(|_| after.is_none() && cause.is_none());
+        let may_have_idled = is_freed.is_some_and(|old| self.may_have_idled(io, &name, old.birth));
+        let cause = if may_have_idled { Some(Cause::Idle) } else { cause };
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good, and neither has the loser of a conflict.
@@ -176,6 +182,17 @@ impl Birds {
         if !is_by_member {
             self.agreement.note_changed_diversions();
         }
+    }
+
+    /// Whether this bird runs here, and another nest may have removed its record as idle. A stop of
+    /// such a bird waits for its instance, unless the two nests were cut off from each other. A
+    /// durable bird needs no such care, because its store has its state.
+    fn may_have_idled(&self, io: &Io, name: &BirdName, birth: Dot) -> bool {
+        self.instances.bird(name).is_some_and(|bird| {
+            let rules = io.me.hosting.rules(bird.species);
+            let is_removable = bird.started_by == StartedBy::Call && rules.idle_after.is_some();
+            bird.birth == birth && bird.is_alive() && is_removable && !rules.durable
+        })
     }
 
     /// Whether the name's present bird may have replaced the bird `birth` without a stop, and so

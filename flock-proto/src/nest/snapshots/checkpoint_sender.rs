@@ -347,7 +347,7 @@ impl Standby {
             }
             let forget = Forget { instance, number };
             io.send_to_all(outdated.iter().copied(), &Frame::Forget(forget.clone()));
-            self.forgets.add(io, forget, outdated);
+            self.forgets.add(io, forget, &outdated);
             self.ensure_copy(io, instances, &name);
         }
         self.send_queued(io, instances, from);
@@ -385,7 +385,7 @@ impl Standby {
     pub(crate) fn repeat_forgets(&mut self, io: &Io, name: &BirdName) {
         if let Some(kept) = self.kept.get(name) {
             let forget = Forget { instance: kept.instance.clone(), number: u64::MAX };
-            self.forgets.add(io, forget, kept.holders.clone());
+            self.forgets.add(io, forget, &kept.holders);
         }
     }
 
@@ -426,7 +426,7 @@ impl Standby {
             self.resend_checkpoints(io, instances, to);
         }
 
-        self.forgets.expire(now);
+        self.forgets.expire(io);
         let silent = self.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
         for name in silent.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.asked.remove(&name);
@@ -625,6 +625,25 @@ mod tests {
         assert_eq!(relink(&mut runner, 2), [Did::Forget { to: 2, number: 1 }]);
         runner.retry_after(Config::default().aftermath);
         assert_eq!(relink(&mut runner, 2), []);
+    }
+
+    #[test]
+    fn a_holder_that_returns_late_and_under_a_new_id_is_told_of_an_idle_end() {
+        let mut runner = Runner::new(Config::default());
+        runner.on_taken("a", 1);
+        runner.on_answer("a", 1, false);
+        runner.io.see(0);
+        runner.act(|sender, io, all| {
+            sender.repeat_forgets(io, &bird("a"));
+            sender.stop_keeping(io, all, &bird("a"));
+        });
+        runner.retry_after(Config::default().aftermath);
+        runner.io.peers_mut().links.get_mut(&NestId(2)).expect("a link").peer.name = nest(1);
+        let relink =
+            |runner: &mut Runner| runner.act(|sender, io, _| sender.forgets.resend(io, NestId(2)));
+        assert_eq!(relink(&mut runner), [Did::Forget { to: 2, number: u64::MAX }]);
+        runner.retry_after(Config::default().retire_after);
+        assert_eq!(relink(&mut runner), []);
     }
 
     #[test]

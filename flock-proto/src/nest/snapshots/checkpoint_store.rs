@@ -47,13 +47,15 @@ impl HeldCopy {
     /// includes the other, the bird will merge one of the two.
     pub(crate) fn add_to(self, handover: &mut Handover, why: Why) {
         let Self { fence, snapshot, .. } = self;
-        handover.fence = handover.fence.max(fence);
         let carried = &mut handover.carried;
+        // Of two instances' checkpoints, the later one continues, wherever it was stored.
+        let is_later = carried.copy && snapshot.number.is_some() && fence > handover.fence;
+        handover.fence = handover.fence.max(fence);
         carried.standby = true;
         match &carried.snapshot {
             Some(present) if present.has(&snapshot.id()) => {}
             Some(present) if !snapshot.has(&present.id()) => {
-                let merged = if carried.yields_to(&snapshot) {
+                let merged = if is_later || carried.yields_to(&snapshot) {
                     carried.snapshot.replace(snapshot)
                 } else {
                     Some(snapshot)
@@ -276,6 +278,26 @@ mod tests {
         let kept: Vec<_> =
             copies.take(&bird("a"), |_| true).iter().map(|copy| copy.fence.0).collect();
         assert_eq!(kept, [1, 2, 4, 5]);
+    }
+
+    #[test]
+    fn a_bird_continues_from_the_checkpoint_of_its_later_instance_wherever_that_was_stored() {
+        let birth = Dot { origin: NestId(1), seq: 1 };
+        let checkpoint = |fence| Snapshot {
+            species: SpeciesId(1),
+            instance: InstanceId(NestId(1), fence),
+            number: Some(1),
+            past: Vec::new(),
+            state: vec![7].into(),
+            history: "".into(),
+        };
+        for (offered, fence) in [(Fence(1), Fence(2)), (Fence(2), Fence(1))] {
+            let mut handover = Handover::of_copy(birth, offered, checkpoint(offered));
+            let snapshot = checkpoint(fence);
+            let held = HeldCopy { birth, fence, number: 1, runner: NestId(1), snapshot };
+            held.add_to(&mut handover, Why::Move);
+            assert_eq!(handover.carried.snapshot, Some(checkpoint(Fence(2))));
+        }
     }
 
     #[test]
