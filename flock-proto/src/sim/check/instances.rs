@@ -20,6 +20,9 @@ pub(super) struct RunningInstance {
 /// nest may already have stopped counting it.
 const EDGE: Duration = Duration::from_secs(1);
 
+/// A start that follows a stop within this time, and one trip over the slowest link, may overtake it.
+const AT_ONCE: Duration = Duration::from_secs(1);
+
 impl Checks {
     /// Records and checks a new instance. `whole` is true if all hosts can reach each other, and
     /// the name's last fencing token isn't from a separate flock.
@@ -279,8 +282,8 @@ impl Checks {
     /// Checks invariant I38: only the sides of a partition have conflicts, and a start that a death
     /// has interrupted. Soon after a split, a start that overtakes a stop can look like a conflict.
     pub(in crate::sim) fn check_conflict(&mut self, name: &BirdName, host: usize) {
-        let may_look_like_one =
-            self.now < self.split_remembered_until && self.may_be_freed.has(name);
+        let may_look_like_one = self.now < self.split_remembered_until
+            && self.order.was_restarted(name, AT_ONCE + self.slowest);
         if !self.may_be_split() && !self.started_by_dead_nest.contains(name) && !may_look_like_one {
             self.fail("I38", format!("host {host} reports a conflict of {name} in a whole flock"));
         }

@@ -53,6 +53,22 @@ impl History {
         }
     }
 
+    /// Whether a bird of this name was stopped, or stopped itself, and a start followed `within` this
+    /// time after the name was free.
+    pub(super) fn was_restarted(&self, name: &BirdName, within: Duration) -> bool {
+        let spans = |is_start: bool| {
+            let requests = self.requests.values();
+            let requests = requests
+                .filter(move |request| request.name == *name && request.is_start == is_start);
+            requests.map(|request| (request.sent, request.answered()))
+        };
+        let own_ends = self.ends.iter().filter(|(ended, ..)| ended == name);
+        let mut stops = spans(false).chain(own_ends.map(|(_, from, to)| (*from, *to)));
+        stops.any(|(asked, freed)| {
+            spans(true).any(|(sent, answered)| asked <= answered && sent.since(freed) <= within)
+        })
+    }
+
     /// Records that a bird has ended by itself. Its owner learns that `within` this time.
     pub(in crate::sim) fn on_own_end(&mut self, name: &BirdName, now: Time, within: Duration) {
         self.ends.push((name.clone(), now, now + within));
@@ -60,6 +76,10 @@ impl History {
 }
 
 impl Request {
+    fn answered(&self) -> Time {
+        self.answer.as_ref().map_or(Time::NEVER, |(at, _)| *at)
+    }
+
     /// `is_traced` says whether each owner of the name learns what earlier owners have executed.
     /// If not, a retry may find the name as the request itself and later ones have left it.
     fn steps(&self, number: u64, is_traced: bool) -> impl Iterator<Item = (u64, u64, Step)> {
@@ -153,7 +173,7 @@ impl World {
         let is_alike = self.variety.builds.is_empty() && !self.checks.skewed && !self.is_fenced;
         let mut by_name = BTreeMap::<&BirdName, Vec<_>>::new();
         for (req, request) in &requests {
-            let answered = request.answer.as_ref().map_or(Time::NEVER, |(at, _)| *at);
+            let answered = request.answered();
             let meanwhile = |(_, at): &(usize, Time)| (request.sent..=answered).contains(at);
             let is_traced = is_alike && !self.checks.view_changes.iter().any(meanwhile);
             by_name.entry(&request.name).or_default().extend(request.steps(req.0, is_traced));

@@ -22,14 +22,8 @@ impl MayBeFreed {
         }
     }
 
-    pub(super) fn has(&self, name: &BirdName) -> bool {
+    fn has(&self, name: &BirdName) -> bool {
         self.0.contains(name)
-    }
-
-    /// Accepts a later stop of a bird whose record was removed as idle. Only for scripts with a
-    /// short registry log, in which a nest may learn that a record is gone, but not why.
-    pub(in crate::sim) fn note_idle_end(&mut self, name: &BirdName) {
-        self.0.insert(name.clone());
     }
 }
 
