@@ -19,8 +19,8 @@
 //!
 //! - A state may be merged twice if both sides of a partition have restored one standby checkpoint, or if the bird
 //!   goes idle within a minute of the heal while a nest fails or is old.
-//! - A bird may end as idle just as a partition begins. If the other side runs the bird and misses 65,536 starts
-//!   and stops, it takes the bird for stopped, and deletes its reminders.
+//! - A bird may end as idle just as a partition begins. If it sleeps on the other side, and that side misses 65,536
+//!   starts and stops, it takes the bird for stopped, and deletes its reminders.
 //! - A new bird may get the reminders of an old one, if its name was stopped and started anew while a nest missed
 //!   65,536 starts and stops. That happens if this nest can't tell the stop from an idle end or a conflict.
 //! - While a nest is unreachable, an idle bird on demand isn't removed, but sleeps with its name and arguments.

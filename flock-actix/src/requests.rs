@@ -8,9 +8,10 @@
 //! - A `stop` may return `Ok` for a free name.
 //! - A `start` whose bird was stopped meanwhile may fail with `AlreadyExists`.
 //! - Rarely, a `start` whose hatch has failed runs again, and has the answer of that second attempt.
-//! - A `stop` may return `Ok` and miss its bird, if the clocks differ by more than the bird's age.
-//! - Rarely, a `stop` also ends the next bird of its name, or a `start` fails for lack of an eligible nest although
-//!   its bird runs.
+//! - Rarely, a `stop` returns `Ok` and misses its bird. That needs a name that was stopped and started anew so
+//!   recently that the stopping nest still knows the old bird. The new bird must also look younger than the `stop`,
+//!   because the clocks differ or it was just grounded or revived.
+//! - Rarely, a `start` fails for lack of an eligible nest although its bird runs.
 //!
 //! # Stopping a bird on demand
 //!
@@ -23,6 +24,9 @@
 //! A nest that returns after more than an hour may bring back stopped birds. So may one that misses 65,536 starts
 //! and stops while more than 16 nests leave or restart, or while birds move to another build.
 //! [`Event::Diverged`](crate::watching::Event::Diverged) can follow.
+//!
+//! A nest that misses that many also keeps its running birds that calls have started, unless they are durable. It
+//! can't tell their stops from idle ends on the other side, and would otherwise lose their state.
 
 pub use flock_proto::{Cause, Dot, Hlc};
 
