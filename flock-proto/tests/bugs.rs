@@ -4,16 +4,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flock_proto::sim::{Broken, Kind, Story, perform, plan, shrink};
+use flock_proto::sim::{Broken, Kind, Script, Story, perform, plan, shrink};
 use flock_proto::{Bug, plant};
 
 /// Each bug, the invariant that it violates, and the kind of scenario that shows it soonest.
-const BUGS: [(Bug, &str, Kind); 23] = [
+const BUGS: [(Bug, &str, Kind); 22] = [
     (Bug::StoppedClocks, "I1", Kind::Rough),
     (Bug::CountedRing, "I2", Kind::Restless),
     (Bug::SelfishRing, "I3", Kind::Restless),
     (Bug::DroppedLoser, "I4", Kind::Rough),
-    (Bug::EarlyEnds, "I5", Kind::Restless),
     (Bug::OneHolder, "I6", Kind::Restless),
     (Bug::ForgottenCalls, "I7", Kind::Rough),
     (Bug::ReusedCallIds, "I8", Kind::Restless),
@@ -55,6 +54,23 @@ fn the_first_planted_bugs_violate_their_invariants() {
 #[ignore = "long: the bulk of the planted bugs"]
 fn the_other_planted_bugs_violate_their_invariants() {
     assert_found(&BUGS[FEW..]);
+}
+
+/// Hardly one random scenario in a thousand shows this bug, so a recorded script runs with many seeds.
+#[test]
+#[ignore = "long: the bulk of the planted bugs"]
+fn an_end_that_is_handled_too_early_violates_its_invariant() {
+    let text = include_str!("stories/an-end-that-is-heard-of-before-its-operation.txt");
+    let mut script: Script = text.parse().expect("a script");
+    let is_found = (1..=500).any(|seed| {
+        script.seed = seed;
+        plant(Some(Bug::EarlyEnds));
+        let found = perform(&script, None).broken;
+        plant(None);
+        found.is_some_and(|found| found.invariant == "I5")
+            && perform(&script, None).broken.is_none()
+    });
+    assert!(is_found);
 }
 
 fn assert_found(bugs: &[(Bug, &str, Kind)]) {
