@@ -82,9 +82,12 @@ impl Quorum {
         let present = || Self::present(&peers.view).filter_map(|name| self.counted.get(name));
         let up = present().count();
         let voters = present().filter(|suffrage| **suffrage == Suffrage::Voter).count();
-        let absent = self.counted.len().saturating_sub(up);
-        up > absent
-            && (absent == 0 || voters > absent || (voters == absent && Self::wins_tie(peers)))
+        // A member that is about to enter the hash ring isn't up in this view, but on no other side.
+        let members = peers.view.members().iter();
+        let here = members.filter(|nest| self.counted.contains_key(&nest.name)).count();
+        let missing = self.counted.len().saturating_sub(here);
+        up * 2 > self.counted.len()
+            && (missing == 0 || voters > missing || (voters == missing && Self::wins_tie(peers)))
     }
 
     /// Whether a voter is leaving on this side, and none on another. Its vote then breaks a tie, so
@@ -263,13 +266,14 @@ mod tests {
     }
 
     /// Whether this nest has a majority if it sees only the first `seen` of its peers. Each letter is a
-    /// peer: a `v`oter, a `n`on-voter, or a `l`eaving voter.
+    /// peer: a `v`oter, a `n`on-voter, or a voter that is `j`oining or `l`eaving.
     fn has_majority(peers: &str, seen: u64) -> bool {
         let config = Config { policy: Policy::Majority, ..Config::default() };
         let mut io = Io::with_peers(peers.len() as u64, config);
         for (peer, letter) in (1..).zip(peers.chars()) {
             match letter {
                 'n' => io.change_card(peer, |card| card.suffrage = Suffrage::Uncounted),
+                'j' => io.change_card(peer, |card| card.state = NestState::Joining),
                 'l' => io.change_card(peer, |card| card.state = NestState::Leaving),
                 _ => {}
             }
@@ -283,6 +287,7 @@ mod tests {
     #[test]
     fn non_voters_count_against_a_side_that_misses_them_but_outvote_nobody() {
         assert!(has_majority("nnn", 3));
+        assert!(has_majority("nj", 2));
         assert!(!has_majority("nnnvv", 3));
         assert!(has_majority("vnnnv", 4));
         assert!(!has_majority("vvnnn", 2));
