@@ -9,7 +9,7 @@
 //! - A `start` whose bird was stopped meanwhile may fail with `AlreadyExists`.
 //! - Rarely, a `start` whose hatch has failed runs again, and has the answer of that second attempt.
 //! - Rarely, a `stop` returns `Ok` and misses its bird. That needs a name that was stopped and started anew so
-//!   recently that the stopping nest still knows the old bird. The new bird must also look younger than the `stop`,
+//!   recently that a nest still knows the old bird. The new bird must also look younger than the `stop`,
 //!   because the clocks differ or it was just grounded or revived.
 //! - Rarely, a `start` fails for lack of an eligible nest although its bird runs.
 //!

@@ -121,7 +121,7 @@ pub struct Claimed {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub regranted: Vec<u64>,
-    /// The stops in `granted` that were also permitted to end another bird than `birth`.
+    /// The stops in `granted` that have also found another bird than `birth`, or a free name.
     #[serde(
         default,
         deserialize_with = "without_preallocation",

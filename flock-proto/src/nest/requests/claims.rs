@@ -38,22 +38,23 @@ pub(crate) struct Grant {
     pub(crate) made: Option<Hlc>,
     /// The only bird that a stop may end with this permission.
     pub(crate) birth: Option<Dot>,
-    /// Whether a stop was also permitted to end another bird, and may have done so.
+    /// Whether a stop has also found another bird or a free name. It may have ended that bird.
     pub(crate) is_retargeted: bool,
     /// Whether an earlier execution would have been listed: see `executed.rs`.
     pub(crate) is_fully_tracked: bool,
 }
 
-/// The birds that the copies of a stop were permitted to end.
+/// The birds that a stop and its claims have named. `One(None)` stands for a free name. If there are
+/// several, the name has been free since the stop was requested, so the stop has nothing left to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Targets {
     None,
-    One(Dot),
+    One(Option<Dot>),
     Several,
 }
 
 impl Targets {
-    fn add(&mut self, birth: Dot) {
+    fn add(&mut self, birth: Option<Dot>) {
         let is_only = *self == Self::None || *self == Self::One(birth);
         *self = if is_only { Self::One(birth) } else { Self::Several };
     }
@@ -100,6 +101,7 @@ impl Requests {
                 outgoing.to != Some(from) && outgoing.decider.is_some_and(|decider| decider != from)
             });
             if is_late {
+                self.outgoing.get_mut(id).into_iter().for_each(|late| late.targets.add(birth));
                 continue;
             }
             match self.grant(io, id, from, birth) {
@@ -129,9 +131,7 @@ impl Requests {
         let outgoing = self.outgoing.get_mut(id).filter(|outgoing| !outgoing.is_held)?;
         outgoing.decider = Some(to);
         outgoing.grants = outgoing.grants.saturating_add(1);
-        if let Some(birth) = birth {
-            outgoing.targets.add(birth);
-        }
+        outgoing.targets.add(birth);
         Some(Grant {
             made: Some(outgoing.made),
             birth,

@@ -67,7 +67,7 @@ impl Requests {
         }
         let made = cx.io.stamp();
         let targets = match action {
-            Action::Stop { birth: Some(birth) } => Targets::One(birth),
+            Action::Stop { birth: Some(birth) } => Targets::One(Some(birth)),
             _ => Targets::None,
         };
         let outgoing = OutgoingRequest {
