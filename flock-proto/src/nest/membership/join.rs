@@ -149,7 +149,9 @@ impl Joining {
             return is_held_by_all;
         }
         let Config { listen_for, form_after, .. } = io.config;
-        let patience = if io.me.seeds.is_empty() { listen_for } else { form_after };
+        // A nest that joins again dials its former peers, even if it has no seeds.
+        let dials = !io.me.seeds.is_empty() || io.peers().is_renewed;
+        let patience = if dials { form_after } else { listen_for };
         let form_at = (seeds.since() + patience).max(seeds.awaited_alone_until(io));
         Self::is_time_to_form(io, seeds, form_at)
             && io.peers().linked().next().is_none()
@@ -226,7 +228,6 @@ impl Joining {
 mod tests {
     use crate::nest::io::testing::nest;
     use crate::nest::membership::join::*;
-    use crate::registry::Vector;
 
     /// A joining nest, with all that [`Joining`] is given.
     struct Joiner {
@@ -253,8 +254,12 @@ mod tests {
         /// Receives `JoinAck` from a peer that has this registry, and lists these nests as up.
         fn on_join_ack(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
-            let ack =
-                JoinAck { vector: theirs.vector().clone(), up, waits: Vec::new(), dialled: true };
+            let ack = JoinAck {
+                vector: theirs.vector().clone(),
+                up,
+                dialled: true,
+                ..JoinAck::default()
+            };
             self.joining.on_join_ack(NestId(from), ack);
         }
 
@@ -289,7 +294,7 @@ mod tests {
             let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
             joining.on_join_ack(
                 NestId(from),
-                JoinAck { vector: Vector::new(), up, waits, dialled: true },
+                JoinAck { up, waits, dialled: true, ..JoinAck::default() },
             );
             joining.remaining_wait(&nest(9))
         };

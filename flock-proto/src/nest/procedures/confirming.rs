@@ -41,7 +41,8 @@ impl Nest {
         let up = others.chain(me).collect();
         let waits = self.birds.remaining_waits(&self.io);
         let dialled = self.io.peers().has_dialled(to);
-        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits, dialled }));
+        let suffrage = self.birds.parts().quorum.suffrage_of(self.io.peers(), to);
+        self.io.send(to, &Frame::JoinAck(JoinAck { vector, up, waits, dialled, suffrage }));
     }
 
     /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the
