@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::wire::ReminderEntry;
+use crate::membership::ping_in;
+use crate::wire::{Frame, ReminderEntry, is_about_liveness};
 use crate::{Arguments, BirdState, Exclusion, Firing, FirstCall, Origin, ReminderRequest};
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
 
@@ -355,6 +356,18 @@ pub enum Input {
 }
 
 impl Input {
+    /// Whether this is a ping, its answer, or the news that this nest is suspected. A driver that
+    /// has fallen behind should pass these in before all others, or its peers will declare it dead.
+    pub fn is_urgent(&self) -> bool {
+        let Self::Frame { frame, .. } = self else { return false };
+        is_about_liveness(frame)
+            && match Frame::decode(frame) {
+                // A nest's last packet says that it is gone, and must not overtake its other frames.
+                Ok(Frame::Swim(swim)) => ping_in(&swim.packet).is_some(),
+                decoded => decoded.is_ok(),
+            }
+    }
+
     /// Whether the input concerns a single bird and can't change members or views.
     pub(crate) const fn is_about_a_bird(&self) -> bool {
         matches!(

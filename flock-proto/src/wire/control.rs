@@ -232,6 +232,11 @@ pub(crate) const fn is_replication(frame: &[u8]) -> bool {
     matches!(frame, [_, 20..=25, ..])
 }
 
+/// Whether this is a `Swim` or a `Suspected` frame.
+pub(crate) const fn is_about_liveness(frame: &[u8]) -> bool {
+    matches!(frame, [_, 11 | 17, ..])
+}
+
 fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FrameError> {
     check_body(bytes).map_err(|why| FrameError::Body(why.into()))?;
     // `check_body` has made sure that no bytes follow the value.

@@ -32,6 +32,9 @@ const OVERHEAD: usize = 128;
 /// until other tasks on the control thread have run.
 const BYTES_PER_STEP: usize = 256 << 10;
 
+/// The core counts as behind if an input has waited for this long.
+const BEHIND: Duration = Duration::from_millis(20);
+
 /// A handle to the core (the nest's state machine).
 pub(crate) struct Core {
     actor: Addr<NestActor>,
@@ -59,6 +62,8 @@ pub(crate) struct Core {
 #[derive(Default)]
 struct Inbox {
     messages: VecDeque<(Time, CoreMessage)>,
+    /// The pings that have arrived while the core was behind. They overtake `messages`.
+    urgent: Vec<CoreMessage>,
     bytes: usize,
     closed: bool,
 }
@@ -179,9 +184,14 @@ impl Core {
             return drop(messages);
         }
         let (first, now) = (inbox.messages.is_empty(), self.clock.now());
+        let is_behind = inbox.messages.front().is_some_and(|(sent, _)| now.since(*sent) > BEHIND);
         for message in messages {
             inbox.bytes += message.bytes();
-            inbox.messages.push_back((now, message));
+            if is_behind && matches!(&message, CoreMessage::Input(input) if input.is_urgent()) {
+                inbox.urgent.push(message);
+            } else {
+                inbox.messages.push_back((now, message));
+            }
         }
         if first {
             // A `Wake` is needed only if the queue was empty. Once woken, the actor drains the
@@ -194,7 +204,8 @@ impl Core {
     /// caller should then yield to other tasks and call this again.
     pub(crate) fn take_messages(&self) -> (Vec<CoreMessage>, bool) {
         let mut inbox = lock(&self.inbox);
-        let (mut messages, mut taken) = (Vec::new(), 0);
+        let mut messages = std::mem::take(&mut inbox.urgent);
+        let mut taken: usize = messages.iter().map(CoreMessage::bytes).sum();
         while taken < BYTES_PER_STEP
             && let Some((_, message)) = inbox.messages.pop_front()
         {

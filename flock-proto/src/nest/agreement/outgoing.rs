@@ -17,8 +17,8 @@ use crate::wire::{Frame, SealPart};
 use crate::{BirdName, NestId, Time};
 
 /// An update waits a millisecond for this many birds in the last list. Both nests together need
-/// about a tenth of that time to handle them.
-const LISTED_PER_MS: usize = 100;
+/// about a twentieth of that time to handle them.
+const LISTED_PER_MS: usize = 50;
 
 #[derive(Debug, Default)]
 pub(crate) struct OutgoingSeals {

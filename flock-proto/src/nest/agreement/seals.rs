@@ -495,14 +495,11 @@ impl Agreement {
         true
     }
 
-    /// Records that nest `from` can take over birds. Returns `false` if the message is for another
-    /// view.
+    /// Records that nest `from` can take over birds. Returns `false` if that was known, or if the
+    /// message is for another view.
     pub(crate) fn accept_ready(&mut self, view: &View, from: NestId, ready: &Ready) -> bool {
         let is_current = ready.seal > self.entered && ready.view == view.fingerprint();
-        if is_current {
-            self.ready.insert(from);
-        }
-        is_current
+        is_current && self.ready.insert(from)
     }
 }
 

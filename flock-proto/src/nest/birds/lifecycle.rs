@@ -24,6 +24,7 @@ impl Birds {
             && self.owns(io, name, hash)
         {
             self.agreement.await_seal(from, after);
+            self.on_hold.insert(name.clone());
         }
         let bird = self.instances.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {

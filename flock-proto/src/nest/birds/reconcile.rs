@@ -38,7 +38,7 @@ impl Birds {
             self.agreement.end_pause_if_confirmed();
         }
         if self.agreement.take_awaited_seals(&self.registry) {
-            self.check_waiting_names();
+            self.check_on_hold();
         }
         // The steps above may have begun a scan.
         self.dirty.extend(self.agreement.next_gained_names(io, &self.registry));

@@ -92,7 +92,11 @@ impl Birds {
             (keeps_all || self.owns_name(io, &entry.name))
                 && !self.instances.was_accepted(&entry.name, from, entry.fence)
         });
-        self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
+        // An update repeats most of the last list.
+        let is_known =
+            |entry: &Listed| self.elsewhere.listed(&entry.name).any(|it| it == (from, entry));
+        let news = listing.iter().filter(|entry| !is_known(entry));
+        self.dirty.extend(news.map(|entry| entry.name.clone()));
         self.elsewhere.add_listed(from, seal, listing);
     }
 
