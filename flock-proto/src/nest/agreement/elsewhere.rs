@@ -1,7 +1,7 @@
 //! The birds whose names this nest owns, but which other nests still run. Peers list them in their
 //! seals, and report their ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
@@ -56,6 +56,14 @@ struct EarlyEnd {
     ended: Ended,
     /// True if the sender didn't report the end, but left the bird out of its list.
     is_implied: bool,
+}
+
+impl EarlyEnd {
+    /// Whether a later list of nest `from` can replace this report. One that contains a bird's state
+    /// must be kept, because each state is sent only once.
+    fn yields_to_list_of(&self, from: NestId) -> bool {
+        self.from == from && self.ended.left.is_none()
+    }
 }
 
 impl Elsewhere {
@@ -142,9 +150,12 @@ impl Elsewhere {
 
     /// Adds birds that nest `from` lists in a part of its seal, or in the seal itself.
     pub(crate) fn add_listed(&mut self, from: NestId, seal: u64, listing: Vec<Listed>) {
-        // The new list replaces earlier reports of ended birds from the same nest. Reports that
-        // contain a bird's state are kept, because each state is sent only once.
-        self.early_ends.retain(|early| early.from != from || early.ended.left.is_some());
+        if !self.early_ends.is_empty() {
+            let names: BTreeSet<&BirdName> = listing.iter().map(|entry| &entry.name).collect();
+            self.early_ends.retain(|early| {
+                !(early.yields_to_list_of(from) && names.contains(&early.ended.name))
+            });
+        }
         for instance in listing {
             let by = self.listed.get_or_insert_with(&instance.name, NestMap::new);
             // Relays can mix the frames of two seals.
@@ -165,6 +176,12 @@ impl Elsewhere {
     /// why. So this nest handles the ended bird only once it has those operations, up to sequence
     /// number `after`.
     pub(crate) fn end_listing(&mut self, from: NestId, seal: u64, after: u64) {
+        // A bird that this seal lists may have ended after its part was sent. The seal replaces the
+        // reports about all others.
+        self.early_ends.retain(|early| {
+            let entry = self.listed.get(&early.ended.name).and_then(|by| by.get(&from));
+            !early.yields_to_list_of(from) || entry.is_some_and(|entry| entry.seal >= seal)
+        });
         let over = self.listed_before(from, seal);
         let ended = |Listed { name, birth, fence }| Ended {
             name,
@@ -198,6 +215,23 @@ mod tests {
         assert!(elsewhere.take_ready_ends(&registry, |_| true).is_empty());
         registry.add_self_to_vector();
         assert!(elsewhere.take_ready_ends(&registry, |_| false).is_empty());
+        assert_eq!(elsewhere.take_ready_ends(&registry, |_| true).len(), 1);
+    }
+
+    #[test]
+    fn an_end_between_two_frames_of_a_seal_is_kept() {
+        let io = Io::with_peers(0, Config::default());
+        let mut elsewhere = Elsewhere::default();
+        let mut registry = io.registry();
+        let from = io.id();
+        let birth = Dot { origin: from, seq: 1 };
+        let fence = Fence(1);
+        elsewhere.add_listed(from, 1, vec![Listed { name: bird("a"), birth, fence }]);
+        let ended = Ended { name: bird("a"), birth, fence, after: 1, left: None, hatched: true };
+        elsewhere.buffer_end(from, ended);
+        elsewhere.add_listed(from, 1, vec![Listed { name: bird("b"), birth, fence }]);
+        elsewhere.end_listing(from, 1, 1);
+        registry.add_self_to_vector();
         assert_eq!(elsewhere.take_ready_ends(&registry, |_| true).len(), 1);
     }
 }
