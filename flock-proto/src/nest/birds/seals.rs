@@ -121,6 +121,9 @@ impl Birds {
     /// Continues the seals that have begun, and begins those that are due.
     #[inline]
     pub(super) fn send_due_seals(&mut self, io: &mut Io) {
+        // On a slow machine, the passes of each second may never end. Their birds may be waiting for
+        // these seals, so the seals always get a share of the step.
+        io.budget = io.budget.max(io.config.names_per_step.div_ceil(4));
         for to in self.agreement.outgoing.due(io.now()) {
             self.write_seal(io, to);
         }
@@ -143,5 +146,29 @@ impl Birds {
         if self.agreement.accept_ready(io.view(), from, &ready) {
             self.passes.begin(Table::Away(from));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::birds::seals::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+
+    #[test]
+    fn a_seal_is_finished_although_other_passes_use_up_every_step() {
+        let mut io = Io::with_peers(1, Config { names_per_step: 2, ..Config::default() });
+        let mut birds = Birds::new(io.registry(), Requests::new(1));
+        let owner = NestId(1);
+        for name in ["a", "b", "c"] {
+            birds.instances.away.entry(owner).or_default().insert(bird(name));
+        }
+        birds.agreement.outgoing.request(owner, false);
+        for _ in 0..3 {
+            io.budget = 0;
+            birds.send_due_seals(&mut io);
+        }
+        assert!(!birds.agreement.outgoing.has_work());
     }
 }
