@@ -249,7 +249,8 @@ pub struct Config {
     /// Maximum difference between the clocks of two nests. Birds of [fenced species](Me::fenced)
     /// wait this long after their nest died before they hatch elsewhere.
     pub clock_skew: Duration,
-    /// How many birds may be moving to one other nest at a time.
+    /// How many birds may be moving to one other nest at a time. In a leave, this many more may
+    /// after each second.
     pub depart_window: usize,
     /// Maximum bytes of state that may be moving to one other nest at a time, apart from
     /// [large](Self::large_bytes) ones. One state may always move.
@@ -356,7 +357,7 @@ impl Default for Config {
             large_moves_bytes: 64 << 20,
             standby_bytes: 256 << 20,
             listed_at_once: 4096,
-            names_per_step: 4096,
+            names_per_step: 1024,
         }
     }
 }

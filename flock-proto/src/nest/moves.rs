@@ -5,7 +5,7 @@
 //! `Instances::away` lists all birds that must move, including those that still wait for their
 //! destination.
 //!
-//! Up to 256 birds and 1 MiB of states move to one nest at a time. Further birds keep running until
+//! Up to 256 birds and 1 MiB of states move to one nest at a time, and more birds in a long leave. Further birds keep running until
 //! they can move. The limit on states applies after a bird has stopped, so calls to such a bird
 //! wait. Large states don't count, because they are sent in parts. `moves/large.rs` limits them.
 
@@ -22,7 +22,7 @@ use crate::nest::io::timers::Timer;
 use crate::nest::moves::large::LargeMoves;
 use crate::nest::owners::owner_of;
 use crate::registry::Registry;
-use crate::{BirdName, Config, NestId, NestState, Time};
+use crate::{BirdName, NestId, NestState, Time};
 
 /// Why a bird moves to another nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +65,9 @@ pub struct Move {
 /// The burst allowance of the rate limit on moves. If a timer fires late by at most this much, all
 /// overdue moves start at once.
 const LATE: Duration = Duration::from_millis(10);
+
+/// By what factor the window of a leave can grow.
+const MAX_WINDOWS: usize = 16;
 
 /// The moves from this nest that are under way or wait for their turn.
 #[derive(Debug, Default)]
@@ -187,22 +190,21 @@ impl Departures {
     /// input can change them.
     #[inline]
     pub(super) fn next_queued_move(&self, io: &Io) -> Time {
-        let waits = self.queue.keys().any(|&owner| self.has_room(io.peers(), &io.config, owner));
+        let waits = self.queue.keys().any(|&owner| self.has_room(io, owner));
         if waits { self.next_departure(io.now(), io.peers()).max(io.now()) } else { Time::NEVER }
     }
 
     /// Whether a bird may move to `owner` now. Otherwise it must wait in the queue.
     fn may_depart(&self, io: &Io, owner: NestId) -> bool {
-        self.has_room(io.peers(), &io.config, owner)
-            && self.next_departure(io.now(), io.peers()) <= io.now()
+        self.has_room(io, owner) && self.next_departure(io.now(), io.peers()) <= io.now()
     }
 
     /// Whether the limits on concurrent moves allow one more move to `owner`.
-    pub(super) fn has_room(&self, peers: &Peers, config: &Config, owner: NestId) -> bool {
+    pub(super) fn has_room(&self, io: &Io, owner: NestId) -> bool {
         let in_flight = &self.in_flight;
         let all: usize = in_flight.values().map(NameSet::len).sum();
-        in_flight.get(&owner).map_or(0, NameSet::len) < config.depart_window
-            && (all < config.moves_at_once.max(1) || !self.may_delay_moves(peers))
+        in_flight.get(&owner).map_or(0, NameSet::len) < window(io)
+            && (all < io.config.moves_at_once.max(1) || !self.may_delay_moves(io.peers()))
             // Suspended birds that are still queued for this owner have priority.
             && !self.held_back.contains_key(&owner)
     }
@@ -267,6 +269,16 @@ impl Departures {
     }
 }
 
+/// How many birds may be moving to one nest at a time.
+///
+/// A move takes several round trips, which are slow on a busy machine. A leave must end in time
+/// even then, so its window grows with each second.
+fn window(io: &Io) -> usize {
+    let left = io.timers.get(Timer::Leave).since(io.now());
+    let seconds = io.config.leave_for.saturating_sub(left).as_secs() as usize;
+    io.config.depart_window.saturating_mul((1 + seconds).min(MAX_WINDOWS))
+}
+
 /// Removes and returns the first name in `names[of]`. Drops that set if it becomes empty.
 fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
     let its = names.get_mut(&of)?;
@@ -279,6 +291,7 @@ fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
 
 #[cfg(test)]
 mod tests {
+    use crate::Config;
     use crate::nest::io::testing::bird;
     use crate::nest::moves::*;
 

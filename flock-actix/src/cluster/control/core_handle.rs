@@ -30,7 +30,7 @@ const OVERHEAD: usize = 128;
 
 /// How many bytes of input the core processes at a time: a few milliseconds of work. The rest waits
 /// until other tasks on the control thread have run.
-const BYTES_PER_STEP: usize = 256 << 10;
+const BYTES_PER_STEP: usize = 128 << 10;
 
 /// The core counts as behind if an input has waited for this long.
 const BEHIND: Duration = Duration::from_millis(20);
