@@ -194,11 +194,12 @@ seeded!(
 #[test]
 #[ignore = "long: a large flock"]
 fn a_mass_join_does_not_publish_links_that_are_still_being_opened() {
-    let world = crowd(1, 80, 0);
-    // Each nest receives about 24 copies of every other nest's metadata. A copy takes under 120
-    // bytes unless it lists missing links, so the limit is just above 24 * 120 bytes.
-    let each = frames(&world, ROSTER).1 / (80 * 79);
-    assert!(each < 3000, "{each} bytes of cards for each pair");
+    let mut world = crowd(1, 80, 0);
+    world.run(3 * SECOND);
+    assert_eq!(world.events.get("missing links"), None);
+    // A link that stays missing is published.
+    world.firewall_pair(0, 1);
+    assert!(world.run_until(10 * SECOND, |world| world.events.contains_key("missing links")));
 }
 
 seeded!(

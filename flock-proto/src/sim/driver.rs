@@ -24,6 +24,9 @@ const READY: u8 = 31;
 /// The wire tag of [`Frame::Refused`], which a nest sends to reject the hand-over of a bird.
 const REFUSED: u8 = 34;
 
+/// The wire tag of [`Frame::Roster`], which gossips cards.
+const ROSTER: u8 = 12;
+
 /// The wire tags of [`Frame::Depart`], [`Frame::Ended`] and [`Frame::Checkpoint`].
 const WITH_STATES: [u8; 3] = [32, 36, 37];
 
@@ -592,6 +595,12 @@ impl World {
         let of_kind = self.kinds.entry(frame.get(1).copied().unwrap_or(0)).or_default();
         of_kind.0 += 1;
         of_kind.1 += frame.len() as u64;
+        if frame.get(1) == Some(&ROSTER)
+            && let Ok(Frame::Roster(roster)) = Frame::decode(frame)
+            && roster.cards.iter().any(|card| !card.unlinked.is_empty())
+        {
+            *self.events.entry("missing links").or_default() += 1;
+        }
         if frame.get(1) == Some(&REFUSED)
             && let Ok(Frame::Refused(refused)) = Frame::decode(frame)
         {
