@@ -409,7 +409,7 @@ impl Birds {
     }
 
     /// Keeps the states of an offer, together with those of the bird that this nest has already.
-    fn keep_offer(&mut self, io: &mut Io, name: &BirdName, mut offer: Handover) {
+    pub(super) fn keep_offer(&mut self, io: &mut Io, name: &BirdName, mut offer: Handover) {
         if self.instances.is_here(name) && !self.registry.is_alive(name, offer.birth) {
             return;
         }

@@ -31,8 +31,14 @@ impl Birds {
             let state = waiting.carried.snapshot.as_ref();
             let is_new =
                 |held: &HeldCopy| state.is_none_or(|state| !state.has(&held.snapshot.id()));
-            copies.retain(|held| held.birth == waiting.birth && is_new(held));
+            copies.retain(is_new);
+            // After a name conflict, the bird that waits here may be the loser.
+            let rivals: Vec<_> =
+                copies.extract_if(.., |held| held.birth != waiting.birth).collect();
             self.add_to_handover(name, copies);
+            for HeldCopy { birth, fence, snapshot, .. } in rivals {
+                self.keep_offer(io, name, Handover::of_copy(birth, fence, snapshot));
+            }
         } else if let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop() {
             let mut handover = Handover::of_copy(birth, fence, snapshot);
             for held in copies {
