@@ -2,6 +2,7 @@
 //!
 //! Each rolling restart prints its CPU time, to be compared with that of the first, which changes nothing.
 
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -26,19 +27,44 @@ fn a_deploy_and_a_rollback_of_2000_durable_birds_lose_nothing() {
 }
 
 #[test]
-#[ignore = "long: up to a hundred times the birds, beside four busy loops"]
-fn large_deploys_and_rollbacks_suspect_no_nest() {
-    // Without optimisation, the larger fleet would take an hour.
-    let sizes = if cfg!(debug_assertions) { "20000" } else { "20000 200000" };
-    let sizes = std::env::var("FLOCK_FLEET_BIRDS").unwrap_or_else(|_| sizes.into());
-    let _busy = keep_busy(4);
-    for birds in sizes.split(' ').map(|birds| birds.parse().unwrap()) {
-        assert_eq!(deploy_and_roll_back(birds, None), 0, "suspicions");
+#[ignore = "long: ten times the birds, beside busy loops"]
+fn large_deploys_of_20000_birds_suspect_no_nest() {
+    beside_busy_loops(20_000, None);
+}
+
+#[test]
+#[ignore = "long: ten times the birds, beside busy loops"]
+fn large_deploys_of_20000_durable_birds_suspect_no_nest() {
+    if Postgres::is_installed() {
+        beside_busy_loops(20_000, Some(&Postgres::start_for_nests().unwrap()));
+    }
+}
+
+/// Without optimisation, these leaves would run out of time.
+#[cfg(not(debug_assertions))]
+mod optimised {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a hundred times the birds, beside busy loops"]
+    fn large_deploys_of_200000_birds_suspect_no_nest() {
+        beside_busy_loops(200_000, None);
+    }
+
+    #[test]
+    #[ignore = "long: a hundred times the birds, beside busy loops"]
+    fn large_deploys_of_200000_durable_birds_suspect_no_nest() {
         if Postgres::is_installed() {
-            let server = Postgres::start_for_nests().unwrap();
-            assert_eq!(deploy_and_roll_back(birds, Some(&server)), 0, "suspicions");
+            beside_busy_loops(200_000, Some(&Postgres::start_for_nests().unwrap()));
         }
     }
+}
+
+fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock();
+    let _busy = keep_busy(4);
+    assert_eq!(deploy_and_roll_back(birds, store), 0, "a nest was suspected");
 }
 
 /// Returns how often a nest has suspected another.
