@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::sim::entries_walked;
-use flock_proto::{BirdName, BuildId, Fence, Input};
+use flock_proto::{Answer, BirdName, BuildId, Config, Fence, Input};
 
 use crate::direct::{Direct, SPECIES};
 
@@ -184,4 +184,20 @@ fn the_work_to_send_a_bird_to_another_build_does_not_grow_with_the_number_of_bir
         assert_eq!(flock.nest(0).instances().count(), birds);
         (entries_walked() - before, birds as u64)
     });
+}
+
+#[test]
+fn a_leave_goes_on_beyond_its_time_while_queued_birds_keep_moving() {
+    let mut flock = flock_with(FEW, 1);
+    let req = flock.req();
+    let begun = flock.now;
+    flock.feed(1, Input::Leave { req });
+    while !flock.answers.contains_key(&(1, req)) {
+        flock.pass(Duration::from_secs(3));
+        flock.depart();
+        flock.bring();
+        flock.hatch();
+    }
+    assert!(flock.now.since(begun) > Config::default().leave_for * 3 / 2);
+    assert_eq!(flock.answers[&(1, req)], Answer::Left { left_behind: Vec::new() });
 }

@@ -95,7 +95,8 @@ pub struct Config {
     /// How long nests that start together wait for each other before one of them forms the flock.
     pub gather_for: Duration,
     /// How long a nest that leaves may take to hand over its birds. Then it ends the remaining
-    /// birds and leaves.
+    /// birds and leaves. A bird that has waited in the queue of moves gets at least a third of this
+    /// time, so a leave of very many birds goes on for as long as they keep moving.
     pub leave_for: Duration,
     /// How long a leaving nest waits for its remaining birds to end after the hand-over has failed.
     /// A bird that blocks its thread doesn't end, and must not keep the nest from leaving.

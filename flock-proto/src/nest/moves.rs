@@ -269,6 +269,13 @@ impl Departures {
     }
 }
 
+/// Keeps a leave from giving up while it still works through its queue, which would lose the states
+/// of the remaining birds. Call this when a queued bird gets its turn.
+pub(super) fn prolong_leave(io: &mut Io) {
+    let until = io.timers.get(Timer::Leave).max(io.now() + io.config.leave_for / 3);
+    io.timers.set(Timer::Leave, until);
+}
+
 /// How many birds may be moving to one nest at a time.
 ///
 /// A move takes several round trips, which are slow on a busy machine. A leave must end in time

@@ -3,7 +3,9 @@
 use crate::BirdName;
 use crate::nest::birds::Birds;
 use crate::nest::birds::passes::Table;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
+use crate::nest::moves;
 
 impl Birds {
     /// The part of `Nest::reconcile` that concerns birds. The view is up to date when it begins.
@@ -70,6 +72,9 @@ impl Birds {
     fn start_queued_moves(&mut self, io: &mut Io) {
         self.send_held_back(io);
         while let Some(name) = self.moves.next_queued(io) {
+            if self.instances.bird(&name).is_some_and(|bird| bird.phase == InstancePhase::Running) {
+                moves::prolong_leave(io);
+            }
             self.consider(io, &name, name.hash64());
         }
     }
