@@ -84,7 +84,7 @@ impl DataPlane {
     }
 
     fn check_inactive_entries(self: &Arc<Self>, now: Time) {
-        let mut entries = self.inactive_entries.take();
+        let Some(mut entries) = self.inactive_entries.take_if_due(now) else { return };
         let mut seen = HashSet::new();
         // An entry may be in the list twice.
         entries.retain(|entry| {
