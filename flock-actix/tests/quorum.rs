@@ -162,6 +162,8 @@ async fn a_new_nest_learns_why_it_cannot_join_a_minority() {
     // seen.
     let is_third = |event: &Event| matches!(event, Event::NestUp(nest) if nest.as_str() == "pod-3");
     until(&mut events, |event| is_third(event).then_some(())).await;
+    // Until `pod-3` has its vote, the loss of `pod-2` alone would cost the quorum.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     drop((two, three));
     let missing = until(&mut events, |event| match event {
         Event::Outnumbered { up: 1, missing } => Some(missing.clone()),
