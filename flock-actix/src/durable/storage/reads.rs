@@ -107,6 +107,11 @@ impl Reads {
         gauges.into_iter().map(|gauge| gauge.read(now)).max().unwrap_or_default()
     }
 
+    /// Like [`Self::wait`], but the last read of a row counts however long ago it was.
+    pub(crate) fn expected_wait(&self, now: Time) -> Duration {
+        self.wait(now).time.max(self.rows.gauge.last()).max(self.birds.gauge.last())
+    }
+
     pub(crate) fn close(&self) {
         self.rows.close();
         self.birds.close();

@@ -71,7 +71,7 @@ pub(super) fn try_acquire(plan: &Plan, bird: &BirdTarget, keys: Vec<Bytes>) -> R
 
 /// How long a try may take. A healthy bird may first have to read its row, or to finish two commits.
 pub(super) fn time_limit_of_try(plane: &DataPlane, storage: &Storage) -> Duration {
-    let read = storage.reads.wait(plane.now()).time;
+    let read = storage.reads.expected_wait(plane.now());
     STUCK_AFTER + (2 * storage.committer.gauge.last().max(read)).min(ROUND_WITHIN)
 }
 
