@@ -100,11 +100,12 @@ pub async fn run() -> Result<()> {
                 }
             }
             Order::Leave => {
-                // What the nest has accepted just before its leave must arrive, too.
+                // If the nest sends to devices, what it has accepted just before its leave must arrive, too.
+                let last_casts = if report.sent.is_empty() { 0 } else { 300 };
                 [Way::Cast, Way::RouterCast, Way::Recipient]
                     .into_iter()
                     .cycle()
-                    .take(300)
+                    .take(last_casts)
                     .for_each(|way| sender.send(way, 16));
                 // A nest that has left has no counters, so they are read until then.
                 let mut leave = pin!(flock.leave());

@@ -1,6 +1,6 @@
 //! A fleet deploys a new field and a new message, and rolls them back, while readings flow. No reading is lost.
 //!
-//! Each rolling restart prints its CPU time, to be compared with that of the first, which changes nothing.
+//! Each rolling restart prints its CPU time. The long tests begin with one that changes nothing, for comparison.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -14,15 +14,27 @@ use crate::{Fleet, keep_busy};
 
 const NESTS: usize = 3;
 
+/// The rolling restarts, each with the build of the new nests. The fleet begins with the old one.
+const RESTARTS: &[(&str, Build)] = &[
+    ("the same build", Build::Old),
+    ("a deploy of a field", Build::New { recharges: false }),
+    ("its rollback", Build::Old),
+    ("a deploy of a field and a message", Build::New { recharges: true }),
+    ("its rollback", Build::Old),
+];
+
+/// The last deploy and its rollback.
+const WITH_MESSAGE: &[(&str, Build)] = RESTARTS.split_at(3).1;
+
 #[test]
 fn a_deploy_and_a_rollback_of_2000_birds_lose_nothing() {
-    deploy_and_roll_back(2_000, None);
+    deploy_and_roll_back(2_000, None, WITH_MESSAGE);
 }
 
 #[test]
 fn a_deploy_and_a_rollback_of_2000_durable_birds_lose_nothing() {
     if Postgres::is_installed() {
-        deploy_and_roll_back(2_000, Some(&Postgres::start_for_nests().unwrap()));
+        deploy_and_roll_back(2_000, Some(&Postgres::start_for_nests().unwrap()), WITH_MESSAGE);
     }
 }
 
@@ -64,22 +76,16 @@ fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock();
     let _busy = keep_busy(4);
-    assert_eq!(deploy_and_roll_back(birds, store), 0, "a nest was suspected");
+    assert_eq!(deploy_and_roll_back(birds, store, RESTARTS), 0, "a nest was suspected");
 }
 
 /// Returns how often a nest has suspected another.
-fn deploy_and_roll_back(birds: u32, store: Option<&Postgres>) -> u64 {
+fn deploy_and_roll_back(birds: u32, store: Option<&Postgres>, restarts: &[(&str, Build)]) -> u64 {
     println!("{birds} birds {}", if store.is_some() { "with a store" } else { "in memory" });
     let mut fleet = Fleet::new(birds);
     fleet.store = store.map(Postgres::url);
     (0..NESTS).for_each(|_| fleet.add_nest());
-    for (name, build) in [
-        ("the same build", Build::Old),
-        ("a deploy of a field", Build::New { recharges: false }),
-        ("its rollback", Build::Old),
-        ("a deploy of a field and a message", Build::New { recharges: true }),
-        ("its rollback", Build::Old),
-    ] {
+    for &(name, build) in restarts {
         // This wakes each meter, and lets the new build set its field.
         fleet.assert_all_counted();
         fleet.restart_all(name, build);
