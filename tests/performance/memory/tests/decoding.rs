@@ -97,14 +97,14 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
     let snapshot =
         b"\x85\xa7species\x01\xa8instance\x92\x01\x01\xa6number\xc0\xa4past\x90\xa5state\xc4\x00";
     let card =
-        b"\x9c\x01\xa1a\xa1b\xa2Up\x01\x90\xc2\xc2\x00\x00\x98\x90\x90\x90\xc0\x80\xc2\xc2\x01\x01";
+        b"\x9f\x01\xa1a\xa1b\xa2Up\x01\x90\x90\x00\xc2\xc2\xa5Voter\x00\x00\x98\x90\x90\x90\xc0\x80\xc2\xc2\x01\x01";
     let one_life = [b"\xa8instance", &life[..]].concat();
     // Each entry is (frame kind, bytes that precede the list, one encoded list element).
     let lists: &[(u8, Vec<u8>, &[u8])] = &[
         (12, b"\x81\xa5cards".to_vec(), card),
         (16, b"\x82\xa6vector\x82\xa9watermark\x00\xa4seqs\x80\xa2up".to_vec(), id),
         (16, b"\x82\xa6vector\x82\xa9watermark\x00\xa4seqs\x80\xa2up".to_vec(), b"\x07"),
-        (29, b"\x83\xa4seal\x01\xa4part\x01\xa7listing".to_vec(), &life),
+        (29, b"\x84\xa4seal\x01\xa4part\x01\xa4view\x01\xa7listing".to_vec(), &life),
         (32, [b"\x82", &one_life[..], b"\xa7crashes"].concat(), b"\x92\x01\x01"),
         (
             32,
@@ -125,7 +125,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
         (
             42,
             b"\x85\xa6origin\x01\xa4hops\x00\xa5known\x01\xa6oldest\x01\xa8requests".to_vec(),
-            b"\x96\x01\xa1a\xa4Stop\x01\xc2\x92\x01\x01",
+            b"\x96\x01\xa1a\xa6Revive\x01\xc2\x92\x01\x01",
         ),
         (43, b"\x82\xa5delta\xc0\xa9responses".to_vec(), b"\x93\x01\xa7Stopped\xc0"),
         (44, b"\x82\xa6number\x01\xa3ids".to_vec(), b"\x07"),
