@@ -31,7 +31,6 @@ pub(crate) mod expansion;
 mod feed;
 pub(crate) mod field_rules;
 pub(crate) mod fields;
-pub(crate) mod foreign_fields;
 pub(crate) mod handlers;
 pub(crate) mod hatching;
 pub(crate) mod macros;

@@ -3,10 +3,12 @@
 //!
 //! - `open_calls`: counts those calls, for an instance that ends.
 //! - `crash_exemptions`: whether a crash has interrupted a message that Flock itself repeats.
+//! - `foreign_fields`: the fields of the instance's snapshot that this build doesn't know.
 //! - `mailbox_probe`: whether messages wait at the actor's `Addr`.
 //! - `panic_watch`: whether a follower's repeated message has caused a crash.
 
 pub(crate) mod crash_exemptions;
+pub(crate) mod foreign_fields;
 pub(crate) mod mailbox_probe;
 mod open_calls;
 pub(crate) mod panic_watch;
@@ -28,8 +30,8 @@ use crate::cluster::delivery::freeze_detector::FreezeCount;
 use crate::cluster::delivery::inbox::Pick;
 use crate::cluster::delivery::reply::AnswerTo;
 use crate::engine::ancestry::Ancestry;
-use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::in_flight::crash_exemptions::CrashExemptions;
+use crate::engine::in_flight::foreign_fields::ForeignFields;
 use crate::engine::in_flight::mailbox_probe::MailboxProbe;
 use crate::engine::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 use crate::engine::in_flight::panic_watch::PanicWatch;

@@ -19,8 +19,8 @@ use crate::cluster::delivery::decode::BindingPurpose;
 use crate::cluster::delivery::field_rules::FieldRules;
 use crate::cluster::delivery::payloads::{DecodeAs, Reading};
 use crate::engine::bird::any_actor::{Measured, Merged};
-use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::bird::{Bird, Hatching, Standby};
+use crate::engine::in_flight::foreign_fields::ForeignFields;
 
 /// A bird whose state moves with it to another nest.
 ///

@@ -16,11 +16,11 @@ use crate::cluster::delivery::builds::unread::{Method, Mismatch};
 use crate::cluster::delivery::builds::wait::UnreadSnapshot;
 use crate::cluster::delivery::envelope::EncodedCall;
 use crate::cluster::delivery::orders::InstanceEnd;
-use crate::engine::bird::foreign_fields::ForeignFields;
 use crate::engine::bird::handlers::Handlers;
 use crate::engine::durability::Engine;
 use crate::engine::feeds::wire::{self, FOLLOW, LOCATE};
 use crate::engine::in_flight::InFlight;
+use crate::engine::in_flight::foreign_fields::ForeignFields;
 use crate::engine::supervision::bird_task::Restarter;
 
 /// Whether the bird may take this message now. A typed one comes from its own build, and needs no check.

@@ -27,7 +27,7 @@ impl ForeignFields {
     }
 
     /// Adds the fields to `encoded`, which is the encoding of `snapshot`, and reports those that have lost their place.
-    pub(super) fn add_to(
+    pub(crate) fn add_to(
         &mut self,
         snapshot: &dyn Value,
         encoded: Bytes,
