@@ -1,6 +1,5 @@
 //! Periodic work of the data plane: enforces deadlines, retries messages and expires entries.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,12 +10,16 @@ use crate::base::error::CallError;
 use crate::base::runtime::time_slice;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
-
 use crate::cluster::delivery::envelope::Envelope;
+use crate::cluster::delivery::inactive_entries::Round;
 
 /// How often deadlines are checked. A call may time out up to two intervals late, because its timer
 /// only starts at the next check, and its expiry is only noticed at another check.
 const EVERY: Duration = Duration::from_millis(20);
+
+/// How much of each interval the check of the inactive entries may take. The data thread needs the rest for its links
+/// and for the store.
+const TIME_FOR_ENTRIES: Duration = Duration::from_micros(500);
 
 /// How often to retry a bird lookup while calls are waiting for its result.
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -40,6 +43,7 @@ impl DataPlane {
         async move {
             let mut ticks = tokio::time::interval(EVERY);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            let mut round = Round::default();
             loop {
                 let due = tokio::select! {
                     biased;
@@ -50,7 +54,7 @@ impl DataPlane {
                 if let Some(due) = due {
                     plane.stats.add_lag("data", due.elapsed());
                     time_slice::tick();
-                    plane.sweep();
+                    plane.sweep(&mut round);
                 }
                 if queues.is_active() {
                     plane.route_queued();
@@ -61,7 +65,7 @@ impl DataPlane {
         }
     }
 
-    fn sweep(self: &Arc<Self>) {
+    fn sweep(self: &Arc<Self>, round: &mut Round) {
         let now = self.now();
         if let Some(stamp) = self.timestamps.take_newer() {
             self.nest.submit(Input::Observed { stamp });
@@ -73,31 +77,36 @@ impl DataPlane {
         self.queues.sweep();
         self.flushes.sweep(now);
         self.agreements.sweep();
-        self.check_inactive_entries(now);
+        self.check_inactive_entries(round);
         self.recipients.sweep(self, now);
         self.service.sweep(self, now);
     }
 
     /// Schedules periodic checks of this entry, until it has a running instance or is removed.
     pub(super) fn track_inactive(&self, entry: &Arc<BirdEntry>) {
-        self.inactive_entries.add([entry.clone()]);
+        self.inactive_entries.add(entry.clone());
     }
 
-    fn check_inactive_entries(self: &Arc<Self>, now: Time) {
-        let Some(mut entries) = self.inactive_entries.take_if_due(now) else { return };
-        let mut seen = HashSet::new();
-        // An entry may be in the list twice.
-        entries.retain(|entry| {
-            seen.insert(Arc::as_ptr(entry)) && self.check_inactive_entry(entry, now)
-        });
-        let waits = entries.iter().filter_map(|entry| match entry.phase() {
-            BirdPhase::Waiting(asked) => Some(now.since(asked)),
-            _ => None,
-        });
-        let mut waits: Vec<_> = waits.collect();
-        self.waiting.store(waits.len(), Ordering::Relaxed);
-        self.gauges.note_look_ups(&mut waits);
-        self.inactive_entries.add(entries);
+    /// Begins or continues a round of checks.
+    fn check_inactive_entries(self: &Arc<Self>, round: &mut Round) {
+        let now = self.now();
+        if round.is_over() {
+            *round = self.inactive_entries.begin_round();
+        }
+        while !round.is_over() {
+            self.inactive_entries.check_chunk(round, |entry, waits| {
+                let stays = self.check_inactive_entry(entry, now);
+                if stays && let BirdPhase::Waiting(asked) = entry.phase() {
+                    waits.push(now.since(asked));
+                }
+                stays
+            });
+            if !round.is_over() && self.now().since(now) > TIME_FOR_ENTRIES {
+                return;
+            }
+        }
+        self.waiting.store(round.waits.len(), Ordering::Relaxed);
+        self.gauges.note_look_ups(&mut round.waits);
     }
 
     /// Checks an entry without a running instance. Returns `false` if the entry needs no further

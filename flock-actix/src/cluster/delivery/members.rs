@@ -5,11 +5,14 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use flock_proto::{NestId, View};
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 
 use crate::base::runtime::lock;
 
 pub(crate) struct Members {
     view: ArcSwap<View>,
+    changes: Notify,
     me: AtomicU64,
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
@@ -17,12 +20,24 @@ pub(crate) struct Members {
 
 impl Members {
     pub(super) fn new(view: Arc<View>) -> Self {
-        Self { me: AtomicU64::new(view.me().0), view: ArcSwap::new(view), former: Mutex::default() }
+        Self {
+            me: AtomicU64::new(view.me().0),
+            view: ArcSwap::new(view),
+            changes: Notify::new(),
+            former: Mutex::default(),
+        }
     }
 
     /// Returns the previous view.
     pub(super) fn replace(&self, view: Arc<View>) -> Arc<View> {
-        self.view.swap(view)
+        let before = self.view.swap(view);
+        self.changes.notify_waiters();
+        before
+    }
+
+    /// Resolves at the first new view after this call, even if it is polled only later.
+    pub(super) fn changed(&self) -> Notified<'_> {
+        self.changes.notified()
     }
 
     /// Like [`Self::view`], but cheaper if the result is dropped soon.

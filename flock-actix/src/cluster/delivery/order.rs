@@ -44,11 +44,27 @@ const ASK_AGAIN: Duration = Duration::from_millis(10);
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl DataPlane {
+    /// Runs a scan that a wait repeats. While many birds move, a scan takes milliseconds. It is then followed by a pause of
+    /// twice that time, so that the thread gets to the work that the wait is for.
+    async fn paced<T>(&self, scan: impl FnOnce() -> T) -> T {
+        let begun = self.now();
+        let result = scan();
+        let took = self.now().since(begun);
+        if took > LOOK_AGAIN {
+            tokio::time::sleep(took * 2).await;
+        }
+        result
+    }
+
     /// Waits for an answer of `nest`. Returns `None` once that is no member: a nest that leaves drops its last questions.
     async fn while_member<T>(&self, nest: NestId, answer: impl Future<Output = T>) -> Option<T> {
         let gone = async {
-            while self.is_other_member(nest) {
-                tokio::time::sleep(ASK_AGAIN).await;
+            loop {
+                let changed = self.members.changed();
+                if !self.is_other_member(nest) {
+                    return;
+                }
+                changed.await;
             }
         };
         tokio::select! {

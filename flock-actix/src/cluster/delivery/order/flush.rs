@@ -158,7 +158,7 @@ impl DataPlane {
 
     async fn settle_messages(self: &Arc<Self>, depth: usize) -> Flushed {
         let (view, until) = (self.view(), self.now() + PATIENCE);
-        let mut held = self.held_names();
+        let mut held = self.paced(|| self.held_names()).await;
         let mut flushed = Flushed::InView(view.fingerprint().0);
         if held.is_empty() && lock(&self.flushes.forwards).is_empty() {
             flushed = Flushed::InAnyView;
@@ -176,7 +176,7 @@ impl DataPlane {
                 return Flushed::NotYet;
             }
             sleep(LOOK_AGAIN).await;
-            held.retain(|(name, _)| self.holds(name));
+            self.paced(|| held.retain(|(name, _)| self.holds(name))).await;
         }
         let forwards: Vec<_> =
             lock(&self.flushes.forwards).iter().map(|(nest, last)| (*nest, *last)).collect();
@@ -190,7 +190,7 @@ impl DataPlane {
             flushed = flushed.and(there);
         }
         // Forwarded messages may have come back meanwhile.
-        if has_forwarded && self.held_names().iter().any(is_unsettled) {
+        if has_forwarded && self.paced(|| self.held_names().iter().any(is_unsettled)).await {
             Flushed::NotYet
         } else {
             flushed

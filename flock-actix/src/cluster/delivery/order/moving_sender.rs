@@ -69,7 +69,7 @@ impl DataPlane {
 
     async fn deliver_own_casts(self: &Arc<Self>) {
         let view = self.view();
-        let mut held = self.held_names();
+        let mut held = self.paced(|| self.held_names()).await;
         held.retain(|(name, species)| {
             view.owner_for(hash64(name), Needs::of(*species)) != Some(view.me())
         });
@@ -82,7 +82,9 @@ impl DataPlane {
         };
         while !self.is_closed() && (!names.is_empty() || self.queues.is_switching()) {
             sleep(LOOK_AGAIN).await;
-            names.retain(|name| (self.holds(name) && !is_grounded(name)) || self.queues.has(name));
+            let waits =
+                |name: &Arc<str>| (self.holds(name) && !is_grounded(name)) || self.queues.has(name);
+            self.paced(|| names.retain(waits)).await;
         }
         let view = self.view();
         let links = view.members().iter().flat_map(|member| self.links_to(member.id, None));
