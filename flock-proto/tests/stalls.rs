@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flock_proto::Input;
+use flock_proto::wire::{Frame, Header, Suspected};
+use flock_proto::{Hlc, Input};
 
 use crate::direct::Direct;
 
@@ -55,4 +56,18 @@ fn a_nest_that_is_always_late_still_notices_a_dead_peer() {
         flock.feed(0, Input::Tick);
     }
     assert!(is_alone(&flock));
+}
+
+#[test]
+fn a_frame_that_has_overtaken_a_long_backlog_says_nothing_about_clocks() {
+    let mut flock = Direct::of(2);
+    let author = flock.nest(1).id();
+    let stamp = Hlc::at(flock.now + Duration::from_secs(20));
+    let header = Header { hops: 0, stamp, author, dest: flock.nest(0).id() };
+    let frame = Frame::Suspected(Suspected { incarnation: 0 }).encode(header);
+    flock.feed(0, Input::Frame { from: author, frame });
+    assert_eq!(flock.skews, []);
+    let frame = Frame::DialledBack(()).encode(header);
+    flock.feed(0, Input::Frame { from: author, frame });
+    assert_eq!(flock.skews.len(), 1);
 }

@@ -305,7 +305,8 @@ impl ControlSink for Core {
 #[cfg(test)]
 mod tests {
     use actix::{AsyncContext, Context};
-    use flock_proto::Hlc;
+    use flock_proto::wire::{Frame, Header, Suspected};
+    use flock_proto::{Hlc, NestId};
 
     use crate::cluster::control::core_handle::*;
 
@@ -347,6 +348,23 @@ mod tests {
         let (last, more) = core.take_messages();
         assert!(!more && matches!(last[..], [CoreMessage::Input(Input::Tick)]));
         assert_eq!(lock(&core.inbox).bytes, 0);
+    }
+
+    #[actix::test]
+    async fn news_about_liveness_overtakes_a_backlog() {
+        let core = core();
+        let header = Header { hops: 0, stamp: Hlc(1), author: NestId(1), dest: NestId(2) };
+        let suspected = Frame::Suspected(Suspected { incarnation: 0 }).encode(header);
+        let long_ago = Time::default();
+        lock(&core.inbox).messages.push_back((long_ago, message()));
+        lock(&core.inbox).bytes += OVERHEAD;
+        core.submit(Input::Tick);
+        core.submit(Input::Frame { from: NestId(1), frame: suspected });
+        let (messages, _) = core.take_messages();
+        assert!(matches!(
+            messages[..],
+            [CoreMessage::Input(Input::Frame { .. }), _, CoreMessage::Input(Input::Tick)]
+        ));
     }
 
     #[actix::test]

@@ -153,15 +153,15 @@ impl Clocks {
         self.show_wall_clock(now, out);
     }
 
-    /// Advances this nest's clock past the timestamp of a control frame. A timestamp that is too
-    /// far ahead is ignored, and `ClockSkew` is reported for the frame's author.
+    /// Advances this nest's clock past the timestamp of a control frame. Ignores a timestamp that is
+    /// too far ahead, and returns `false` if the author's clock therefore seems wrong.
     pub(super) fn observe_peer(
         &mut self,
         now: Time,
         peers: &Peers,
         header: &Header,
         out: &mut Vec<Effect>,
-    ) {
+    ) -> bool {
         let Header { author, stamp, .. } = *header;
         if self.wall.unconfirmed().is_some() && self.count_vote(now, author, stamp.time()) {
             self.wall.follow_system();
@@ -171,19 +171,27 @@ impl Clocks {
             }
             self.show_wall_clock(now, out);
         }
-        let wall = self.wall_time(now);
-        let is_accepted = self.hlc.observe(wall, stamp);
+        let is_accepted = self.hlc.observe(self.wall_time(now), stamp);
         self.flock.note(author, (!is_accepted).then_some(stamp), now);
-        if is_accepted || self.may_be_right(now, stamp.time()) {
-            return;
-        }
+        is_accepted || self.may_be_right(now, stamp.time())
+    }
+
+    /// Reports `ClockSkew` for the author of a frame, once.
+    pub(super) fn report_skew(
+        &mut self,
+        now: Time,
+        peers: &Peers,
+        header: &Header,
+        out: &mut Vec<Effect>,
+    ) {
+        let Header { author, stamp, .. } = *header;
         // The author's metadata may not have arrived yet, so fall back to the name on the link.
         let card = peers.roster.card(author).map(|card| card.name.clone());
         let nest = card.or_else(|| peers.links.get(&author).map(|link| link.peer.name.clone()));
         if let Some(nest) = nest
             && self.skewed.insert(author)
         {
-            let ahead_ms = stamp.time().ahead_of(wall) / 1000;
+            let ahead_ms = stamp.time().ahead_of(self.wall_time(now)) / 1000;
             out.push(Effect::Tell(Event::ClockSkew { nest, ahead_ms }));
         }
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::nest::io::Io;
 use crate::nest::io::links::Link;
-use crate::wire::{Frame, FrameError, Header, is_replication};
+use crate::wire::{Frame, FrameError, Header, is_about_liveness, is_replication};
 use crate::{Effect, Event, NestId};
 
 impl Io {
@@ -31,7 +31,12 @@ impl Io {
             self.pass_on(from, header.dest, bytes);
             return None;
         }
-        self.clocks.observe_peer(self.now, &self.peers, &header, &mut self.effects);
+        let is_plausible =
+            self.clocks.observe_peer(self.now, &self.peers, &header, &mut self.effects);
+        // A ping can overtake the inputs that wait, and then comes from after this nest's `now`.
+        if !is_plausible && !is_about_liveness(bytes) {
+            self.clocks.report_skew(self.now, &self.peers, &header, &mut self.effects);
+        }
         if is_replication(bytes) {
             self.counters.replication_received += bytes.len() as u64;
         }
