@@ -187,6 +187,22 @@ fn the_work_to_send_a_bird_to_another_build_does_not_grow_with_the_number_of_bir
 }
 
 #[test]
+fn the_last_moves_of_a_long_leave_may_take_long_too() {
+    let mut flock = flock_with(FEW, 1);
+    let req = flock.req();
+    flock.feed(1, Input::Leave { req });
+    flock.pass(Duration::from_secs(1));
+    while !flock.answers.contains_key(&(1, req)) {
+        let (_, queued) = flock.nest(1).move_counts();
+        flock.pass(Duration::from_secs(if queued > 0 { 3 } else { 40 }));
+        flock.depart();
+        flock.bring();
+        flock.hatch();
+    }
+    assert_eq!(flock.answers[&(1, req)], Answer::Left { left_behind: Vec::new() });
+}
+
+#[test]
 fn a_leave_goes_on_beyond_its_time_while_queued_birds_keep_moving() {
     let mut flock = flock_with(FEW, 1);
     let req = flock.req();

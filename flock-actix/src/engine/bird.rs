@@ -142,7 +142,7 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 ///
 /// [`Problem::WorkLost`](crate::watching::Problem::WorkLost) reports a crash, and work that outlasts its wait. The 15 s are three
 /// times the drain timeout, and at most half of a leave's time. A bird whose turn comes late in a leave still gets the last
-/// pause, until three quarters of that time are over.
+/// pause, unless less than a quarter of the leave timeout is left.
 ///
 /// - A moving bird goes on answering. For the last 3.75 s (three quarters of the drain timeout or of the calls' deadline,
 ///   whichever is shorter), it takes no message, and loses the timers and streams of `started`.

@@ -28,8 +28,8 @@ use crate::engine::flock::shutdown_guard::ShutdownGuard;
 /// thread and under any async runtime.
 ///
 /// # Dropping the last handle
-/// The nest then [leaves](Flock::leave) its flock. The drop blocks its thread until that is done, for at most
-/// [`leave_timeout`](crate::Builder::leave_timeout). On a thread that runs birds or jobs, it doesn't block, and the nest
+/// The nest then [leaves](Flock::leave) its flock. The drop blocks its thread until that is done, or until the leave
+/// [runs out of time](crate::Builder::leave_timeout). On a thread that runs birds or jobs, it doesn't block, and the nest
 /// leaves in the background. The handles that birds get don't count.
 ///
 /// **End `main` with `flock.leave().await?` nevertheless.** A blocked thread can't run its `SystemService`s, its actors or

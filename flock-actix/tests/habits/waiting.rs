@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::birds::Ending;
 use flock_actix::in_memory::Migrate;
 use flock_actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -154,6 +155,45 @@ async fn short_work_may_outlast_the_first_half_of_a_leave() {
     poll.vote_later(5 * WORK / 2).await.unwrap();
     flock.nest(0).leave().await.unwrap();
     assert_eq!(poll.votes().await, Ok(1));
+}
+
+/// Writes its last line a moment after it has learned of its end.
+#[derive(Clone, Hatch, Serialize, Deserialize, Migrate)]
+struct Diary(#[hatch(default)] u32);
+
+#[species("diary", id = u64, in_memory)]
+impl Diary {
+    fn will_end(&mut self, _: Ending, ctx: &mut Context<Self>) {
+        ctx.run_later(TICK / 2, |diary, _| diary.0 += 1);
+    }
+
+    pub(crate) fn lines(&self) -> u32 {
+        self.0
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn birds_whose_turn_comes_after_the_leave_timeout_still_finish_short_work() {
+    let timeout = 8 * TICK;
+    let describe = move |nest: Builder| nest.species::<Diary>().leave_timeout(timeout);
+    let flock = TestFlock::with(2, describe).await;
+    flock.nest(1).set_weight(0).await.unwrap();
+    flock.agree().await;
+    let diaries: Vec<_> = (0..4_500).map(|id| flock.nest(1).by_id::<Diary>(id).unwrap()).collect();
+    let lines = async || {
+        let mut sum = 0;
+        for diaries in diaries.chunks(500) {
+            let lines = join_all(diaries.iter().map(|diary| diary.lines())).await;
+            sum += lines.into_iter().map(Result::unwrap).sum::<u32>();
+        }
+        sum
+    };
+    assert_eq!(lines().await, 0);
+    flock.nest(1).set_weight(1).await.unwrap();
+    let begun = Instant::now();
+    assert_eq!(flock.nest(0).leave().await.unwrap().left_behind, []);
+    assert!(begun.elapsed() > timeout, "{:?}", begun.elapsed());
+    assert_eq!(lines().await, 4_500);
 }
 
 /// Each bird has an endless future, and counts its votes.

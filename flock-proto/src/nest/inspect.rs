@@ -10,6 +10,7 @@ use crate::nest::Nest;
 use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
+use crate::nest::io::timers::Timer;
 use crate::nest::moves::Move;
 use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
@@ -327,6 +328,11 @@ impl Nest {
     /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
     pub fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
         self.birds.parts().instances.suspension_of(name)
+    }
+
+    /// When this nest's leave runs out of time, if it is leaving. Each queued bird that gets its turn can postpone that.
+    pub fn leave_deadline(&self) -> Option<Time> {
+        self.leave.as_ref().map(|_| self.io.timers.get(Timer::Leave))
     }
 
     /// The birds that are moving away from this nest.

@@ -49,6 +49,8 @@ pub(crate) struct Io {
     /// How many more names the passes over whole tables may visit in this step. A step is one call
     /// of `Nest::handle`, and begins with [`Config::names_per_step`].
     pub(crate) budget: usize,
+    /// When this nest was asked to leave.
+    pub(crate) leave_began: Option<Time>,
     /// The arguments of `Nest::set_test_calendar`.
     #[cfg(feature = "testing")]
     pub(super) test_calendar: (i64, Option<Time>),
@@ -71,6 +73,7 @@ impl Io {
             timers: Timers::new(now, &config),
             counters: Counters::default(),
             budget: config.names_per_step,
+            leave_began: None,
             #[cfg(feature = "testing")]
             test_calendar: (0, None),
             transfers: Transfers::default(),

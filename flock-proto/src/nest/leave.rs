@@ -32,6 +32,7 @@ pub(super) struct Leave {
 
 impl Leave {
     pub(super) fn begin(io: &mut Io, req: ReqId) -> Self {
+        io.leave_began = Some(io.now());
         io.timers.set(Timer::Leave, io.now() + io.config.leave_for);
         Self { req, cut_short: None, required: None, asks_at: io.now() }
     }

@@ -211,7 +211,7 @@ impl Departures {
 
     /// How many bytes of large states may move at a time.
     fn limit_of_large(&self, io: &Io) -> usize {
-        let is_late = io.timers.get(Timer::Leave) <= io.now() + io.config.leave_for / 3 * 2;
+        let is_late = io.leave_began.is_some() && age_of_leave(io) >= io.config.leave_for / 3;
         if self.is_healing || is_late { usize::MAX } else { io.config.large_moves_bytes }
     }
 
@@ -271,9 +271,17 @@ impl Departures {
 
 /// Keeps a leave from giving up while it still works through its queue, which would lose the states
 /// of the remaining birds. Call this when a queued bird gets its turn.
+///
+/// The last moves and their messages get as much time as the leave has taken so far. If that was
+/// long, the nests are overloaded, and the new owners have a backlog.
 pub(super) fn prolong_leave(io: &mut Io) {
-    let until = io.timers.get(Timer::Leave).max(io.now() + io.config.leave_for / 3);
-    io.timers.set(Timer::Leave, until);
+    let allowance = age_of_leave(io).max(io.config.leave_for / 3);
+    io.timers.set(Timer::Leave, io.timers.get(Timer::Leave).max(io.now() + allowance));
+}
+
+/// Zero unless this nest is leaving.
+fn age_of_leave(io: &Io) -> Duration {
+    io.leave_began.map_or(Duration::ZERO, |began| io.now().since(began))
 }
 
 /// How many birds may be moving to one nest at a time.
@@ -281,8 +289,7 @@ pub(super) fn prolong_leave(io: &mut Io) {
 /// A move takes several round trips, which are slow on a busy machine. A leave must end in time
 /// even then, so its window grows with each second.
 fn window(io: &Io) -> usize {
-    let left = io.timers.get(Timer::Leave).since(io.now());
-    let seconds = io.config.leave_for.saturating_sub(left).as_secs() as usize;
+    let seconds = age_of_leave(io).as_secs() as usize;
     io.config.depart_window.saturating_mul((1 + seconds).min(MAX_WINDOWS))
 }
 
@@ -330,7 +337,7 @@ mod tests {
     #[test]
     fn large_birds_take_turns_until_a_leave_runs_short_of_time() {
         let mut io = Io::with_peers(1, Config { large_moves_bytes: 10, ..Config::default() });
-        io.timers.set(Timer::Leave, io.now() + io.config.leave_for);
+        io.leave_began = Some(io.now());
         let mut moves = Departures::default();
         ["a", "b", "c"].iter().for_each(|name| moves.large.note_size(bird(name), 11));
         let begun = ["a", "b", "c", "small"].map(|name| moves.begin(&io, &bird(name), NestId(1)));

@@ -161,9 +161,10 @@ impl Builder {
     }
 
     /// Sets how long this nest may take to hand its birds over when it
-    /// [leaves](crate::Flock::leave). Dropping the last handle blocks for at most this long. Default: 30 s.
+    /// [leaves](crate::Flock::leave). Default: 30 s.
     ///
     /// A nest with so many birds that they take turns to move goes on beyond this time, for as long as they keep moving.
+    /// Dropping the last handle blocks until the leave has ended, or has run out of time.
     pub const fn leave_timeout(mut self, wait: Duration) -> Self {
         self.chosen.leave_timeout = Some(wait);
         self

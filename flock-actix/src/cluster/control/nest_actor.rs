@@ -330,6 +330,9 @@ impl NestActor {
     fn depart(&self, name: &BirdName, fence: Fence) {
         // Without a reason, the core has ended the bird since, and that effect follows.
         let why = self.nest.suspension_of(name).unwrap_or(Suspension::LastNest);
+        if let Some(deadline) = self.nest.leave_deadline() {
+            self.plane.shutdown.extend_leave(deadline);
+        }
         self.plane.instances().depart(name, fence, why);
     }
 

@@ -91,9 +91,9 @@ impl Settings {
         (self.leave_timeout / 3 * 2).clamp(self.drain_timeout, self.drain_timeout * 3)
     }
 
-    /// How long after the first half of a leave a bird that begins to move late may still wait for its work.
-    pub(crate) fn time_for_late_work(&self) -> Duration {
-        (self.leave_timeout / 4).min(self.drain_timeout * 3)
+    /// The last part of a leave, in which no bird waits for its work, because the states must be sent.
+    pub(crate) fn time_for_states(&self) -> Duration {
+        self.leave_timeout / 4
     }
 
     /// How long messages may wait for a bird's own work. That is less than the default deadline of calls.

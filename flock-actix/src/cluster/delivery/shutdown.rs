@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{BirdName, Input};
+use flock_proto::{BirdName, Input, Time};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -23,6 +23,8 @@ pub(crate) struct Shutdown {
     cut_short: Watched<bool>,
     /// Set when a leave begins: until when its birds may wait for their own work.
     work_until: Watched<Option<Instant>>,
+    /// When the leave runs out of time. The core postpones that while queued birds keep moving.
+    leave_deadline: Mutex<Time>,
     /// Set while the last nest of a flock ends its birds. See `last_words`.
     is_ending_birds: Watched<bool>,
     /// How many [`LeaveDelay`]s exist.
@@ -67,6 +69,16 @@ impl Shutdown {
     /// Until when birds may wait for their own work, if a leave has begun.
     pub(crate) fn work_limit(&self) -> Option<Instant> {
         *self.work_until.borrow()
+    }
+
+    pub(crate) fn extend_leave(&self, until: Time) {
+        let mut deadline = lock(&self.leave_deadline);
+        *deadline = until.max(*deadline);
+    }
+
+    /// How much longer the leave may take. Zero if none has begun.
+    pub(crate) fn time_to_leave(&self, now: Time) -> Duration {
+        lock(&self.leave_deadline).since(now)
     }
 
     pub(super) fn is_delayed(&self) -> bool {

@@ -7,8 +7,8 @@
 //! birds. Then:
 //!
 //! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
-//! 2. The core waits until the others have all that they need, including all messages, or until `leave_timeout`. The
-//!    remaining birds then get up to a second to end.
+//! 2. The core waits until the others have all that they need, including all messages, or until `leave_timeout`. It
+//!    waits longer while queued birds keep moving. The remaining birds then get up to a second to end.
 //! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading.
 //! 4. It stops its threads once all peers have closed their connections, or after a second.
 
@@ -116,9 +116,9 @@ impl NestParts {
         let began = Instant::now();
         let lost_before = self.plane.losses.lost_casts();
 
-        self.plane
-            .shutdown
-            .limit_work(began + self.plane.settings.leave_timeout.min(ANSWER_DEADLINE) / 2);
+        let timeout = self.plane.settings.leave_timeout.min(ANSWER_DEADLINE);
+        self.plane.shutdown.extend_leave(self.plane.now() + timeout);
+        self.plane.shutdown.limit_work(began + timeout / 2);
         self.flush_router(CLOSING_TIMEOUT).await;
         self.put_unused_birds_to_sleep().await;
         if let Some(storage) = &self.storage {

@@ -38,7 +38,11 @@ impl Drop for ShutdownGuard {
             return;
         }
         let began = Instant::now();
-        while !nest.has_ended() && began.elapsed() < nest.plane.settings.leave_timeout {
+        let has_time = || {
+            began.elapsed() < nest.plane.settings.leave_timeout
+                || !nest.plane.shutdown.time_to_leave(nest.plane.now()).is_zero()
+        };
+        while !nest.has_ended() && has_time() {
             std::thread::sleep(LOOK_EVERY);
         }
     }

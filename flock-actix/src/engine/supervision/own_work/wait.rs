@@ -216,8 +216,9 @@ impl<'a> WorkWait<'a> {
         let full_pause = self.time.start + settings.longest_pause();
         let no_time_for_work = async {
             shutdown.no_time_for_work().await;
-            let latest = shutdown.work_limit().map(|limit| limit + settings.time_for_late_work());
-            tokio::time::sleep_until(full_pause.min(latest.unwrap_or(full_pause))).await;
+            let left = shutdown.time_to_leave(commands.entry.home.now());
+            let latest = Instant::now() + left.saturating_sub(settings.time_for_states());
+            tokio::time::sleep_until(full_pause.min(latest)).await;
         };
         let done = poll_fn(|task| {
             // A new reason to end comes first, because it may forbid further answers.
