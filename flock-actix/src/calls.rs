@@ -4,6 +4,7 @@ pub use crate::base::error::CallError;
 pub use crate::durable::calls::durable_call::DurableCall;
 pub use crate::durable::calls::until_some::{MaybeOutcome, UntilSome};
 pub use crate::engine::bird::Chirp;
+pub use crate::engine::calls::deferred_casts::send_now;
 pub use crate::engine::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::engine::calls::request::{Outgoing, Reply};
 pub use crate::engine::calls::router::{Call, Cast};

@@ -17,6 +17,7 @@ use crate::durable::transactions::scope;
 use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::engine::bird::{Bird, Durable, field_rules};
 use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::deferred_casts::Deferral;
 use crate::engine::flock::Flock;
 use crate::engine::versions::{OldState, versioned};
 use crate::ops::repair::end_request::{EndRequest, runs_without_store};
@@ -292,6 +293,14 @@ impl Flock {
             return within;
         }
         let began = plane.now();
+        let deferred = |bird: &BirdName| Deferral::of_call(bird.hash64(), false).ok().flatten();
+        if let Some(deferral) = birds.iter().find_map(deferred) {
+            tokio::select! {
+                biased;
+                () = deferral.flushed() => {}
+                () = plane.side.pause(within / 4) => {}
+            }
+        }
         self.parts().flush_router(within / 4).await;
         plane.await_casts(birds, plane.settings.drain_timeout.min(within / 2)).await;
         within.saturating_sub(plane.now().since(began))

@@ -41,6 +41,7 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 use crate::engine::bird::any_actor::{AnyActor, Polled, Script};
 use crate::engine::bird::handlers::Handlers;
+use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
 use crate::engine::flock::Flock;
 use crate::engine::in_flight::InFlight;
 
@@ -384,6 +385,17 @@ impl Engine {
     /// Returns what notices that the future of a handler was woken by a turn that is undone.
     pub(crate) fn watch_for_undoing(&self) -> UndoWatcher {
         UndoWatcher::new(&self.turns)
+    }
+
+    /// What a message waits for, if a turn of a durable bird is running.
+    #[inline]
+    pub(crate) fn deferral(kind: MessageKind) -> Option<Deferral> {
+        Turns::current()?.deferral(kind)
+    }
+
+    /// What the casts of the hooks of a deleted bird wait for. [`Self::end`] must follow.
+    pub(crate) fn deferral_of_deleted(&self) -> Option<Deferral> {
+        self.turns.deferral(MessageKind::Cast)
     }
 
     /// Begins a turn for a method that actix's mailbox calls. Returns `false` if no durable bird runs.

@@ -34,7 +34,7 @@
 //! - `read_check`: ends a round that only reads.
 //!
 //! Every call must obey two rules of transactions, so these are in `engine::calls`: its `restriction` refuses a plain
-//! call from the user's closure, and its `deferred_casts` keeps what a held bird sends to durable birds until the commit.
+//! call from the user's closure, and its `deferred_casts` keeps the casts of the closure and of held birds until the commit.
 //!
 //! All use `wire`, `members`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators`
 //! reads it.

@@ -5,6 +5,7 @@
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
 //! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
 //!   own. `entries`: one map with its types. `unknown_fields`: what another build has stored in them.
+//! - `casts`: holds the bird's casts until their turn is committed.
 //! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
 //! - `transient_refusal`: whether a method's `Err` follows from a temporary refusal, so that a retry may succeed.
@@ -12,6 +13,7 @@
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
 //! to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with its turn.
 
+mod casts;
 mod copies;
 mod discards;
 pub(crate) mod entries;
@@ -29,7 +31,7 @@ mod tests;
 mod transient_refusal;
 pub(crate) mod unknown_fields;
 
-use std::cell::{Cell, Ref, RefCell, RefMut};
+use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
@@ -45,6 +47,7 @@ use crate::durable::turns::participant::Turn;
 use crate::durable::turns::parts::Participants;
 use crate::durable::turns::transient_refusal::TransientRefusal;
 use crate::durable::warnings;
+use crate::engine::calls::deferred_casts::BirdQueue;
 
 pub(crate) struct Turns {
     gate: Arc<Gate>,
@@ -53,6 +56,8 @@ pub(crate) struct Turns {
     stop: Cell<Stop>,
     waiting: RefCell<Option<Box<Waiting>>>,
     transient_refusal: TransientRefusal,
+    /// Set by the first message that may have to wait.
+    bird_queue: OnceCell<BirdQueue>,
 }
 
 /// What waits until a transaction releases the open turn.
@@ -89,11 +94,13 @@ impl Turns {
             stop,
             waiting: RefCell::default(),
             transient_refusal: TransientRefusal::default(),
+            bird_queue: OnceCell::new(),
         })
     }
 
     pub(crate) fn current() -> Option<Rc<Self>> {
-        CURRENT.with_borrow(Clone::clone)
+        // A message may be sent while its thread ends.
+        CURRENT.try_with(|current| current.borrow().clone()).ok()?
     }
 
     pub(crate) const fn gate(&self) -> &Arc<Gate> {

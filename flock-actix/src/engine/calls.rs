@@ -8,7 +8,7 @@
 //! - `recipient`: a reference to a bird of any species that accepts a certain message. `untyped_bird`: a decoded one.
 //! - `follow`: begins to follow a bird. `following`: the stream of a follower.
 //! - `restriction`: refuses a call to a durable bird from the body of a transaction.
-//! - `deferred_casts`: keeps what a bird sends to durable birds while a transaction holds it.
+//! - `deferred_casts`: makes the casts of durable turns and transactions wait for their commit. `send_queue`: where they wait.
 //! - `measurement`: records calls for metrics and traces.
 //! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
@@ -22,6 +22,7 @@ pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod restriction;
 pub(crate) mod router;
+pub(crate) mod send_queue;
 pub(crate) mod try_send;
 pub(crate) mod underway;
 mod untyped_bird;

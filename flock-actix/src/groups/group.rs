@@ -74,7 +74,7 @@ impl<M: Wire> Group<M> {
     /// A nest that is still a member hasn't answered in time.
     pub fn members(&self) -> GroupRequest<Vec<Member<M>>> {
         let group = self.clone();
-        let request = GroupRequest::new(&self.any.plane, move |until| async move {
+        let request = GroupRequest::new(&self.any, move |until| async move {
             let members = group.any.members(until).await?.into_iter();
             Ok(members.map(|(nest, listed)| group.member(nest, listed)).collect())
         });
@@ -84,6 +84,8 @@ impl<M: Wire> Group<M> {
     /// Sends a message to all members, without waiting for answers. It crosses the network once for each nest.
     ///
     /// Each member gets the broadcasts of one sender in order. A nest that the flock has declared dead gets none.
+    ///
+    /// In a durable bird or a transaction, it [waits for the commit](crate::calls::send_now), as a cast does.
     pub fn broadcast(&self, message: M) {
         if let Some(message) = self.encode_cast(message) {
             self.any.broadcast(message);
@@ -98,7 +100,7 @@ impl<M: Wire> Group<M> {
     pub fn call_all(&self, message: M) -> GroupRequest<Answers<M>> {
         let group = self.clone();
         let message = encode(&self.any.plane, message);
-        GroupRequest::new(&self.any.plane, move |until| async move {
+        GroupRequest::new(&self.any, move |until| async move {
             let mut all = Answers { members: Vec::new(), silent_nests: Vec::new() };
             for (nest, answers) in group.any.call_all(message?, until).await {
                 let Some(answers) = answers else {
@@ -126,7 +128,7 @@ impl<M: Wire> Group<M> {
     pub fn call_one(&self, message: M) -> GroupRequest<M::Result> {
         let group = self.clone();
         let message = encode(&self.any.plane, message);
-        GroupRequest::new(&self.any.plane, move |until| async move {
+        GroupRequest::new(&self.any, move |until| async move {
             group.decode(group.any.call_one(message?, until).await)
         })
     }
@@ -169,7 +171,7 @@ impl<M: Wire> Member<M> {
     pub fn send(&self, message: M) -> GroupRequest<M::Result> {
         let Self { group, nest, listed } = self.clone();
         let message = encode(&group.any.plane, message);
-        GroupRequest::new(&self.group.any.plane, move |until| async move {
+        GroupRequest::new(&self.group.any, move |until| async move {
             group.decode(group.any.call(&nest, &listed, message?, until).await)
         })
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, NestName};
+use flock_proto::{BirdName, NestName, hash64};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -24,6 +24,8 @@ use crate::cluster::delivery::recipients::groups::wire::{GroupQuestion, Listing,
 use crate::cluster::delivery::recipients::wire::{
     Failure, GroupName, Id, Outcome, Question, Target,
 };
+use crate::engine::calls::deferred_casts::{Deferral, IN_DOUBT};
+use crate::engine::calls::send_queue::TurnOutcome;
 
 /// How often a call looks whether a group is still empty.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -54,7 +56,25 @@ impl ListedBirds {
 
 impl AnyGroup {
     pub(super) fn broadcast(&self, message: Bytes) {
-        broadcasts::send(&self.plane, self.name.clone(), self.message_type.clone(), message);
+        self.send_or_defer(message, |group, message| {
+            broadcasts::send(&group.plane, group.name.clone(), group.message_type.clone(), message);
+        });
+    }
+
+    /// The group as a receiver of deferred messages. It differs from a bird of the same name.
+    pub(super) fn receiver(&self) -> u64 {
+        !hash64(self.name.as_str())
+    }
+
+    /// Sends a message that needs no answer, or lets it wait for the commit of its sender.
+    fn send_or_defer(&self, message: Bytes, send: impl FnOnce(&Self, Bytes) + Send + 'static) {
+        let Some(deferral) = Deferral::of_cast(self.receiver()) else { return send(self, message) };
+        let group = self.clone();
+        deferral.keep_with(self.receiver(), message.len(), move |outcome| match outcome {
+            TurnOutcome::Committed => send(&group, message),
+            TurnOutcome::Undone => {}
+            TurnOutcome::Unknown => recipients::lose_cast(&group.plane, &IN_DOUBT),
+        });
     }
 
     pub(super) async fn members(
@@ -191,6 +211,12 @@ impl AnyGroup {
     }
 
     pub(super) fn cast(&self, nest: &NestName, member: &Listing, message: Bytes) {
+        let nest = nest.clone();
+        let member = member.clone();
+        self.send_or_defer(message, move |group, message| group.cast_now(&nest, &member, message));
+    }
+
+    fn cast_now(&self, nest: &NestName, member: &Listing, message: Bytes) {
         match (member.presence, member.bird.as_ref().zip(member.method)) {
             (Presence::Away, Some((bird, method))) => method.cast(&self.plane, bird, &message),
             _ => {

@@ -7,11 +7,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::base::error::{CallError, GroupError};
 use crate::base::runtime::tasks::BoxFuture;
 use crate::cluster::delivery::DataPlane;
+use crate::engine::calls::deferred_casts::Deferral;
+use crate::groups::operations::AnyGroup;
 
 /// Stands for any longer deadline, which an `Instant` might not hold.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -23,6 +25,8 @@ type Operation<T> = Box<dyn FnOnce(Instant) -> BoxFuture<'static, Outcome<T>> + 
 #[must_use = "a request is made when it is awaited"]
 pub struct GroupRequest<T> {
     plane: Arc<DataPlane>,
+    /// The request waits behind the deferred messages to this receiver.
+    receiver: u64,
     within: Duration,
     unsent: Option<(Operation<T>, oneshot::Sender<Outcome<T>>)>,
     outcome: oneshot::Receiver<Outcome<T>>,
@@ -31,13 +35,20 @@ pub struct GroupRequest<T> {
 impl<T> GroupRequest<T> {
     /// `operation` gets the deadline.
     pub(super) fn new<F: Future<Output = Result<T, GroupError>> + Send + 'static>(
-        plane: &Arc<DataPlane>,
+        group: &AnyGroup,
         operation: impl FnOnce(Instant) -> F + Send + 'static,
     ) -> Self {
         let (caller, outcome) = oneshot::channel();
         let operation: Operation<T> = Box::new(|until| Box::pin(operation(until)));
+        let plane = group.plane.clone();
         let within = plane.settings.call_deadline;
-        Self { plane: plane.clone(), within, unsent: Some((operation, caller)), outcome }
+        Self {
+            plane,
+            receiver: group.receiver(),
+            within,
+            unsent: Some((operation, caller)),
+            outcome,
+        }
     }
 
     /// Sets how long to wait. The default for calls is 5 s, as for those to birds.
@@ -55,12 +66,21 @@ impl<T: Send + 'static> Future for GroupRequest<T> {
             && !self.plane.is_closed()
         {
             let within = self.within.min(LONGEST);
+            let earlier =
+                Deferral::of_call(self.receiver, false)?.map(|deferral| deferral.flushed());
+            let request = async move {
+                let until = Instant::now() + within;
+                if let Some(earlier) = earlier {
+                    timeout_at(until, earlier).await.map_err(|_| CallError::TimedOut)?;
+                }
+                operation(until).await
+            };
             // On the nest's own thread, because the caller's runtime may have no timers.
             self.plane.spawn(async move {
                 tokio::select! {
                     biased;
                     () = caller.closed() => {}
-                    outcome = operation(Instant::now() + within) => drop(caller.send(outcome)),
+                    outcome = request => drop(caller.send(outcome)),
                 }
             });
         }

@@ -19,6 +19,7 @@
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
+//! - `casts`: the casts of a turn or a transaction wait for its commit.
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget. `staying_awake`: birds that sleep only then.
 //! - `rush`: calls that are shed, and changes that share a commit.
@@ -35,6 +36,7 @@ mod bench;
 mod birds;
 mod budget;
 mod buyer;
+mod casts;
 mod clerk;
 mod deaths;
 mod deletions;

@@ -19,6 +19,8 @@ use crate::base::runtime::time_slice::IoYield;
 
 thread_local! {
     static COLLECTOR: Collector = Collector::default();
+    /// The hash of the name of the bird whose tasks are being polled.
+    static BIRD: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
 /// Whose code is running on this thread.
@@ -65,6 +67,8 @@ struct Tasks {
     /// Wakes the task that polls the set.
     driver: RefCell<Waker>,
     on_empty: Cell<Option<Waker>>,
+    /// The hash of the name of the bird that has spawned the tasks.
+    bird: Option<u64>,
 }
 
 impl TaskSet {
@@ -146,16 +150,28 @@ pub(crate) fn collect_apart<R>(run: impl FnOnce() -> R) -> (thread::Result<R>, V
     })
 }
 
-/// Runs the tasks of a set that are ready. Returns whether all have finished.
-pub(crate) fn poll_set(set: &mut LocalSet, running: Running, waker: &Waker) -> bool {
+/// Runs the tasks of a bird's set that are ready. Returns whether all have finished.
+pub(crate) fn poll_set(
+    set: &mut LocalSet,
+    running: Running,
+    bird: Option<u64>,
+    waker: &Waker,
+) -> bool {
     activity::note_progress();
     COLLECTOR.with(|collector| {
         let outer = collector.running.replace(running);
+        let outer_bird = BIRD.replace(bird);
         let polled = Pin::new(set).poll(&mut Context::from_waker(waker));
+        BIRD.set(outer_bird);
         collector.running.set(outer);
         collector.spawn_uncollected();
         polled.is_ready()
     })
+}
+
+/// The hash of the name of the bird whose task is running.
+pub(crate) fn bird() -> Option<u64> {
+    BIRD.get()
 }
 
 pub(crate) fn running() -> Running {
@@ -230,7 +246,12 @@ impl Wake for OnSpawn {
 impl Tasks {
     fn start(set: LocalSet) -> Rc<Self> {
         let driver = RefCell::new(Waker::noop().clone());
-        let tasks = Rc::new(Self { set: Some(set).into(), driver, on_empty: Cell::default() });
+        let tasks = Rc::new(Self {
+            set: Some(set).into(),
+            driver,
+            on_empty: Cell::default(),
+            bird: activity::bird(),
+        });
         let driven = tasks.clone();
         let mut io_yield = IoYield::default();
         detach(Box::pin(poll_fn(move |task| {
@@ -243,7 +264,8 @@ impl Tasks {
     /// Runs the tasks that are ready. Returns whether all have finished.
     fn poll(&self) -> bool {
         let mut set = self.set.borrow_mut();
-        let finished = set.take_if(|set| poll_set(set, Running::Work, &self.driver.borrow()));
+        let finished =
+            set.take_if(|set| poll_set(set, Running::Work, self.bird, &self.driver.borrow()));
         if finished.is_some() {
             COLLECTOR.with(|collector| collector.used.set(finished));
             self.on_empty.take().into_iter().for_each(Waker::wake);

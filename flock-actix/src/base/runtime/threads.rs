@@ -21,6 +21,7 @@ mod turmoil;
 
 use std::cell::Cell;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -34,7 +35,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use crate::base::runtime::host::Host;
 use crate::base::runtime::threads::last_sender::LastSender;
 pub(crate) use crate::base::runtime::threads::last_sender::SendingRuntime;
-use crate::base::runtime::{callers, persistent_actor, tasks};
+use crate::base::runtime::{activity, callers, persistent_actor, tasks};
 
 /// Handles for spawning tasks on the threads of a nest. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -158,6 +159,34 @@ pub(crate) fn in_router_lane<R>(run: impl FnOnce() -> R) -> R {
     let result = run();
     LANE.set(outer);
     result
+}
+
+/// What delivery knows about a sender from its thread. Another thread needs that to send the message later.
+#[derive(Clone, Copy)]
+pub(crate) struct SendingThread {
+    lane: Option<(u64, Lane)>,
+    is_bird: bool,
+}
+
+impl SendingThread {
+    pub(crate) fn current() -> Self {
+        Self { lane: LANE.get(), is_bird: sends_for_bird() }
+    }
+
+    /// Runs `send` as if on the sender's thread, so that its message takes the same links as the sender's others.
+    pub(crate) fn act_for(self, send: impl FnOnce()) {
+        let outer_lane = LANE.replace(self.lane);
+        let outer_is_bird = ACTS_FOR_BIRD.replace(self.is_bird);
+        let sent = catch_unwind(AssertUnwindSafe(send));
+        LANE.set(outer_lane);
+        ACTS_FOR_BIRD.set(outer_is_bird);
+        sent.unwrap_or_else(|panic| resume_unwind(panic));
+    }
+}
+
+/// Whether the current code is that of a bird or of one of its tasks, or sends a message for one.
+pub(crate) fn sends_for_bird() -> bool {
+    is_worker() || activity::runs_bird() || ACTS_FOR_BIRD.get()
 }
 
 /// Whether this thread runs the birds of a nest.
@@ -432,4 +461,5 @@ thread_local! {
     /// A nest (`Executors::number`), and the lane of this thread's calls there. Set on those workers, and while a
     /// thread works for the router.
     static LANE: Cell<Option<(u64, Lane)>> = const { Cell::new(None) };
+    static ACTS_FOR_BIRD: Cell<bool> = const { Cell::new(false) };
 }

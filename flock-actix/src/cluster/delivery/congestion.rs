@@ -42,6 +42,20 @@ impl DataPlane {
         is_far_ahead || lock(&self.congestion.crowded).contains(&hash)
     }
 
+    /// Like [`Self::is_congested`], for a cast that waits for a commit behind this many bytes. Its sender wouldn't
+    /// learn that a mailbox on this nest refuses it, so the rules for another nest apply there, too.
+    pub(crate) fn will_be_congested(
+        &self,
+        hash: u64,
+        path: &DeliveryPath<'_>,
+        ahead: usize,
+    ) -> bool {
+        let budget = &self.settings.messages;
+        let is_crowded = matches!(path, DeliveryPath::Inbox(entry)
+            if entry.with(|state| budget.is_crowded(state.inbox.bytes())));
+        is_crowded || ahead > budget.mailbox / 16 || self.is_congested(hash, path)
+    }
+
     #[cold]
     pub(super) fn report_crowded(self: &Arc<Self>, hash: u64, sender: NestId) {
         let (mut reported, now) = (lock(&self.congestion.reported), self.now());

@@ -14,7 +14,7 @@ use flock_proto::{NestState, Suspension};
 use tokio::time::sleep;
 
 use crate::base::error::CallError;
-use crate::base::runtime::{activity, threads};
+use crate::base::runtime::threads;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::commands::Command;
@@ -38,7 +38,7 @@ pub(super) struct LastWords {
 
 /// Whether the current code is that of a bird, or of one of its tasks.
 pub(super) fn is_sent_by_bird() -> bool {
-    threads::is_worker() || activity::bird().is_some()
+    threads::sends_for_bird()
 }
 
 impl State {

@@ -108,8 +108,6 @@ pub(crate) enum DeliveryPath<'a> {
     Link(RemoteRoute),
     /// The path isn't known yet. [`DataPlane::dispatch`] must route the message.
     Unknown,
-    /// The sender keeps the message until its transaction has committed.
-    AfterCommit,
 }
 
 impl DeliveryPath<'_> {

@@ -222,7 +222,7 @@ impl Answers {
     }
 }
 
-/// Holds an answer, unless all that it could have seen is committed.
+/// Holds an answer, unless all that it could have seen is committed, and the casts of its turn have left.
 fn hold_or_send<R: Answer>(
     turns: &Turns,
     since: u64,
@@ -230,8 +230,9 @@ fn hold_or_send<R: Answer>(
     outcome: Result<R, CallError>,
     is_stopping: bool,
 ) {
+    let is_early = || !turns.is_committed() || turns.has_deferred_casts();
     match outcome {
-        Ok(answer) if is_stopping || (!turns.is_committed() && to.is_call()) => {
+        Ok(answer) if is_stopping || (to.is_call() && is_early()) => {
             turns.hold(since, Box::new(move |committed| to.finish(committed.and(Ok(answer)))));
         }
         outcome => to.finish(outcome),

@@ -419,17 +419,21 @@ impl StoredBird {
     }
 
     /// Closes the turns of an instance that has ended. The future resolves when they are committed,
-    /// or can no longer be.
+    /// or can no longer be, and their casts have left.
     pub(crate) fn last_commit(&self) -> impl Future<Output = ()> + use<> {
         let committed = self.instance.as_ref().map(|instance| {
             let turns = &instance.turns;
             turns.end(End::Close { stops_bird: false });
-            turns.gate().committed(turns.version())
+            let casts = turns.has_deferred_casts().then(|| turns.send_queue().flushed());
+            (turns.gate().committed(turns.version()), casts)
         });
         async {
-            if let Some(committed) = committed {
+            if let Some((committed, casts)) = committed {
                 // The callers have got the error, and the next instance reads the store.
                 let _ = committed.await;
+                if let Some(casts) = casts {
+                    casts.await;
+                }
             }
         }
     }
@@ -471,6 +475,13 @@ impl StoredBird {
             // The bird has stopped itself on old state. The store has refused that, like any change.
             InstanceEnd::Itself if self.has_lost_changes() => InstanceEnd::Outdated,
             end => end,
+        }
+    }
+
+    /// Waits until the casts of the instance that has ended have left, or are given up with their commit.
+    pub(crate) async fn send_deferred_casts(&self) {
+        if self.instance.as_ref().is_some_and(|instance| instance.turns.has_deferred_casts()) {
+            self.drain().await;
         }
     }
 

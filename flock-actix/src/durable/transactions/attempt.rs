@@ -13,11 +13,13 @@ use crate::durable::transactions::round::Membership;
 use crate::durable::transactions::round_state::Returned;
 use crate::durable::transactions::scope;
 use crate::durable::transactions::unnamed_birds::UnnamedBirds;
+use crate::engine::calls::deferred_casts::Deferral;
 
 pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     membership: &mut Membership,
     timer: &mut LeaseTimer,
     unnamed_birds: Arc<UnnamedBirds>,
+    deferral: Deferral,
     body: impl FnOnce(Transaction) -> F,
 ) -> Result<Returned, AttemptError> {
     let (calls, mut interrupted) =
@@ -25,7 +27,7 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     if let Some(leases) = membership.leases() {
         timer.leases = leases;
     }
-    let body = CallOrigin::Internal.of_task(body(Transaction(calls.clone())));
+    let body = deferral.scope(CallOrigin::Internal.of_task(body(Transaction(calls.clone()))));
     let body = async {
         tokio::select! {
             biased;

@@ -26,6 +26,8 @@ use crate::durable::transactions::unnamed_birds::UnnamedBirds;
 use crate::durable::transactions::wire::not_stored;
 use crate::durable::transactions::{attempt, orphans, part_receipts, scope};
 use crate::engine::calls::ATTEMPTS_THAT_CRASH;
+use crate::engine::calls::deferred_casts::{DeferredCastsGuard, Sender};
+use crate::engine::calls::send_queue::TurnOutcome;
 use crate::store::Capabilities;
 
 /// The first slow attempt may be due to a pause of the process.
@@ -41,6 +43,8 @@ pub(super) struct Coordinator {
     backoff: Backoff,
     /// Whether the commit of an attempt may have landed.
     is_in_doubt: bool,
+    /// What the closure has sent in that attempt. It counts as lost, unless the closure runs again.
+    casts_in_doubt: Option<DeferredCastsGuard>,
     crashes: u32,
     slow_attempts: u32,
     attempts_without_bird: u32,
@@ -61,6 +65,7 @@ impl Coordinator {
             plan,
             backoff: Backoff::CALLS,
             is_in_doubt: false,
+            casts_in_doubt: None,
             crashes: 0,
             slow_attempts: 0,
             attempts_without_bird: 0,
@@ -95,11 +100,32 @@ impl Coordinator {
             Err(error) => return self.on_not_begun(error).map(|()| None),
         };
         let unnamed_birds = Arc::new(UnnamedBirds::new(self.plan.clone(), self.round_entry.misses));
+        // The key has no receipt, so no earlier attempt has landed.
+        self.casts_in_doubt.take().inspect(|casts| casts.settle(TurnOutcome::Undone));
+        let mut casts = DeferredCastsGuard::new(Arc::default());
+        let deferral = casts.deferral(Sender::BeforeCommit);
         let returned =
-            attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), body).await;
+            attempt::run(&mut membership, &mut self.timer, unnamed_birds.clone(), deferral, body)
+                .await;
+        if returned.as_ref().is_ok_and(|returned| !returned.is_err) {
+            // The commit may go on after this future is dropped.
+            casts.on_drop = TurnOutcome::Unknown;
+        } else {
+            casts.settle(TurnOutcome::Undone);
+        }
         match self.finish(&mut membership, returned).await {
-            Ok(finished) => Ok(Some(finished)),
-            Err(error) => self.on_failed(&membership, &unnamed_birds, error).map(|()| None),
+            Ok(finished) => {
+                casts.release();
+                Ok(Some(finished))
+            }
+            Err(error) => {
+                if membership.may_have_landed() {
+                    self.casts_in_doubt = Some(casts);
+                } else {
+                    casts.settle(TurnOutcome::Undone);
+                }
+                self.on_failed(&membership, &unnamed_birds, error).map(|()| None)
+            }
         }
     }
 

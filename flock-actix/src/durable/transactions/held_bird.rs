@@ -11,7 +11,7 @@ use flock_proto::{MessageId, Time};
 use crate::base::codec;
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::base::runtime::bugs::{Bug, planted};
-use crate::base::runtime::tasks::spawn_local;
+use crate::base::runtime::tasks::{detach, spawn_local};
 use crate::base::spans;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::cluster::delivery::boxed_call::BoxedCall;
@@ -38,6 +38,7 @@ use crate::durable::turns::machine::Halt;
 use crate::durable::unique_values::participant::{CHANGE_CLAIMS, Change};
 use crate::engine::bird::any_actor::{AnyActor, Script};
 use crate::engine::bird::handlers::Handlers;
+use crate::engine::calls::deferred_casts::{Deferral, Sender};
 use crate::engine::in_flight::{InFlight, InFlightGuard};
 use crate::store::Write;
 
@@ -205,7 +206,8 @@ impl HeldBird {
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, unhandled: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
-        METHOD_BEGAN.sync_scope(entry.home.now(), || turn.deferred.collect(method));
+        let deferral = turn.deferred.deferral(Sender::MethodInTransaction);
+        METHOD_BEGAN.sync_scope(entry.home.now(), || Deferral::within(Some(deferral), method));
     }
 
     fn abort(self) -> Script {
@@ -224,16 +226,8 @@ impl HeldBird {
         self.held.restart_if_tainted();
         let Self { turns, steps, held: HeldTurns { deferred, .. }, .. } = self;
         let rest = go_on(&turns);
-        let has_sent = !deferred.is_empty();
-        let checked = spawn_local(ReadCheck { turns, steps, deferred }.run(reply));
-        if !has_sent {
-            return rest;
-        }
-        // The casts of the next handler would overtake the deferred ones.
-        Script::after(async move {
-            let _ = checked.await;
-            rest
-        })
+        detach(ReadCheck { turns, steps, deferred }.run(reply));
+        rest
     }
 
     async fn hand_over(

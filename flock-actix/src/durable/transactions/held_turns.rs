@@ -91,7 +91,7 @@ impl HeldTurns {
             number: self.turns.keep_open(),
             has_side_effects: false,
             has_used_context: false,
-            deferred: DeferredCastsGuard::new(),
+            deferred: DeferredCastsGuard::new(self.turns.send_queue()),
         }))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The bird is free meanwhile, so a store that fails delays none of its reads. If the row has a later stamp of the
 //! same instance, the store has accepted that on top of what was read, which proves the same.
-//! Only a bird with deferred casts waits for the check.
+//! The casts of the transaction's methods wait for the check, and then for the coordinator's verdict.
 
 use std::rc::Rc;
 

@@ -24,6 +24,7 @@ use crate::durable::storage::version::Version;
 use crate::durable::turns::discards::Discards;
 use crate::durable::turns::participant::{Committed, Participant as _, Turn, Unsealed};
 use crate::durable::turns::parts::Participants;
+use crate::engine::calls::deferred_casts::Deferral;
 use crate::store::{Changes, Status};
 
 pub(crate) struct Machine {
@@ -37,6 +38,8 @@ pub(crate) struct Machine {
     /// The answers that wait for the open turn. They are held for its commit if it is sealed, and fail if it is
     /// discarded.
     waiters: Vec<HeldAnswer>,
+    /// Set if the open turn has sent casts. One of the `waiters` stands for them.
+    pub(super) casts: Option<Deferral>,
     unpublished: Option<Box<Unpublished>>,
     pub(crate) discards: Discards,
 }
@@ -173,6 +176,7 @@ impl Machine {
             version: 0,
             is_dirty: false,
             waiters: Vec::new(),
+            casts: None,
             unpublished: None,
             discards: Discards::default(),
         }
@@ -303,6 +307,7 @@ impl Machine {
         }
         self.version += u64::from(makes_version);
         let needs = self.version;
+        self.casts = None;
         let out = self.unpublished.get_or_insert_default();
         out.has_version |= makes_version;
         out.weight += changes.weight();
@@ -386,6 +391,7 @@ impl Machine {
     }
 
     fn fail_waiters(&mut self, error: impl Fn(&Self, u64) -> CallError) {
+        self.casts = None;
         for waiter in take(&mut self.waiters) {
             let error = error(self, waiter.since);
             self.unpublished.get_or_insert_default().failed.push((waiter, error));

@@ -77,6 +77,9 @@ impl<B> BirdRef<B> {
     /// While no nest is declared dead, the bird handles it exactly once, after the sender's earlier messages. It waits
     /// through a burst, a broken connection, a move and a failed hatch.
     ///
+    /// In a turn of a durable bird, and in a transaction, it waits for the commit, and is dropped if that change is undone.
+    /// The sender's later messages to this bird wait behind it. [`send_now`](crate::calls::send_now) skips the wait.
+    ///
     /// It is lost if the bird doesn't exist or has ended, after an hour, and if the waiting messages have used up
     /// [their memory](crate::Builder::inbox_bytes). Each loss is [counted](crate::Flock::counters), logged, and a
     /// [problem](crate::watching::Problem::MessagesLost) in health.

@@ -8,7 +8,7 @@ use std::thread::{self, ThreadId};
 use flock_proto::BirdName;
 
 use crate::base::error::{CallError, TransactionRefusal};
-use crate::engine::calls::deferred_casts::{self, DeferredCasts};
+use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
 
 tokio::task_local! {
     static CURRENT: Restriction;
@@ -25,7 +25,7 @@ struct Restriction {
 pub(crate) struct SenderScope {
     thread: ThreadId,
     is_in_body: bool,
-    deferred: Option<DeferredCasts>,
+    deferred: Option<Deferral>,
 }
 
 impl SenderScope {
@@ -33,21 +33,19 @@ impl SenderScope {
         Self {
             thread: thread::current().id(),
             is_in_body: applies(),
-            deferred: DeferredCasts::current(),
+            deferred: Deferral::current(MessageKind::Cast),
         }
     }
 
     /// Runs `send` as its sender would have. The error is a refusal of which the sender's transaction doesn't learn.
     pub(crate) fn resume(self, send: impl FnOnce()) -> Result<(), TransactionRefusal> {
         if self.thread == thread::current().id() {
-            send();
+            Deferral::within(self.deferred, send);
             return Ok(());
         }
-        let deferred =
-            self.deferred.or_else(|| deferred_casts::applies().then(DeferredCasts::undeferred));
         let restriction = Restriction { allows_all: !self.is_in_body, ..Restriction::default() };
         CURRENT.sync_scope(restriction, || {
-            DeferredCasts::within(deferred, send);
+            Deferral::within(self.deferred, send);
             CURRENT.with(|current| current.first_mistake.get().cloned()).map_or(Ok(()), Err)
         })
     }

@@ -29,7 +29,7 @@ use crate::cluster::delivery::stats::CallKind;
 use crate::cluster::overload::origin::CallOrigin;
 use crate::engine::bird::{Hears, Wire};
 use crate::engine::calls::bird_ref::BirdRef;
-use crate::engine::calls::deferred_casts::DeferredCasts;
+use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
 use crate::engine::calls::request::{Reply, Unsent};
 use crate::engine::calls::restriction;
 use crate::engine::flock::router::Router;
@@ -51,7 +51,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
         // Only calls to durable birds are shed.
         let send =
             || if B::DURABLE { origin.of_calls_in(|| call.send(None)) } else { call.send(None) };
-        caught(|| DeferredCasts::within(deferred, send)).unwrap_or_else(|panic| {
+        caught(|| Deferral::within(deferred, send)).unwrap_or_else(|panic| {
             tracing::error!("the code of the message {} for a {} {panic}", B::NAME, B::SPECIES);
             // The outcome is unknown, because the call may have been sent before the panic.
             Reply::failed(CallError::OutcomeUnknown)
@@ -104,7 +104,7 @@ impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
                 .into_iter()
                 .for_each(|plane| plane.losses.lose_cast(to.name().as_str(), &why));
         };
-        if let Err(panic) = caught(|| DeferredCasts::within(deferred, || to.do_send(message))) {
+        if let Err(panic) = caught(|| Deferral::within(deferred, || to.do_send(message))) {
             tracing::error!("the code of a message for {} {panic}", to.name());
         }
     }
@@ -117,7 +117,7 @@ pub struct Call<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
-    deferred: Option<DeferredCasts>,
+    deferred: Option<Deferral>,
     origin: CallOrigin,
     deadline: Option<Duration>,
 }
@@ -125,7 +125,7 @@ pub struct Call<B, M> {
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        let Cast { to, message, span, deferred } = Cast::of(to, message);
+        let Cast { to, message, span, deferred } = Cast::of(to, message, MessageKind::Call);
         Self { to, message, span, deferred, origin: CallOrigin::current(), deadline: None }
     }
 
@@ -147,24 +147,24 @@ pub struct Cast<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
-    deferred: Option<DeferredCasts>,
+    deferred: Option<Deferral>,
 }
 
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
     /// Creates a message to this bird that needs no answer.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
         to.to.home().inspect(|plane| plane.casts.note_sent());
-        Self::of(to, message)
+        Self::of(to, message, MessageKind::Cast)
     }
 
     #[inline]
-    fn of(to: &BirdRef<B>, message: M) -> Self {
+    fn of(to: &BirdRef<B>, message: M, kind: MessageKind) -> Self {
         mailbox::note_new_message();
         // A message to a durable bird is dropped within a transaction. The refusal ends that transaction.
         let is_refused = B::DURABLE && restriction::refuse_plain_call(to.name()).is_err();
         let message =
             if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
-        let deferred = B::DURABLE.then(DeferredCasts::current).flatten();
+        let deferred = Deferral::current(kind);
         Self { to: to.clone(), message, span: spans::are_on().then(Span::current), deferred }
     }
 }

@@ -33,7 +33,8 @@ impl<B> TrySend<B> {
     ///
     /// # Errors
     /// - `Full`: the messages that wait for the bird have used up [their memory](crate::Builder::inbox_bytes). For a bird
-    ///   on another nest, three quarters are enough, or a sixteenth that is still on its way.
+    ///   on another nest, three quarters are enough, or a sixteenth that is still on its way. So they are
+    ///   for a cast that [waits for a commit](crate::calls::send_now).
     /// - `Closed`: this nest has ended, the reference is unbound, or the message can't be encoded.
     pub fn try_send<M: Wire>(&self, message: M) -> Result<(), SendError<M>>
     where

@@ -20,8 +20,9 @@ use crate::cluster::delivery::send::{DeliveryPath, Sent, Target};
 use crate::cluster::delivery::stats::{CallKind, CallRoute};
 use crate::cluster::overload::shedder::CallPermit;
 use crate::engine::calls::callee::{Callee, why_not_started};
+use crate::engine::calls::deferred_casts::Deferral;
 use crate::engine::calls::measurement::{self, Measurement};
-use crate::engine::calls::{deferred_casts, restriction};
+use crate::engine::calls::restriction;
 
 /// A message on its sender's stack. It needs an envelope only if no link takes it directly.
 pub(super) trait UnsentMessage {
@@ -122,10 +123,9 @@ impl Underway {
             }
         }
         let mut info = callee.info(plane, &to, plane.hlc());
-        let path = if callee.is_durable && deferred_casts::applies() {
-            DeliveryPath::AfterCommit
-        } else if TRACED {
-            // Only an `Envelope` can carry the call's span.
+        let deferral = Deferral::of_call(to.hash(), callee.is_durable)?;
+        let path = if TRACED || deferral.is_some() {
+            // Only an `Envelope` can wait, or carry the call's span.
             DeliveryPath::Unknown
         } else {
             to.delivery_path(plane, info.species)
@@ -148,7 +148,7 @@ impl Underway {
         let sender = MessageSender { plane, to: &to, path: &path, callee };
         let sent = match sender.over_link(unsent, &info, within) {
             Some(sent) => sent,
-            None => sender.in_envelope(unsent, &info, parent),
+            None => sender.in_envelope(unsent, &info, parent, deferral),
         };
         drop(path);
         match sent {
@@ -173,6 +173,7 @@ impl Underway {
         if callee.is_durable || info.message == WRAPPED_CALL {
             restriction::refuse_plain_call(to.name())?;
         }
+        let deferral = Deferral::of_call(to.hash(), callee.is_durable)?;
         callee.note_name();
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
         // the next check could end 40 ms late.
@@ -187,8 +188,8 @@ impl Underway {
             .then(|| Measurement::begin(plane, info.weight, span.clone()));
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
         let envelope = span.map(Parent::Local).into_iter().fold(envelope, Envelope::traced);
-        let no_room = if callee.is_durable && deferred_casts::applies() {
-            deferred_casts::keep(to, envelope);
+        let no_room = if let Some(deferral) = deferral {
+            deferral.keep(to, envelope);
             None
         } else {
             to.dispatch(plane, &DeliveryPath::Unknown, envelope).err()
@@ -318,18 +319,26 @@ pub(super) fn try_cast<const REFUSES_EARLY: bool>(
     let parent = spans::are_on()
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
         .flatten();
-    let path = match parent {
-        _ if callee.is_durable && deferred_casts::applies() => DeliveryPath::AfterCommit,
-        Some(_) => DeliveryPath::Unknown,
-        None => to.delivery_path(plane, info.species),
+    let deferral = Deferral::of_cast(to.hash());
+    let path = if parent.is_some() || deferral.is_some() {
+        DeliveryPath::Unknown
+    } else {
+        to.delivery_path(plane, info.species)
     };
-    if REFUSES_EARLY && plane.is_congested(to.hash(), &path) {
+    let is_congested = || match &deferral {
+        Some(deferral) => {
+            let later_path = to.delivery_path(plane, callee.id);
+            plane.will_be_congested(to.hash(), &later_path, deferral.bytes_for(to.hash()))
+        }
+        None => plane.is_congested(to.hash(), &path),
+    };
+    if REFUSES_EARLY && is_congested() {
         return Sent::Failed(CallError::Overloaded);
     }
     let sender = MessageSender { plane, to, path: &path, callee };
     sender.over_link(unsent, &info, CAST_LIFETIME).unwrap_or_else(|| {
         info.deadline = plane.now() + CAST_LIFETIME;
-        sender.in_envelope(unsent, &info, parent)
+        sender.in_envelope(unsent, &info, parent, deferral)
     })
 }
 
@@ -370,6 +379,7 @@ impl MessageSender<'_> {
         unsent: &mut dyn UnsentMessage,
         info: &CallInfo,
         parent: Option<Parent>,
+        deferral: Option<Deferral>,
     ) -> Sent {
         #[cfg(feature = "testing")]
         if let Err(error) = recode(self.plane, self.callee, unsent.slot()) {
@@ -379,8 +389,8 @@ impl MessageSender<'_> {
             Some(parent) => unsent.make_envelope(info).traced(parent),
             None => unsent.make_envelope(info),
         };
-        if matches!(self.path, DeliveryPath::AfterCommit) {
-            deferred_casts::keep(self.to, envelope);
+        if let Some(deferral) = deferral {
+            deferral.keep(self.to, envelope);
             return Sent::Accepted;
         }
         match self.to.dispatch(self.plane, self.path, envelope) {

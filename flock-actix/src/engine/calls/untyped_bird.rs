@@ -15,9 +15,10 @@ use crate::cluster::delivery::payloads::DecodeAs;
 use crate::cluster::delivery::pending_calls::DecodeAnswer;
 use crate::cluster::delivery::send::Target;
 use crate::engine::calls::callee::Callee;
+use crate::engine::calls::deferred_casts::Deferral;
 use crate::engine::calls::request::Reply;
+use crate::engine::calls::restriction;
 use crate::engine::calls::underway::Attempt;
-use crate::engine::calls::{deferred_casts, restriction};
 
 /// How a `BirdRecipient` is sent and stored.
 #[derive(Clone, Serialize, Deserialize)]
@@ -105,10 +106,9 @@ impl UntypedBird {
         let name = self.to.name().as_str();
         let envelope = plane.own_envelope(name, &self.info(plane), body, CAST_LIFETIME);
         plane.casts.note_sent();
-        if self.callee.is_durable && deferred_casts::applies() {
-            deferred_casts::keep(&self.to, envelope);
-        } else {
-            plane.dispatch_or_fail(name, envelope);
+        match Deferral::of_cast(self.to.hash()) {
+            Some(deferral) => deferral.keep(&self.to, envelope),
+            None => plane.dispatch_or_fail(name, envelope),
         }
     }
 

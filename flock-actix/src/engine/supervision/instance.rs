@@ -14,6 +14,7 @@ use crate::cluster::delivery::orders::InstanceEnd;
 use crate::engine::bird::any_actor::{Polled, Script};
 use crate::engine::bird::handlers::Handlers;
 use crate::engine::bird::shared::Shared;
+use crate::engine::calls::deferred_casts::{Deferral, outside_turn};
 use crate::engine::durability::{Engine, Halted};
 use crate::engine::supervision::blueprint::NewActor;
 use crate::engine::supervision::context::ActorContext;
@@ -260,7 +261,12 @@ impl Actor {
                 Polled::Stopped { has_panicked: panic.is_some() }
             }
         };
-        self.drop_context();
+        if matches!(polled, Polled::Crashed(_)) {
+            // What the actor's `Drop` and its last tasks send isn't undone with the turn that has panicked.
+            outside_turn(|| self.drop_context());
+        } else {
+            self.drop_context();
+        }
         polled
     }
 
@@ -278,7 +284,8 @@ impl Actor {
         if let (Halted::Deleted, Some(context)) = (&why, &mut self.context) {
             // Runs the actor's hooks. It ends even if they refuse or panic.
             context.stop();
-            self.poll(shared, cx);
+            let deferral = shared.engine.as_ref().and_then(|engine| engine.deferral_of_deleted());
+            Deferral::within(deferral, || self.poll(shared, cx));
         }
         self.drop_context();
         shared.engine.iter().for_each(|engine| engine.end());

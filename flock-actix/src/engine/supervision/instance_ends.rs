@@ -284,6 +284,9 @@ impl Restarter {
         // Broadcasts must not collect in the mailbox from here on, because it may pass to a rival that has them.
         self.hand_over_memberships(&end);
         if matches!(end, InstanceEnd::Departed(..)) {
+            if let Some(stored) = self.stored() {
+                stored.send_deferred_casts().await;
+            }
             self.plane().recipients.peers.flush(self.plane()).await;
         }
         if matches!(end, InstanceEnd::Departed(Suspension::Move | Suspension::Heal, _))

@@ -26,8 +26,9 @@ use crate::base::runtime::panics::caught;
 use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::base::runtime::threads::{self, Executors, Threads};
 use crate::base::runtime::{lock, persistent_actor, tasks};
+use crate::engine::calls::deferred_casts::send_now;
+use crate::engine::calls::restriction;
 use crate::engine::calls::router::spare_context::SpareContext;
-use crate::engine::calls::{deferred_casts, restriction};
 use crate::engine::flock::router::{CAPACITY, Router};
 
 /// A thread handles at most this many messages before it goes back to its own work.
@@ -123,11 +124,10 @@ impl Mailbox {
     fn may_handle_here(&self) -> bool {
         let is_actix = || Handle::try_current().is_ok() && Arbiter::try_current().is_some();
         // The rules of a transaction must not apply to the messages of other senders.
-        let is_in_transaction = || restriction::applies() || deferred_casts::applies();
         HAS_MADE_MESSAGE.replace(false)
             && !self.needs_data_thread.load(SeqCst)
             && is_actix()
-            && !is_in_transaction()
+            && !restriction::applies()
     }
 
     /// Handles messages for as long as `handle` returns `true`. Returns whether the mailbox is empty. If so, this
@@ -153,7 +153,9 @@ impl Mailbox {
     /// Returns whether this sender may handle further messages.
     fn handle_here(&self, envelope: Envelope<Router>) -> bool {
         let mut spare = SpareContext::take();
-        let has_returned = handle(envelope, &mut Router::default(), &mut spare.context);
+        // The message may be another sender's, so the turn that runs on this thread must not hold it.
+        let has_returned =
+            send_now(|| handle(envelope, &mut Router::default(), &mut spare.context));
         let used = spare.put_back();
         if has_returned && used.is_none() {
             return true;

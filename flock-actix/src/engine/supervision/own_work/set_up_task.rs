@@ -110,7 +110,8 @@ impl SetUpTask {
         let waker = self.watcher.clone().into();
         let poll = |set: &mut LocalSet| {
             let outer = RUNNING.replace(Some(self.watcher.owner));
-            let is_finished = task_set::poll_set(set, Running::SetUpTask, &waker);
+            let is_finished =
+                task_set::poll_set(set, Running::SetUpTask, Some(self.watcher.owner.bird), &waker);
             RUNNING.set(outer);
             is_finished
         };
