@@ -272,7 +272,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// Whether to refuse a value that looks as if a field was renamed: one struct drops a field that isn't
     /// in [`DROPPED_FIELDS`](Self::DROPPED_FIELDS), and gives another its default. A field that
     /// `skip_serializing_if` leaves out doesn't count, except in `OldState::decode` and in a job's checkpoint.
-    /// [`#[species]`](macro@crate::species) sets this to `true` unless its block has the constant.
+    /// The default is `true` for a durable species, and for any that [`#[species]`](macro@crate::species) defines.
     ///
     /// A refused state, entry or argument keeps the bird from hatching, and stays in the store. A refused
     /// message or answer fails with [`NotDecodable`](crate::calls::CallError::NotDecodable). Reminders, outbox
@@ -280,7 +280,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// its query. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts the refusal.
     ///
     /// A rename in a [snapshot](crate::in_memory::Migrate::Snapshot) is refused even if this is `false`.
-    const REFUSES_RENAMES: bool = false;
+    const REFUSES_RENAMES: bool = Self::DURABLE;
 
     /// Whether a bird begins anew if this build can't [restore](crate::in_memory::Migrate::restore) its snapshot.
     /// [`hatch`](Self::hatch) then builds it, and [`Event::StateLost`](crate::watching::Event::StateLost) gives the
@@ -407,10 +407,10 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Whether it takes `&self`.
     #[doc(hidden)]
     const ONLY_READS: bool = false;
-    /// Set if that method takes the result of a job.
+    /// Set if the message is the result of a job.
     #[doc(hidden)]
     const JOB: Option<crate::engine::durability::JobType> = None;
-    /// Set if that method takes the reports of this type of job.
+    /// Set if the message is a report of this type of job.
     #[doc(hidden)]
     const PROGRESS_OF: Option<std::any::TypeId> = None;
     /// The name of that method, if the inbox may call it.
@@ -695,6 +695,10 @@ macro_rules! bird {
                 const HANDLER_MAY_FAIL: bool =
                     $crate::bird!(@probe <$m as $crate::__private::actix::Message>::Result, IS_RESULT);
                 const ANSWERS_AT_ONCE: bool = $crate::bird!(@probe ($b, $m), ANSWERS_AT_ONCE);
+                const JOB: ::core::option::Option<$crate::__private::JobType> =
+                    $crate::bird!(@probe $m, JOB);
+                const PROGRESS_OF: ::core::option::Option<::core::any::TypeId> =
+                    $crate::bird!(@probe $m, PROGRESS_OF);
             }
         )*
         const _: () = assert!(

@@ -12,6 +12,7 @@
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
 //! - `order`: a bird with methods. `undo`, `named_maps`: their tests.
 //! - `long_polls`: hand-written handlers beside methods.
+//! - `handwritten`: a species from `bird!` is as safe as one from `#[species]`.
 //! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `passing_errors`: a method's error that may pass is final for nobody.
@@ -49,6 +50,7 @@ mod failover;
 mod fresh;
 mod gate;
 mod guide;
+mod handwritten;
 mod jobs;
 mod keys;
 mod limits;

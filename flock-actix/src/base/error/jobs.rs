@@ -12,10 +12,10 @@ pub enum JobError {
     /// The job can't be encoded and read back, or has more than 64 KiB.
     #[error("the job can't be stored: {}", Shown(.0))]
     NotEncodable(String),
-    /// The species has no method that takes [`Done`](crate::jobs::Done) with this type of job.
+    /// The species has no method or handler that takes [`Done`](crate::jobs::Done) with this type of job.
     #[error(
         "nothing would take the job's result; give the species a method that takes `Done<{0}>`, or list the \
-         job in `#[species(…, jobs(…))]`"
+         job in `#[species(…, jobs(…))]`, or a handler of that message in `bird!`"
     )]
     NoMethod(&'static str),
     /// The job's name is invalid.

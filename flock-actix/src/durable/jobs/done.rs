@@ -11,7 +11,7 @@ use crate::durable::jobs::job::Job;
 use crate::durable::jobs::stored::{JobFailure, JobResult};
 
 /// The message that a bird receives when its job `J` has ended. Write a [method](macro@crate::species)
-/// that takes it.
+/// that takes it, or list a `Handler` of it in [`bird!`](crate::bird!).
 ///
 /// The job is removed in the commit of that method's changes, so they take effect once. If the method
 /// returns an error or panics, its turn is undone, and it gets the same result again after a pause of
@@ -19,6 +19,31 @@ use crate::durable::jobs::stored::{JobFailure, JobResult};
 ///
 /// If nobody needs the result, leave the method out, and list the job in the attribute:
 /// `#[species("user", id = u64, jobs(Welcome))]`. A job that gives up is still logged.
+///
+/// A `Handler` can't await, because its later turns wouldn't commit with the job's removal:
+///
+/// ```compile_fail,E0080
+/// # use actix::prelude::*; use flock_actix::jobs::*; use flock_actix::{Bird, Hatching, bird};
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Welcome;
+/// # impl Job for Welcome {
+/// #     type Output = ();
+/// #     async fn run(self, _: Attempt) -> Result<(), AttemptError> { Ok(()) }
+/// # }
+/// # struct User;
+/// # impl Actor for User { type Context = Context<Self>; }
+/// # impl Bird for User {
+/// #     type Args = ();
+/// #     async fn hatch(_: (), _: &Hatching) -> anyhow::Result<Self> { Ok(User) }
+/// # }
+/// impl Handler<Done<Welcome>> for User {
+///     type Result = ResponseFuture<()>; // must be `()`
+///     fn handle(&mut self, _: Done<Welcome>, _: &mut Context<Self>) -> Self::Result {
+///         Box::pin(async {})
+///     }
+/// }
+/// bird!(User as "user", durable { Done<Welcome> as "welcomed" });
+/// # fn main() {}
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Done<J: Job> {

@@ -117,6 +117,17 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     where
         B: Hears<M>,
     {
+        // `#[species]` checks its methods itself.
+        if B::JOB.is_some() && B::METHOD.is_none() {
+            assert!(
+                B::DURABLE,
+                "only a durable bird has jobs; remove the handler of `Done`, or make the species durable"
+            );
+            assert!(
+                B::ANSWERS_AT_ONCE,
+                "a job's result takes effect in one turn; give the handler of `Done` the result type `()`"
+            );
+        }
         let accepted = AcceptedMessage {
             name: B::NAME,
             id: B::ID,

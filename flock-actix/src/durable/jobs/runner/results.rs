@@ -115,7 +115,8 @@ impl JobRunner {
         });
         let error = match fired {
             Ok(Fired::Method(error)) => error,
-            Ok(Fired::Handler(_)) => Some(no_method(job)),
+            // A handler of `Done` that answers later doesn't compile.
+            Ok(Fired::Handler(_)) => None,
             Err(why) => Some(why),
         };
         end_internal_call(&self.turns, error, actor.is_stopping())
