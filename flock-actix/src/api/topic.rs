@@ -117,6 +117,7 @@ impl<E: TopicEvent> Publishes for Topic<E> {
 // `bird!` takes no type parameters, so the rest is what it would write.
 impl<E: TopicEvent> SpeciesInfo for Topic<E> {
     const SPECIES: &'static str = E::PREFIX;
+    const ID_PREFIX: Option<&'static str> = Some(E::PREFIX);
     const HANDLERS: &'static [MessageHandler<Self>] =
         &[MessageHandler::new::<Chirp>(), MessageHandler::new::<Publish<E>>()];
     const DEMAND: Option<Demand> = Probe::<Self>::DEMAND;

@@ -395,8 +395,8 @@ pub enum CallError {
         "no bird of this name exists: it isn't started, its `hatch` says that it is gone, or its species doesn't accept the name"
     )]
     NoSuchBird,
-    /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef). Nothing was
-    /// handled.
+    /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef), or the name is
+    /// [reserved](crate::birds::ById::PREFIX) for another species. Nothing was handled.
     #[error("the bird is of another species than the `BirdRef`{}", .actual.as_ref().map(|s| format!(": {}", Shown(s))).unwrap_or_default())]
     WrongSpecies {
         /// The wire name of the bird's species; `None` if the bird's nest didn't send it.

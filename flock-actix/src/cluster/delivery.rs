@@ -35,7 +35,7 @@
 //!
 //! - `instances`: starts and ends birds as the core decides. `orders`: what it is told, and what it reports.
 //! - `effects`: the core's other decisions. `commands`: the commands that wait for an instance.
-//! - `first_calls`: which calls start a bird on demand.
+//! - `first_calls`: which calls start a bird on demand. `reserved_names`: which ids get no new bird.
 //! - `stored_names`: the interface of the store in which birds may sleep.
 //! - `reminders`: the messages of reminders, and their delivery to birds without a store.
 //! - `firings`: the reminders that an instance must handle before it moves.
@@ -103,6 +103,7 @@ pub(crate) mod recipients;
 
 pub(crate) mod reminders;
 pub(crate) mod reply;
+mod reserved_names;
 pub(crate) mod save_limit;
 pub(crate) mod send;
 pub(crate) mod service;

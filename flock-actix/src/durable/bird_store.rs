@@ -25,7 +25,7 @@ impl BirdStore for Arc<Storage> {
                 Ok(None) => Ok(None),
                 Ok(Some(row)) => {
                     entry.with(|state| state.keep_looked_up(row.clone()));
-                    first_call(row, &info).transpose()
+                    first_call(&entry.home, row, &info).transpose()
                 }
                 Err(error) => Err(CallError::NotStored { reason: error.to_string() }),
             };
@@ -67,9 +67,18 @@ impl BirdStore for Arc<Storage> {
 }
 
 /// The request that wakes a stored bird. `None` if the row belongs to no bird.
-fn first_call(row: Row, info: &CallInfo) -> Option<Result<FirstCall, CallError>> {
+fn first_call(
+    plane: &DataPlane,
+    row: Row,
+    info: &CallInfo,
+) -> Option<Result<FirstCall, CallError>> {
     let &CallInfo { species, made, .. } = info;
-    (row.status == Status::Live).then(|| {
+    // A stopped bird keeps its name with its state, even if a new one couldn't get that name.
+    let keeps_reserved_name = row.status == Status::Stopped
+        && plane.species(species).is_some_and(|own| {
+            own.name == row.species && plane.reserved_for(&row.name, own).is_some()
+        });
+    (row.status == Status::Live || keeps_reserved_name).then(|| {
         if SpeciesId::of(&row.species) != species {
             return Err(CallError::WrongSpecies { actual: Some(row.species) });
         }

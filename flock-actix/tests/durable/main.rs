@@ -17,6 +17,7 @@
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `passing_errors`: a method's error that may pass is final for nobody.
 //! - `many_keys`: the reads and the memory of a bird with many keys.
+//! - `reserved_names`: ids that lead to the name of another species' bird.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
@@ -73,6 +74,7 @@ mod own_process;
 mod passing_errors;
 mod reminders;
 mod replay;
+mod reserved_names;
 mod residents;
 mod reuse;
 mod rivals;

@@ -28,6 +28,9 @@ impl DataPlane {
         let args =
             caught(|| args(name.as_str())).map_err(|reason| CallError::NotHatched { reason })?;
         let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;
+        if let Some(other) = self.species(species).and_then(|own| self.reserved_for(name, own)) {
+            return Err(CallError::WrongSpecies { actual: Some(other.name.into()) });
+        }
         Ok(FirstCall { name: name.clone(), species, args: args.into(), made })
     }
 

@@ -385,6 +385,10 @@ impl StoredBird {
         is_first_hatch: bool,
     ) -> Result<Record, InstanceEnd> {
         let gone = || gone(is_first_hatch);
+        if is_first_hatch && stopped.is_none() {
+            let checked = self.entry.home.check_new_name(&self.entry.name, species);
+            checked.map_err(InstanceEnd::NoSuchThing)?;
+        }
         let (creation_id, args) = match self.origin.request.map(CreationId::Start) {
             Some(creation_id)
                 if stopped.as_ref().is_some_and(|stopped| stopped.creation_id == creation_id) =>

@@ -71,8 +71,12 @@ use crate::engine::bird::OnDemand;
     note = "add `id = Type` to its `#[species]`, implement `ById`, or find the bird by its name with `Flock::bird`"
 )]
 pub trait ById: Bird<Args: Display + FromStr> {
-    /// The start of each bird's name, such as `room-`. All species share one namespace, so the
-    /// prefix shouldn't be the start of another species' prefix.
+    /// The start of each bird's name, such as `room-`. All species share one namespace.
+    ///
+    /// If the ids of two species on a nest lead to the same name, that name is reserved for the species with the longer
+    /// prefix. So beside `team-invite-`, the prefix `team-` gets no bird for the id `invite-acme`: calls fail with
+    /// [`WrongSpecies`](crate::calls::CallError::WrongSpecies), and a start with `HatchFailed`. The name of a species with
+    /// a schedule is reserved, too. A bird that already has a reserved name keeps it.
     const PREFIX: &'static str;
 }
 

@@ -273,9 +273,23 @@ impl Restarter {
         !self.is_reported && self.why == Why::Start
     }
 
+    /// Refuses a new bird whose name is reserved. Whether a durable bird is new shows only in its row.
+    fn check_new_name(&self) -> Result<(), String> {
+        match self.species() {
+            Some(species) if self.is_first_hatch() && !self.blueprint.is_durable => {
+                self.plane().check_new_name(self.name(), species)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so the hatch is
     /// first polled in place. It is moved into a boxed future only if it has to wait.
     fn first_hatch(mut self, cx: &mut Context<'_>) -> BirdTask {
+        if let Err(reason) = self.check_new_name() {
+            let end = InstanceEnd::NoSuchThing(reason);
+            return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
+        }
         if self.entry().is_gated() {
             // Even a command to end must wait, or the next nest would get this mailbox without its beginning.
             return BirdTask::Waiting(Box::pin(async move {
