@@ -16,6 +16,7 @@ use crate::durable::transactions::wire::Verdict;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 use crate::engine::calls::deferred_casts::DeferredCastsGuard;
+use crate::engine::calls::send_queue::TurnOutcome;
 use crate::store::Row;
 
 pub(super) struct PendingWrite {
@@ -30,27 +31,28 @@ impl PendingWrite {
     /// Lets the bird go on if the write has landed. Otherwise the bird hatches again, once the write can no
     /// longer land. The bird's gate holds all effects until then.
     pub(super) async fn settle(self, verdict: Verdict, deferred: &[DeferredCastsGuard]) {
-        let has_landed = match verdict {
-            Verdict::Committed => true,
-            Verdict::Aborted => false,
-            Verdict::Unknown if planted(Bug::UnknownIsCommitted) => true,
-            Verdict::Unknown => self.ask_store().await || planted(Bug::FenceReleases),
+        let outcome = match verdict {
+            Verdict::Committed => TurnOutcome::Committed,
+            Verdict::Aborted => TurnOutcome::Undone,
+            Verdict::Unknown if planted(Bug::UnknownIsCommitted) => TurnOutcome::Committed,
+            Verdict::Unknown => self.ask_store().await,
         };
+        let is_planted = || matches!(verdict, Verdict::Unknown) && planted(Bug::FenceReleases);
         if !self.turns.gate().is_open() {
             // The next instance hasn't waited for this outcome, so it must check its row.
             self.turns.gate().storage().client.read_lease.begin_epoch();
         }
-        if has_landed {
+        if outcome == TurnOutcome::Committed || is_planted() {
             self.turns.gate().on_reserved_write_accepted();
-            deferred.iter().for_each(DeferredCastsGuard::release);
         } else {
             self.turns.end(End::Halt(Halt::Restarted));
             self.turns.gate().on_reserved_write_refused();
         }
+        deferred.iter().for_each(|casts| casts.settle(outcome));
     }
 
-    /// Returns whether the row is the one that was handed over.
-    async fn ask_store(&self) -> bool {
+    /// The outcome stays unknown if a rival has written the row since.
+    async fn ask_store(&self) -> TurnOutcome {
         let storage = self.turns.gate().storage();
         while !self.entry.home.is_closed() {
             let row = match storage.reads.load_with_retries(&self.entry.name).await {
@@ -62,14 +64,15 @@ impl PendingWrite {
             };
             let stamp = row.as_ref().map(|row| row.stamp);
             if stamp != self.seen {
-                return stamp == Some(self.stamp);
+                let is_own = stamp == Some(self.stamp);
+                return if is_own { TurnOutcome::Committed } else { TurnOutcome::Unknown };
             }
             if self.fence(row.as_ref()).await {
-                break;
+                return TurnOutcome::Undone;
             }
             sleep(READ_AGAIN_AFTER).await;
         }
-        false
+        TurnOutcome::Unknown
     }
 
     /// Gives the old row a new stamp, so that the store refuses the transaction. Returns whether that was accepted.
