@@ -146,8 +146,12 @@ async fn heard(bench: &Bench) -> Vec<u32> {
     listener(bench.nest(0)).heard().await.unwrap()
 }
 
-fn lost(bench: &Bench) -> u64 {
-    bench.flock.nests().map(|nest| nest.counters().lost_casts).sum()
+async fn lost(bench: &Bench) -> u64 {
+    let mut sum = 0;
+    for nest in bench.flock.nests() {
+        sum += nest.counters().await.lost_casts;
+    }
+    sum
 }
 
 #[simulated::test]
@@ -160,7 +164,7 @@ async fn the_casts_of_an_undone_turn_never_leave() {
         assert_eq!(speaker.say(way, id, false).await, Ok(Ok(())));
         assert_eq!(heard(&bench).await, Vec::from_iter(0..=id));
     }
-    assert_eq!(lost(&bench), 0);
+    assert_eq!(lost(&bench).await, 0);
 }
 
 #[simulated::test]
@@ -210,7 +214,7 @@ async fn the_casts_of_a_commit_that_the_store_refuses_never_leave() {
     bench.store.overwrite(bench.store.row("speaker-1").await.unwrap()).await;
     let refused = speaker.say(Way::Direct, 2, false).await;
     assert!(matches!(refused, Err(CallError::NotStored { .. })), "{refused:?}");
-    assert_eq!((heard(&bench).await, lost(&bench)), (vec![1], 0));
+    assert_eq!((heard(&bench).await, lost(&bench).await), (vec![1], 0));
 }
 
 #[simulated::test]
@@ -225,7 +229,7 @@ async fn the_casts_of_a_commit_with_an_unknown_outcome_are_counted_as_lost() {
     assert_eq!(said.await, Err(CallError::OutcomeUnknown));
     bench.store.set(Commits::Pass);
     drop(stopped.await);
-    assert_eq!((heard(&bench).await, lost(&bench)), (vec![1], 1));
+    assert_eq!((heard(&bench).await, lost(&bench).await), (vec![1], 1));
 }
 
 #[simulated::test]
@@ -233,7 +237,7 @@ async fn a_bird_that_moves_sends_its_waiting_casts_first() {
     let bench = start(2).await;
     let home = |name: &str| bench.nest(0).nest_for::<Speaker>(name, &[]).unwrap();
     let leaver = usize::from(home("listener-0").as_str() == "nest-0");
-    let is_there = |id: &u32| home(&format!("speaker-{id}")) == *bench.nest(leaver).name();
+    let is_there = |id: &u32| home(&format!("speaker-{id}")).as_str() == bench.nest(leaver).name();
     let stayer = bench.nest(1 - leaver);
     let speaker = speaker(stayer, (0..EAGER).find(is_there).unwrap());
     speaker.say(Way::Direct, 0, false).await.unwrap().unwrap();
@@ -257,7 +261,7 @@ async fn try_send_refuses_casts_that_would_not_fit_after_the_commit() {
     let bench = Bench::with(1, |nest| species(nest).inbox_bytes(1 << 20)).await;
     let taken = speaker(bench.nest(0), 1).flood().await.unwrap();
     assert!(taken > 0);
-    assert_eq!((heard(&bench).await, lost(&bench)), (Vec::from_iter(0..taken), 0));
+    assert_eq!((heard(&bench).await, lost(&bench).await), (Vec::from_iter(0..taken), 0));
 }
 
 #[simulated::test]
@@ -286,5 +290,5 @@ async fn the_casts_of_a_transaction_and_of_its_methods_leave_only_if_it_commits(
             assert_eq!(heard, expected);
         }
     }
-    assert_eq!(lost(&bench), 0);
+    assert_eq!(lost(&bench).await, 0);
 }
