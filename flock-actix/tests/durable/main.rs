@@ -12,13 +12,16 @@
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
 //! - `order`: a bird with methods. `undo`, `named_maps`: their tests.
 //! - `long_polls`: hand-written handlers beside methods.
+//! - `handwritten`: a species from `bird!` is as safe as one from `#[species]`.
 //! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `passing_errors`: a method's error that may pass is final for nobody.
 //! - `many_keys`: the reads and the memory of a bird with many keys.
+//! - `reserved_names`: ids that lead to the name of another species' bird.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
+//! - `casts`: the casts of a turn or a transaction wait for its commit.
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget. `staying_awake`: birds that sleep only then.
 //! - `rush`: calls that are shed, and changes that share a commit.
@@ -35,6 +38,7 @@ mod bench;
 mod birds;
 mod budget;
 mod buyer;
+mod casts;
 mod clerk;
 mod deaths;
 mod deletions;
@@ -47,6 +51,7 @@ mod failover;
 mod fresh;
 mod gate;
 mod guide;
+mod handwritten;
 mod jobs;
 mod keys;
 mod limits;
@@ -69,6 +74,7 @@ mod own_process;
 mod passing_errors;
 mod reminders;
 mod replay;
+mod reserved_names;
 mod residents;
 mod reuse;
 mod rivals;
