@@ -38,9 +38,8 @@
 //!
 //! - `continuation`: reuses the rows of an earlier version, if `continues` or `extends` says so.
 //! - `comparison`: finds out whether that is safe.
-//! - `nested_fields`: finds the fields inside a table's columns, which a backfill adds like new columns.
 //! - `widening`: reuses them automatically if only numbers got wider. `spelling`: recognises the narrower row type.
-//! - `backfill`: adds a table's new columns to its stored rows. `column_change`: how the columns differ.
+//! - `backfill`: rewrites the rows that another build has written. `column_change`: how the columns differ.
 //! - `left_out`: excludes the birds that only a rolled-back build can read.
 //! - `unknown_fields`: preserves the fields that such a build has added to a table's rows.
 //!
@@ -61,7 +60,6 @@ mod left_out;
 pub(crate) mod long_keys;
 pub(crate) mod maintenance;
 pub(super) mod nest_views;
-mod nested_fields;
 pub(crate) mod operators;
 pub(super) mod participant;
 pub(crate) mod query;

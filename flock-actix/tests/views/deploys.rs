@@ -224,6 +224,7 @@ static FEE: AtomicI64 = AtomicI64::new(0);
 
 #[derive(ViewRow, Serialize, Deserialize)]
 struct Gross {
+    #[key]
     cents: i64,
 }
 
@@ -232,17 +233,26 @@ fn gross(_: u32, order: &OrderState) -> Gross {
     Gross { cents: order.cents + FEE.load(Ordering::Relaxed) }
 }
 
-on!(memory: a_change_that_the_version_does_not_show_is_reported);
-async fn a_change_that_the_version_does_not_show_is_reported(site: &Site) {
+on!(memory: a_change_that_the_version_does_not_show_is_reported_until_all_rows_are_right);
+async fn a_change_that_the_version_does_not_show_is_reported_until_all_rows_are_right(site: &Site) {
     let nest = site.nest(|nest| nest.view::<Gross>()).await;
-    place(&nest, 1, "ada", 7).await;
+    let ids = 100..300;
+    for id in ids.clone() {
+        place(&nest, id, "ada", id.into()).await;
+    }
     nest.leave().await.unwrap();
-    FEE.store(30, Ordering::Relaxed);
-    until_reported(
-        &site.nest(|nest| nest.view::<Gross>()).await,
-        &["gross", "order-1", "Raise `version`"],
-    )
-    .await;
+    FEE.store(1, Ordering::Relaxed);
+    let nest = site.nest(|nest| nest.view::<Gross>()).await;
+    until_reported(&nest, &["gross", "order-100", "Raise `version`"]).await;
+
+    // The sample doesn't have this bird.
+    let last = 200;
+    for id in ids.filter(|id| *id != last) {
+        place(&nest, id, "bob", id.into()).await;
+    }
+    until_reported(&nest, &["gross", "order-200"]).await;
+    place(&nest, last, "bob", last.into()).await;
+    eventually(async || nest.health().problems.is_empty()).await;
 }
 
 on!(sqlite, sqlite3, postgres: sql_follows_a_changed_view_and_its_rollback);

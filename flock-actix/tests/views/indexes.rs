@@ -129,7 +129,10 @@ async fn an_index_changes_no_version_and_outlasts_one(site: &Site) {
     nest.leave().await.unwrap();
     let nest = site.nest(by_number::view).await;
     until_indexes(site, 1).await;
-    assert_eq!(site.sql("SELECT count(*) FROM flock_views").unwrap(), "1");
+    assert_eq!(
+        site.sql("SELECT count(*) FROM flock_views WHERE name NOT LIKE '%.build'").unwrap(),
+        "1"
+    );
     nest.leave().await.unwrap();
 
     let nest = site.nest(next_version::view).await;

@@ -2,6 +2,7 @@
 
 mod builds;
 mod checks;
+mod inner_fields;
 mod own_store;
 mod rollbacks;
 

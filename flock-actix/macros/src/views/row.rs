@@ -83,6 +83,7 @@ pub(super) fn implement(
     let chosen = || fields.iter().zip(choices.iter().map(Option::as_ref));
     let all: Vec<_> = chosen().map(|(field, choice)| access(field).chosen_column(choice)).collect();
     let cells = chosen().map(|(field, choice)| access(field).cell(field, choice));
+    let opaque = chosen().filter_map(|(field, choice)| access(field).is_opaque(choice));
     let unchosen = chosen().filter(|(_, choice)| choice.is_none());
     let unchosen = unchosen.filter_map(|(field, _)| access(field).field_type(field));
     let code = fields.iter().map(|Field { attrs, ident, ty, .. }| {
@@ -102,6 +103,7 @@ pub(super) fn implement(
                 const COLUMNS: &'static [#private::Column] = &[#(#private::Column { name: #names, kind: #all.kind }),*];
                 const KEY_SHAPE: u64 = #private::shape(#key_names, &[#(#key_fields.shape),*]);
                 const SHAPE: u64 = #private::shape(#code, &[Self::KEY_SHAPE, #(#all.shape, #all.kind as u64),*]);
+                const HAS_OPAQUE_FIELDS: bool = false #(|| #opaque)*;
                 #optional
 
                 fn write_key(&self, _stored: &Self, #bytes: &mut ::std::vec::Vec<u8>) {
@@ -153,6 +155,13 @@ impl FieldAccess {
             column.extend(quote!(.with_other_values()));
         }
         column
+    }
+
+    /// The condition that the column can have fields which Flock doesn't know. `None` if it is one value.
+    fn is_opaque(&self, choice: Option<&ColumnChoice>) -> Option<TokenStream> {
+        let column = &self.column;
+        let is_one_value = matches!(choice, Some(ColumnChoice::Decimal | ColumnChoice::As(_)));
+        (!is_one_value && self.option.is_none()).then(|| quote!(#column.is_opaque()))
     }
 
     fn cell(&self, Field { ident, .. }: &Field, choice: Option<&ColumnChoice>) -> TokenStream {

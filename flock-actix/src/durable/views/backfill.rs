@@ -1,11 +1,18 @@
-//! Adds this build's optional columns to the stored rows of a table.
+//! Rewrites the stored rows that another build has written.
 //!
-//! Builds that differ only in optional columns share the table's id and rows. No column goes stale, because a table
-//! replaces its rows whenever their source is written. But a row has only the columns of the build that wrote it.
+//! Builds can share a view's id and rows although their rows differ. No value goes stale, because a row is replaced
+//! whenever its source is written. But a row has only the columns and the fields of the build that wrote it.
 //!
-//! So each set of columns has a backfill, which the store sees as a further view without rows. Its scan and its gaps
-//! track the birds that another build has written, and its fill writes their rows into the table. No query depends on
-//! it.
+//! The store sees a backfill as a further view without rows. Its scan and its gaps track the birds that another build
+//! has written, and its fill writes their rows into the real view. No query depends on it. There are two kinds:
+//!
+//! | name | for | shared by |
+//! |---|---|---|
+//! | `VIEW.columns` | a table with optional columns | all builds with the same columns |
+//! | `VIEW.build` | a view with an [opaque](super::field::Field::is_opaque) field | the nests of one executable |
+//!
+//! The second kind waits while two executables run, and a flock may run two for good, such as one for each processor.
+//! The first kind still fills the new columns of such a flock.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -21,49 +28,83 @@ use crate::store::views::{ColumnType, Declaration, ListedView, ViewStore};
 
 pub(super) const FILL_ANEW: &str = "To fill the table anew, raise `version` in `#[table]`";
 
-/// The name of a table's backfill. The dot keeps it apart from the names of users' views.
-pub(crate) fn name_for(table: &str) -> String {
+/// The name of the backfill of a table's columns. The dot keeps it apart from the names of users' views.
+pub(super) fn name_for_columns(table: &str) -> String {
     format!("{table}.columns")
 }
 
-/// Returns the table's backfill in the form of a view, so that `maintenance` declares and fills it like any other.
-pub(super) fn of(table: &OwnView) -> Option<OwnView> {
-    let own = &table.maintained.declaration;
-    let declaration = Declaration {
-        id: table.maintained.backfill?.id,
-        name: interned(name_for(own.name)),
-        extends: Vec::new(),
-        ..own.clone()
-    };
-    let maintained =
-        Arc::new(MaintainedView { declaration, ..MaintainedView::clone(&table.maintained) });
-    Some(OwnView { maintained, backfilled: Some(own.clone()), ..table.clone() })
+fn name_for_build(view: &str) -> String {
+    format!("{view}.build")
 }
 
-/// Whether this is the backfill of a table that has never had an optional column.
+/// If this is the name of a backfill, returns the name of its view.
+#[cfg(feature = "http")]
+pub(crate) fn view_of(name: &str) -> Option<&str> {
+    name.split_once('.').map(|(view, _)| view)
+}
+
+/// Returns the view's backfills in the form of views, so that `maintenance` declares and fills them like any other.
+pub(super) fn of(view: &OwnView) -> impl Iterator<Item = OwnView> {
+    let MaintainedView { declaration: own, backfill, build_backfill, .. } = &*view.maintained;
+    let of_columns = backfill.map(|backfill| (backfill.id, name_for_columns(own.name)));
+    let of_build = build_backfill.map(|id| (id, name_for_build(own.name)));
+    of_columns.into_iter().chain(of_build).map(|(id, name)| {
+        let declaration =
+            Declaration { id, name: interned(name), extends: Vec::new(), ..own.clone() };
+        let maintained =
+            Arc::new(MaintainedView { declaration, ..MaintainedView::clone(&view.maintained) });
+        OwnView { maintained, backfilled: Some(own.clone()), ..view.clone() }
+    })
+}
+
+/// Whether this is a backfill of the kind `VIEW.build`.
+pub(super) fn is_of_build(view: &OwnView) -> bool {
+    view.maintained.build_backfill == Some(view.maintained.declaration.id)
+}
+
+/// Whether this is the backfill of the columns of a table that has never had an optional column.
 pub(super) fn is_needless(view: &OwnView, all: &[ListedView]) -> bool {
-    view.backfilled.is_some()
-        && view.maintained.backfill.is_some_and(|backfill| !backfill.has_optional_columns)
-        && all.iter().all(|listed| listed.name != view.maintained.declaration.name)
+    let own = &view.maintained.declaration;
+    let backfill = view.maintained.backfill.filter(|backfill| backfill.id == own.id);
+    backfill.is_some_and(|backfill| !backfill.has_optional_columns)
+        && all.iter().all(|listed| listed.name != own.name)
 }
 
-/// Whether a backfill must not write yet. It waits for the end of the table's scan, and until the backfills of all
-/// other builds are removed.
+/// Whether `listed` is the backfill of a build that has gone, and this build has none of that kind to replace it.
+pub(super) fn is_abandoned(listed: &ListedView, view: &OwnView) -> bool {
+    let MaintainedView { declaration: own, backfill, build_backfill, .. } = &*view.maintained;
+    !listed.is_in_use()
+        && (backfill.is_none() && listed.name == name_for_columns(own.name)
+            || build_backfill.is_none() && listed.name == name_for_build(own.name))
+}
+
+/// Whether a backfill must not write yet. It waits for the end of its view's scan, and until the backfills of other
+/// builds are removed: those of its own kind, and those with other columns.
 ///
-/// Unlike a commit, a fill leaves no gaps in other views. So two fills that write the same table could overwrite each
+/// Unlike a commit, a fill leaves no gaps in other views. So two fills that write the same view could overwrite each
 /// other's columns, and neither would notice.
 pub(super) fn must_wait(view: &OwnView, all: &[ListedView]) -> bool {
-    let Some(table) = &view.backfilled else { return false };
-    let own = &view.maintained.declaration;
+    let Some(target) = &view.backfilled else { return false };
+    let names = [view.maintained.declaration.name, &name_for_columns(target.name)];
+    let is_rival = |listed: &ListedView| {
+        names.contains(&listed.name.as_str())
+            && view.maintained.backfills().all(|own| own != listed.id)
+    };
     let active = || all.iter().filter(|listed| listed.is_active);
-    let has_other_version = active().any(|listed| listed.name == own.name && listed.id != own.id);
-    has_other_version && !planted(Bug::RivalBackfills)
-        || !active().any(|listed| listed.id == table.id && listed.scanned_to.is_none())
+    active().any(is_rival) && !planted(Bug::RivalBackfills)
+        || !active().any(|listed| listed.id == target.id && listed.scanned_to.is_none())
 }
 
-/// Whether the fill may write now. A backfill may not while it [must wait](must_wait), or while its table has a gap.
+/// Whether the view has rows of another build that this build's own backfill has yet to rewrite.
+pub(super) async fn is_under_way(source: &Recompute) -> Result<bool, StoreError> {
+    let Some(id) = source.view.maintained.build_backfill else { return Ok(false) };
+    let progress = source.views()?.progress(&source.storage.flock, id).await?;
+    Ok(progress.is_none_or(|progress| progress.missing > 0))
+}
+
+/// Whether the fill may write now. A backfill may not while it [must wait](must_wait), or while its view has a gap.
 ///
-/// Call this after reading the bird's stamp or claiming its gap. A commit that leaves a gap in the table after this
+/// Call this after reading the bird's stamp or claiming its gap. A commit that leaves a gap in the view after this
 /// call then makes the store refuse the write.
 pub(super) async fn may_write(source: &Recompute) -> Result<bool, StoreError> {
     let Some(table) = source.rows_in() else { return Ok(true) };

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::codec;
+use crate::cluster::delivery::builds::identity;
 use crate::cluster::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
@@ -18,7 +19,6 @@ use crate::durable::views::continuation::{self, Continuation, Continues};
 use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::key::shape;
 use crate::durable::views::nest_views::{Backfill, Function, MaintainedView, Source};
-use crate::durable::views::nested_fields;
 use crate::durable::views::row::{Keys, Rows, ViewRow};
 use crate::durable::views::spelling::{Fields, Spelling};
 use crate::engine::bird::by_id::ById;
@@ -89,7 +89,8 @@ pub struct Definition {
     pub(super) widening: Widening,
     define: fn() -> Self,
     has_optional_columns: bool,
-    nested_fields: fn() -> Option<u64>,
+    /// The name of the row's type, if the row has an [opaque](super::field::Field::is_opaque) field.
+    opaque_row: Option<&'static str>,
     is_table: bool,
     continues: &'static [Continuation],
     extends: &'static [Continuation],
@@ -139,7 +140,7 @@ pub(crate) struct OwnView {
     pub(crate) continues: Continues,
     pub(crate) has_outdated_extends: bool,
     pub(crate) is_table: bool,
-    /// Set if this is a table's backfill: the table into which it writes.
+    /// Set if this is a backfill: the view into which it writes.
     pub(super) backfilled: Option<Declaration>,
     pub(super) define: fn() -> Definition,
 }
@@ -215,7 +216,7 @@ impl Definition {
             widening: Widening::default(),
             define: R::definition,
             has_optional_columns: R::HAS_OPTIONAL_FIELDS,
-            nested_fields: nested_fields::digest::<R>,
+            opaque_row: R::HAS_OPAQUE_FIELDS.then(type_name::<R>),
             is_table: false,
             continues: &[],
             extends: &[],
@@ -318,15 +319,17 @@ impl Definition {
 
     pub(super) fn backfill(&self, location: ViewLocation<'_>) -> Option<Backfill> {
         self.shares_rows(location).then(|| Backfill {
-            id: Backfill::id_for(self.id(location), self.with_nested_fields()(self.shape)),
-            has_optional_columns: self.has_optional_columns || (self.nested_fields)().is_some(),
+            id: Backfill::id_for(self.id(location), self.shape),
+            has_optional_columns: self.has_optional_columns,
         })
     }
 
-    /// Returns a function that adds the fields inside the columns to the hash of a table's columns.
-    pub(super) fn with_nested_fields(&self) -> impl Fn(u64) -> u64 {
-        let nested = (self.nested_fields)();
-        move |columns| nested.map_or(columns, |nested| shape("nested", &[columns, nested]))
+    /// The id of this build's own backfill, if the view needs one. The id includes the name of the row's type, so that
+    /// one test program can contain two builds.
+    pub(super) fn build_backfill(&self, location: ViewLocation<'_>) -> Option<ViewId> {
+        let row = self.opaque_row.filter(|_| location.backfills)?;
+        let build = shape(row, &[identity::of_program().0, self.shape]);
+        Some(Backfill::id_for(self.id(location), build))
     }
 
     pub(crate) fn at(self, location: ViewLocation<'_>) -> Result<OwnView, String> {
@@ -365,6 +368,7 @@ impl Definition {
                 extends,
             },
             backfill: self.backfill(location),
+            build_backfill: self.build_backfill(location),
             source: self.source?,
             function: (self.function)(columns).into(),
         });

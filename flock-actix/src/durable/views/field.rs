@@ -45,6 +45,11 @@ impl<T> Field<T> {
         Self { kind, shape, is_time: false, cell: |_| Cell::BySerde }
     }
 
+    /// Whether Flock doesn't know the field's type, and so can't tell which fields it has inside.
+    pub const fn is_opaque(&self) -> bool {
+        matches!(self.kind, ColumnType::Json) && self.shape == 0
+    }
+
     /// For `#[view_row(text)]`. The text is serde's, so the rows may change even if the column was text.
     #[must_use]
     pub const fn as_text(&self) -> Self {

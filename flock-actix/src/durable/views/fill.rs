@@ -26,7 +26,8 @@ use crate::durable::views::nest_views::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
 use crate::durable::views::unknown_fields::{self, ComputedRows};
-use crate::durable::views::{backfill, left_out, sample};
+use crate::durable::views::sample::Sampler;
+use crate::durable::views::{backfill, left_out};
 use crate::store::StoreError;
 use crate::store::views::{Basis, BirdFill, Filled, ScanStep, Sources, StoredRow, ViewId};
 
@@ -69,7 +70,7 @@ pub(super) struct Fill {
     retry_at: Instant,
     backoff: Backoff,
     has_failing_birds: bool,
-    is_sampled: bool,
+    sampler: Sampler,
     failures: u32,
 }
 
@@ -90,7 +91,7 @@ impl Fill {
             retry_at: Instant::now(),
             backoff: BACKOFF,
             has_failing_birds: false,
-            is_sampled: false,
+            sampler: Sampler::new(),
             failures: 0,
         }
     }
@@ -123,10 +124,8 @@ impl Fill {
         if has_gaps || self.has_failing_birds {
             self.report_failing_birds().await?;
         }
-        if !has_gaps && !self.is_sampled && self.source.rows_in().is_none() {
-            let verdict = sample::compare(&self.source, &self.throttle).await?;
-            self.is_sampled = verdict.is_some();
-            self.report(Trouble::RowsDiffer, verdict.and_then(Result::err).map(Advice::new));
+        if !has_gaps && self.source.rows_in().is_none() {
+            self.sampler.advance(&self.source, &self.throttle).await?;
         }
         Ok(())
     }

@@ -79,7 +79,7 @@ struct FillerTasks {
 
 impl OwnViews {
     pub(crate) fn new(mut views: Vec<OwnView>, nest: &NestName) -> Self {
-        let backfills: Vec<_> = views.iter().filter_map(backfill::of).collect();
+        let backfills: Vec<_> = views.iter().flat_map(backfill::of).collect();
         views.extend(backfills);
         Self { views, nest: xxh3_64(nest.as_str().as_bytes()).cast_signed() }
     }
@@ -184,6 +184,7 @@ impl Maintenance {
             if is_filler {
                 let obsolete = all.iter().find(|version| {
                     version.name == *name && (!version.is_active || is_obsolete(version, view))
+ || backfill::is_abandoned(version, view)
                 });
                 obsolete.into_iter().for_each(|version| self.remove(version));
             }
@@ -237,11 +238,6 @@ impl Maintenance {
             Trouble::TwoVersionsRun,
             breaks_earlier_version(view, all).then(|| Advice::new(TWO_VERSIONS_RUN)),
         );
-        if filler_tasks.indexer.is_empty() && declaration.is_indexed() {
-            let build_lock = self.build_lock.clone();
-            let indexer = Indexer::new(storage.clone(), declaration.clone(), build_lock);
-            filler_tasks.indexer.spawn(tasks::erased(indexer.run()));
-        }
         // A fill ends only if a store of the user's panics.
         filler_tasks.fill.try_join_next();
         if filler_tasks.fill.is_empty() {
@@ -250,10 +246,19 @@ impl Maintenance {
                 Fill::new(source, self.throttle.clone(), self.nest, filler_tasks.status.clone());
             filler_tasks.fill.spawn(tasks::erased(fill.run()));
         }
+        // The fields inside a column need no index, and change no database view.
+        if backfill::is_of_build(view) {
+            return Ok(());
+        }
+        if filler_tasks.indexer.is_empty() && declaration.is_indexed() {
+            let build_lock = self.build_lock.clone();
+            let indexer = Indexer::new(storage.clone(), declaration.clone(), build_lock);
+            filler_tasks.indexer.spawn(tasks::erased(indexer.run()));
+        }
         let views = views_of(&*storage.store)?;
         let flock = &storage.flock;
-        // A backfill publishes its table in SQL, too. The table's own filler may run a build with other columns, and
-        // such a build may have changed the database view.
+        // The backfill of a table's columns publishes the table in SQL, too. The table's own filler may run a build
+        // with other columns, and such a build may have changed the database view.
         let shown = view.backfilled.as_ref().unwrap_or(declaration);
         filler_tasks.has_shown &= !has_waited;
         let is_done = filler_tasks.has_shown

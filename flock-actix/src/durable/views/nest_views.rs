@@ -35,9 +35,11 @@ pub(crate) struct MaintainedView {
     pub(crate) function: Arc<Function>,
     /// For a table that shares its rows with builds that have other optional columns.
     pub(crate) backfill: Option<Backfill>,
+    /// For a view whose rows can differ between builds in ways that its types don't show.
+    pub(crate) build_backfill: Option<ViewId>,
 }
 
-/// What a table knows of its backfill.
+/// What a table knows of the backfill of its columns.
 #[derive(Clone, Copy)]
 pub(crate) struct Backfill {
     pub(super) id: ViewId,
@@ -103,22 +105,26 @@ pub(crate) enum Trouble {
 }
 
 impl Backfill {
-    /// The id of a table's backfill. `all_columns` is the hash of the table with its optional columns.
-    pub(super) const fn id_for(ViewId(table): ViewId, all_columns: u64) -> ViewId {
-        ViewId(shape("backfill", &[table.cast_unsigned(), all_columns]).cast_signed())
+    /// The id of a view's backfill. `writers` is a hash that all builds share whose rows need no backfill.
+    pub(super) const fn id_for(ViewId(view): ViewId, writers: u64) -> ViewId {
+        ViewId(shape("backfill", &[view.cast_unsigned(), writers]).cast_signed())
     }
 }
 
 impl MaintainedView {
-    /// The ids that a commit maintains for this view: its own, those of the versions that it extends, and its
-    /// backfill's.
+    /// The ids that a commit maintains for this view: its own, those of the versions that it extends, and those of
+    /// its backfills.
     pub(super) fn ids(&self) -> impl Iterator<Item = ViewId> {
         let is_maintained =
             |version: &ViewId| *version == self.declaration.id || !planted(Bug::ForsakenVersions);
         self.declaration
             .versions()
             .filter(is_maintained)
-            .chain(self.backfill.map(|backfill| backfill.id))
+            .chain(self.backfills())
+    }
+
+    pub(super) fn backfills(&self) -> impl Iterator<Item = ViewId> {
+        self.backfill.map(|backfill| backfill.id).into_iter().chain(self.build_backfill)
     }
 
     pub(crate) fn rows(&self, input: Input<'_>) -> Result<Vec<StoredRow>, String> {

@@ -11,7 +11,7 @@ use crate::cluster::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
 #[cfg(feature = "http")]
-pub(crate) use crate::durable::views::backfill::name_for as backfill_name;
+pub(crate) use crate::durable::views::backfill::view_of as view_of_backfill;
 #[cfg(feature = "http")]
 pub(crate) use crate::durable::views::restored::{RestoredBird, left_to_fill};
 use crate::store::views::{Progress, QUERY_LIMIT, ViewId};

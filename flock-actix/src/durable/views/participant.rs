@@ -102,10 +102,10 @@ impl Views {
 }
 
 pub(super) fn add_rows(changes: &mut ViewChanges, view: &MaintainedView, rows: RowChanges) {
-    // This removes the bird's gap in the backfill. A fill that has claimed the gap, and read an earlier state, then
+    // This removes the bird's gap in each backfill. A fill that has claimed the gap, and read an earlier state, then
     // can't overwrite the new rows.
-    if let Some(backfill) = view.backfill.filter(|_| rows.is_whole) {
-        changes.rows.insert(backfill.id, RowChanges { is_whole: true, ..RowChanges::default() });
+    for backfill in view.backfills().filter(|_| rows.is_whole) {
+        changes.rows.insert(backfill, RowChanges { is_whole: true, ..RowChanges::default() });
     }
     changes.rows.extend(view.declaration.extends.iter().map(|version| (*version, rows.clone())));
     changes.rows.insert(view.declaration.id, rows);

@@ -289,7 +289,8 @@ impl<V: View, Keys> Query<V, Keys> {
         Ok(self.read(Take::Count).await?.count)
     }
 
-    /// Waits until the view is complete. That includes its new columns, unless a build with other columns runs.
+    /// Waits until the view is complete. That includes its new columns and the new fields inside its columns, unless
+    /// another build runs.
     ///
     /// # Errors
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
@@ -299,9 +300,16 @@ impl<V: View, Keys> Query<V, Keys> {
         self.find_version().await?;
         let definition = self.definition()?;
         self.until_complete(definition.id(location)).await?;
-        match definition.backfill(location).filter(|backfill| backfill.has_optional_columns) {
-            Some(backfill) => self.until_complete(backfill.id).await,
-            None => Ok(()),
+        if let Some(backfill) =
+            definition.backfill(location).filter(|backfill| backfill.has_optional_columns)
+        {
+            self.until_complete(backfill.id).await?;
+        }
+        let Some(backfill) = definition.build_backfill(location) else { return Ok(()) };
+        match self.until_complete(backfill).await {
+            // Only nests of another executable maintain the view.
+            Err(ViewError::Unknown(_)) => Ok(()),
+            outcome => outcome,
         }
     }
 

@@ -41,7 +41,7 @@ impl Recompute {
         &self.view.maintained.declaration
     }
 
-    /// The table that gets the rows, if this is a backfill.
+    /// The view that gets the rows, if this is a backfill.
     pub(super) fn rows_in(&self) -> Option<ViewId> {
         self.view.backfilled.as_ref().map(|table| table.id)
     }

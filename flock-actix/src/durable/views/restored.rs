@@ -98,7 +98,7 @@ pub(crate) async fn left_to_fill(
 ) -> Result<Vec<String>, StoreError> {
     let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
     let all = views.list(&storage.flock).await?;
-    let is_backfill = |name: &str| all.iter().any(|table| backfill::name_for(&table.name) == name);
+    let is_backfill = |name: &str| backfill::view_of(name).is_some();
     let is_kept = |name: &str| all.iter().any(|view| view.name == name && kept.contains(view.id));
     let in_use = all.iter().filter(|view| view.species == species && view.is_in_use());
     let names: SortedSet<_> = in_use.map(|view| view.name.clone()).collect();

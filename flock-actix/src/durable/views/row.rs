@@ -66,6 +66,10 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     const DENIES_UNKNOWN_FIELDS: bool = false;
 
+    /// Whether a field is [opaque](super::field::Field::is_opaque).
+    #[doc(hidden)]
+    const HAS_OPAQUE_FIELDS: bool = false;
+
     /// `stored` is this row as a query returns it. It differs if serde rounds a field.
     #[doc(hidden)]
     fn write_key(&self, stored: &Self, bytes: &mut Vec<u8>);

@@ -37,7 +37,7 @@ impl<'a> ComputedRows<'a> {
     }
 }
 
-/// Copies the fields that this build doesn't know from the stored rows into the new ones. Only a backfill needs this.
+/// Copies the fields that this build doesn't know from the stored rows into the new ones. Only a table's backfill needs this.
 ///
 /// Call it after reading the bird's stamp or claiming its gap. The store then refuses the write if the stored rows
 /// change meanwhile.
@@ -45,7 +45,7 @@ pub(super) async fn keep_fields(
     source: &Arc<Recompute>,
     made: Vec<ComputedRows<'_>>,
 ) -> Result<(), StoreError> {
-    let Some(table) = source.rows_in() else { return Ok(()) };
+    let Some(table) = source.rows_in().filter(|_| source.view.is_table) else { return Ok(()) };
     let values: Vec<_> = made.iter().map(|made| made.value.clone()).collect();
     let unknown = source.on_job_thread(move |source| {
         let decoder = source.decoder();

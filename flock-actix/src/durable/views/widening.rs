@@ -80,16 +80,10 @@ async fn optional_columns(
     }
     // The table may have no such row yet. But each running build has declared a backfill, whose id includes a hash of
     // its optional columns.
-    let mut backfills = versions_of(&backfill::name_for(table.name), listed);
+    let mut backfills = versions_of(&backfill::name_for_columns(table.name), listed);
     backfills.retain(|other| table.backfill(location).is_some_and(|own| own.id != *other));
     if !backfills.is_empty() {
-        // The ids that version 0.1.7 has stored leave the nested fields out.
-        let with_nested = table.with_nested_fields();
-        let is_listed = |shape| {
-            [with_nested(shape), shape]
-                .iter()
-                .any(|shape| backfills.contains(&Backfill::id_for(id, *shape)))
-        };
+        let is_listed = |shape| backfills.contains(&Backfill::id_for(id, shape));
         columns.extend(table.find_narrower(Fields::All, is_listed).into_iter().flatten());
     }
     Ok(columns)

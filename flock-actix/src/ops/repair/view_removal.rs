@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
-use crate::durable::views::operators::backfill_name;
+use crate::durable::views::operators::view_of_backfill;
 use crate::ops::inspector::{Inspector, STORE_DEADLINE, State};
 use crate::store::views::{ListedView, QUERY_LIMIT, ViewId};
 
@@ -62,7 +62,7 @@ impl Inspector {
         let storage = self.flock.storage().ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
-        versions.retain(|version| version.name == name || version.name == backfill_name(&name));
+        versions.retain(|version| version.name == name || view_of_backfill(&version.name) == Some(&name));
         if versions.is_empty() {
             return Err(RemovalError::NoSuchView);
         }
