@@ -272,7 +272,7 @@ pub mod __private {
         pub use crate::durable::views::cell::Cell;
         pub use crate::durable::views::continuation::Continuation;
         pub use crate::durable::views::definition::{Definition, id_of};
-        pub use crate::durable::views::field::warnings::FieldType;
+        pub use crate::durable::views::field::misreading::FieldType;
         pub use crate::durable::views::field::{AsJson, Field, FieldOf, Json};
         pub use crate::durable::views::key::shape;
         pub use crate::durable::views::long_keys::shorten;

@@ -166,8 +166,8 @@ pub use flock_actix_macros::ViewKey;
 /// `null`. Queries in Rust return all values as they were.
 ///
 /// Instants, dates and `Uuid` get these columns only with the feature of their crate's name, and only from
-/// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the field is JSON, and the nest logs a
-/// warning at its start. That includes all times of `jiff` 0.2, and times without a zone, such as
+/// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the nest doesn't start until you
+/// [choose](#choosing-a-column) a column. That includes all times of `jiff` 0.2, and times without a zone, such as
 /// `NaiveDateTime`. For a `timestamptz`, put `SystemTime::from(timestamp)` into the row.
 ///
 /// # Choosing a column
@@ -182,11 +182,11 @@ pub use flock_actix_macros::ViewKey;
 /// `None` is `NULL` in each. A value that doesn't fit its column undoes the turn. A decimal can have 1,000
 /// digits, and an exponent up to ±1,000.
 ///
-/// At its start, a nest warns of each field without a choice that SQL would misread:
+/// A nest refuses to start with a field that has no choice, and that SQL would misread:
 ///
 /// | field | remedy | to keep the column and its rows |
 /// |---|---|---|
-/// | JSON, although it is one number, text, time, `bool` or variant without fields | the choice above | `json` |
+/// | JSON, although it is one decimal, text, time, or integer of 128 bits | the choice above | `json` |
 /// | an enum that derives `ViewKey`, whose column ignores serde's `rename` and `rename_all` | `text` | `as =` the field's own type |
 /// | a table's id or key that is text, although it is a number | `id(…)` or `key(…)` with the choice above | `id(text)` or `key(text)` |
 ///

@@ -7,6 +7,7 @@ use flock_actix::views::{ViewKey, ViewRow, view};
 use serde::{Deserialize, Serialize};
 
 use crate::log::Log;
+use crate::migrations::refusal;
 use crate::shop::*;
 use crate::site::{Site, filled};
 
@@ -90,24 +91,16 @@ fn times(_: u32, _: &OrderState) -> Times {
     Times::default()
 }
 
-on!(sqlite: a_time_that_gets_no_column_stays_json_with_a_warning);
-async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
-    let log = &*WARNINGS;
-    let nest = site.nest(|nest| nest.view::<Times>()).await;
-    let lines: Vec<_> = log
-        .lines_of_this_thread()
-        .into_iter()
-        .filter(|line| line.contains("is JSON in SQL"))
-        .collect();
-    let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
-    assert_eq!(fields, ["old", "maybe", "naive", "wrapped"]);
-    assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
-    place(&nest, 1, "ada", 0).await;
-    site.until_sql(
-        "SELECT old, wrapped FROM shop_times",
-        "1970-01-01T00:00:00Z|1970-01-01T00:00:00Z",
-    )
-    .await;
+/// The fields that a nest names when it refuses to start.
+pub(crate) fn refused_fields(error: &str) -> Vec<&str> {
+    error.split("The field `").skip(1).filter_map(|rest| rest.split('`').next()).collect()
+}
+
+on!(memory: a_nest_refuses_a_time_that_gets_no_column);
+async fn a_nest_refuses_a_time_that_gets_no_column(site: &Site) {
+    let error = refusal(site.builder().species::<Order>().view::<Times>()).await;
+    assert_eq!(refused_fields(&error), ["old", "maybe", "naive", "wrapped"]);
+    assert!(error.contains("times") && error.contains("of jiff 1 (not 0.2)"), "{error}");
 }
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -137,6 +130,7 @@ struct Enums {
     maybe: Option<Status>,
     with_fields: Refund,
     list: Vec<Status>,
+    #[view_row(as = Speed)]
     key: Speed,
     #[view_row(json)]
     kept: Status,
@@ -156,9 +150,8 @@ fn enums(_: u32, _: &OrderState) -> Enums {
     Enums { refund: Refund::Part(5), ..Enums::default() }
 }
 
-on!(sqlite, postgres: an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning);
-async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Site) {
-    let log = &*WARNINGS;
+on!(sqlite, postgres: an_enum_is_text_if_it_asks_and_otherwise_json);
+async fn an_enum_is_text_if_it_asks_and_otherwise_json(site: &Site) {
     let nest = site.nest(|nest| nest.view::<Enums>()).await;
     place(&nest, 1, "ada", 0).await;
     assert_eq!(filled::<Enums>(&nest).await, [enums(1, &OrderState::default())]);
@@ -169,13 +162,4 @@ async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Sit
         let types = "SELECT pg_typeof(plain), pg_typeof(kept), pg_typeof(status) FROM shop_enums";
         assert_eq!(site.sql(types).unwrap(), "jsonb|jsonb|text");
     }
-
-    let lines: Vec<_> = log
-        .lines_of_this_thread()
-        .into_iter()
-        .filter(|line| line.contains("is JSON in SQL"))
-        .collect();
-    let fields: Vec<_> = lines.iter().filter_map(|line| line.split('`').nth(1)).collect();
-    assert_eq!(fields, ["plain", "maybe"]);
-    assert!(lines[0].contains("::Status`") && lines[0].contains("`#[view_row(text)]`"));
 }

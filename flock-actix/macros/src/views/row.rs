@@ -29,7 +29,8 @@ pub(super) struct FieldAccess {
     pub(super) read: Option<TokenStream>,
     /// The `option` of a `FieldType`.
     pub(super) option: Option<&'static str>,
-    pub(super) warns: bool,
+    /// Whether a nest checks that SQL won't misread the column.
+    pub(super) is_checked: bool,
 }
 
 pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
@@ -144,7 +145,7 @@ impl FieldAccess {
             written: None,
             read: None,
             option: None,
-            warns: true,
+            is_checked: true,
         }
     }
 
@@ -187,7 +188,7 @@ impl FieldAccess {
         } else {
             quote!(#of_type::RENAMED_VARIANT)
         };
-        self.warns.then(|| {
+        self.is_checked.then(|| {
             quote!(#private::FieldType {
                 name: #name,
                 option: ::core::option::Option::#option,

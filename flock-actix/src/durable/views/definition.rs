@@ -16,7 +16,7 @@ use crate::cluster::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::continuation::{self, Continuation, Continues};
-use crate::durable::views::field::warnings::FieldType;
+use crate::durable::views::field::misreading::{self, FieldType};
 use crate::durable::views::key::shape;
 use crate::durable::views::nest_views::{Backfill, Function, MaintainedView, Source};
 use crate::durable::views::row::{Keys, Rows, ViewRow};
@@ -334,7 +334,7 @@ impl Definition {
 
     pub(crate) fn at(self, location: ViewLocation<'_>) -> Result<OwnView, String> {
         let Self { name, is_table, .. } = self;
-        (self.field_types)().iter().for_each(|field| field.warn(name));
+        misreading::check(&(self.field_types)())?;
         if is_table && !location.backfills {
             tracing::warn!(
                 "a new column will make the queries of the table {name} fail during its deploy. Implement \
@@ -344,7 +344,7 @@ impl Definition {
         self.into_view(location)
     }
 
-    /// Like [`Self::at`], without its warnings.
+    /// Like [`Self::at`], without its check of the fields and its warning.
     pub(super) fn into_view(self, location: ViewLocation<'_>) -> Result<OwnView, String> {
         let Self { name, species, decoders, is_table, define, .. } = self;
         let columns = self.widened(self.columns);

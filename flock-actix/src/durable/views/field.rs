@@ -1,15 +1,15 @@
 //! Finds the column for the type of a row's field, and writes its value as JSON.
 //!
 //! - `numbers`: the numbers that JSON would change or refuse. `decimals`: the values of a decimal column.
-//! - `warnings`: the columns that SQL would misread. It learns of a field's type from `probe`, from `times`
+//! - `misreading`: refuses the columns that SQL would misread. It learns of a field's type from `probe`, from `times`
 //!   for the times of other crates, and from `enums` for renamed variants.
 
 mod decimals;
 mod enums;
+pub(crate) mod misreading;
 mod numbers;
 mod probe;
 mod times;
-pub(crate) mod warnings;
 
 use std::marker::PhantomData;
 
@@ -161,12 +161,12 @@ pub trait AsJson<T> {
 impl<T> AsJson<T> for FieldOf<T> {}
 
 impl<T: DeserializeOwned> FieldOf<T> {
-    /// See [`warnings::FieldType::read`].
+    /// See [`misreading::FieldType::read`].
     pub const READ: fn(Probe<'_>) -> Option<()> = |probe| T::deserialize(probe).ok().map(drop);
 }
 
 impl<T: ViewKey + Serialize + DeserializeOwned> FieldOf<T> {
-    /// See [`warnings::FieldType::renamed_variant`].
+    /// See [`misreading::FieldType::renamed_variant`].
     pub const RENAMED_VARIANT: fn() -> Option<RenamedVariant> = enums::renamed_variant::<T>;
 }
 

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 use crate::base::codec;
 use crate::base::error::amounts::check_size;
 use crate::durable::views::field::Json;
-use crate::durable::views::field::warnings::FieldType;
+use crate::durable::views::field::misreading::FieldType;
 use crate::durable::views::nest_views::{Digest, Input};
 use crate::durable::views::spelling::Spelling;
 use crate::store::views::{Column, StoredRow};

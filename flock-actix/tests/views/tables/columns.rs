@@ -1,21 +1,21 @@
-//! Fields that SQL would misread: the warning for each, and the column that its remedy gives.
+//! Fields that SQL would misread: the refusal of each, and the column that its remedy gives.
 
 use std::fmt;
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use flock_actix::check::ViewVerdict;
 use flock_actix::prelude::*;
 use flock_actix::views::{Table, ViewKey, ViewRow, view};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
+use crate::migrations::refusal;
 use crate::site::{Site, filled};
 use crate::tables::columns::chosen::ItemCalls as _;
-use crate::tables::columns::unchosen::ItemCalls as _;
+use crate::tables::columns::kept::ItemCalls as _;
 use crate::tables::nest;
-use crate::values::WARNINGS;
+use crate::values::refused_fields;
 
 /// Has the serde traits of `rust_decimal` and `bigdecimal`: it writes a text, and asks for any value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -142,57 +142,50 @@ macro_rules! build {
 
 build!(unchosen, [], [],
     price() rebate() cents() stock() weight() is_new() title() maker() listed() tags() speed());
+build!(unchosen_key, [id(text)], [],
+    price(json) rebate(json) cents() stock() weight() is_new() title(json) maker(json)
+    listed(json) tags(json) speed(as = Speed));
 build!(kept, [id(text)], [key(text)],
-    price(json) rebate(json) cents(json) stock(json) weight(json) is_new(json) title(json) maker(json)
+    price(json) rebate(json) cents() stock() weight() is_new() title(json) maker(json)
     listed(json) tags(json) speed(as = Speed));
 build!(chosen, [id(as = u32)], [key(decimal)],
     price(decimal) rebate(decimal) cents(as = i64) stock(as = u32) weight(as = f32) is_new(as = bool)
     title(text) maker(as = Uuid) listed(as = SystemTime) tags(text) speed(text));
-
-/// Starts a nest, and returns it with its warnings about fields.
-async fn warned<B: flock_actix::Bird>(site: &Site) -> (Flock, Vec<String>) {
-    let earlier = WARNINGS.lines_of_this_thread().len();
-    let nest = nest::<B>(site).await;
-    let lines = WARNINGS.lines_of_this_thread().into_iter().skip(earlier);
-    (nest, lines.filter(|line| line.contains("the field `")).collect())
-}
 
 async fn offer(nest: &Flock, id: u32, price: &str) -> Result<(), CallError> {
     let item = nest.by_id::<chosen::Item>(NonZeroU32::new(id).unwrap()).unwrap();
     item.offer(price.into(), id).await
 }
 
-on!(sqlite: each_field_that_sql_would_misread_gets_a_warning_with_its_remedy);
-async fn each_field_that_sql_would_misread_gets_a_warning_with_its_remedy(site: &Site) {
-    let (_nest, warnings) = warned::<unchosen::Item>(site).await;
+on!(memory: a_nest_refuses_each_field_that_sql_would_misread_and_names_its_remedy);
+async fn a_nest_refuses_each_field_that_sql_would_misread_and_names_its_remedy(site: &Site) {
+    let error = refusal(site.builder().species::<unchosen::Item>()).await;
     let expected = [
         ("id", "`id(as = u32)`"),
         ("price", "`#[table(decimal)]`"),
         ("rebate", "`#[table(decimal)]`"),
-        ("cents", "`#[table(as = i64)]`"),
-        ("stock", "`#[table(as = u32)]`"),
-        ("weight", "`#[table(as = f32)]`"),
-        ("is_new", "`#[table(as = bool)]`"),
         ("title", "`#[table(text)]`"),
         ("maker", "`as = Type` if it wraps a time or a UUID"),
         ("listed", "`#[table(as = SystemTime)]`"),
         ("tags", "`#[table(text)]`"),
         ("speed", "has \"NextDay\" in SQL where serde writes \"next_day\""),
-        ("id", "`id(as = u32)`"),
-        ("key", "`key(decimal)`"),
     ];
-    let fields: Vec<_> = warnings.iter().filter_map(|line| line.split('`').nth(1)).collect();
-    assert_eq!(fields, expected.map(|(field, _)| field));
-    for (line, (_, remedy)) in warnings.iter().zip(expected) {
-        assert!(line.contains(remedy), "{line}");
+    assert_eq!(refused_fields(&error), expected.map(|(field, _)| field));
+    for (complaint, (_, remedy)) in error.split("The field ").skip(1).zip(expected) {
+        assert!(complaint.contains(remedy), "{complaint}");
     }
+    let error = refusal(site.builder().species::<unchosen_key::Item>()).await;
+    assert!(error.contains("offers") && error.contains("`key(decimal)`"), "{error}");
+    assert!(site.builder().species::<unchosen::Item>().check().await.is_err());
 }
 
-on!(sqlite, postgres: a_table_keeps_its_columns_and_rows_unless_it_asks);
-async fn a_table_keeps_its_columns_and_rows_unless_it_asks(site: &Site) {
-    let old = nest::<unchosen::Item>(site).await;
-    old.by_id::<unchosen::Item>(NonZeroU32::MIN).unwrap().offer("9.99".into(), 1).await.unwrap();
-    filled::<unchosen::StateRow>(&old).await;
+on!(sqlite, postgres: a_table_can_keep_the_columns_and_rows_that_it_had_without_a_choice);
+async fn a_table_can_keep_the_columns_and_rows_that_it_had_without_a_choice(site: &Site) {
+    // A query needs no nest with the table, and finds the rows only if both builds have the same id.
+    let old = nest::<kept::Item>(site).await;
+    old.by_id::<kept::Item>(NonZeroU32::MIN).unwrap().offer("9.99".into(), 1).await.unwrap();
+    assert_eq!(filled::<unchosen::StateRow>(&old).await.len(), 1);
+    assert_eq!(filled::<unchosen::OfferRow>(&old).await.len(), 1);
     old.leave().await.unwrap();
     let columns = "SELECT id, price, title, speed FROM shop_items";
     let as_released = if let Site::Postgres(_) = site {
@@ -202,25 +195,16 @@ async fn a_table_keeps_its_columns_and_rows_unless_it_asks(site: &Site) {
     };
     assert_eq!(site.sql(columns).unwrap(), as_released);
 
-    let report = site.builder().species::<kept::Item>().check().await.unwrap();
-    let verdicts: Vec<_> = report.views.iter().map(|view| view.verdict).collect();
-    assert_eq!(verdicts, [ViewVerdict::Kept; 2]);
-    let (silent, warnings) = warned::<kept::Item>(site).await;
-    assert_eq!(warnings, [""; 0]);
-    assert_eq!(site.sql(columns).unwrap(), as_released);
-    silent.leave().await.unwrap();
-
     let new = nest::<chosen::Item>(site).await;
     site.until_sql(columns, "1|9.99|tea|next_day").await;
     new.leave().await.unwrap();
-    let _rolled_back = nest::<unchosen::Item>(site).await;
+    let _rolled_back = nest::<kept::Item>(site).await;
     site.until_sql(columns, as_released).await;
 }
 
 on!(sqlite, sqlite3, postgres: a_chosen_column_compares_as_its_values_do);
 async fn a_chosen_column_compares_as_its_values_do(site: &Site) {
-    let (nest, warnings) = warned::<chosen::Item>(site).await;
-    assert_eq!(warnings, [""; 0]);
+    let nest = nest::<chosen::Item>(site).await;
     for (id, price) in [(9, "9.99"), (10, "25.00"), (11, "120.50"), (12, "-1E+30")] {
         offer(&nest, id, price).await.unwrap();
     }

@@ -97,8 +97,8 @@ impl<'a> RowType<'a> {
             return access;
         };
         let Column { name, ty, .. } = column;
-        // A list would repeat its table's warnings.
-        access.warns = self.view.row == self.table.options.own.row;
+        // A list has the columns of its table, which is checked.
+        access.is_checked = self.view.row == self.table.options.own.row;
         // Take the value after a round trip through serde. The bird's field has the same serde options, so that is
         // also its value once the bird has slept and hatched again.
         access.source = quote!(_stored);

@@ -1,7 +1,7 @@
-//! Warns of a column that isn't the one its author expects.
+//! Refuses a field for whose column SQL would give wrong answers, until the program has chosen a column.
 //!
-//! Flock can neither refuse nor convert such a field, because existing programs have it, and their SQL relies on the
-//! column as it is.
+//! Flock doesn't choose for it. A probe can only guess what a type means, and the column's type is part of the view's
+//! id, and of the SQL that other programs have.
 
 use crate::durable::views::field::enums::RenamedVariant;
 use crate::durable::views::field::probe::{Probe, Request, run_probe};
@@ -31,32 +31,48 @@ enum Scalar {
     Like(&'static str),
     Decimal,
     Text,
-    /// Of an enum without fields.
-    Variant,
+}
+
+impl Scalar {
+    /// SQL compares the numbers and booleans of JSON by their values. But a time is an object there, and a large
+    /// integer is a text. And PostgreSQL reads the `'7'` of a query as a number, which equals no text of JSON.
+    fn is_misread_in_json(self) -> bool {
+        match self {
+            Self::Like(name) => matches!(name, "i128" | "u128" | "SystemTime" | "Duration"),
+            Self::Decimal | Self::Text => true,
+        }
+    }
+}
+
+/// Fails with the remedy for each field that SQL would misread.
+pub(in crate::durable::views) fn check(fields: &[FieldType]) -> Result<(), String> {
+    let complaints: Vec<_> = fields.iter().filter_map(FieldType::complaint).collect();
+    if complaints.is_empty() {
+        return Ok(());
+    }
+    Err(format!("SQL would compare or sort it wrongly. {}", complaints.join(". ")))
 }
 
 impl FieldType {
-    pub(in crate::durable::views) fn warn(&self, view: &str) {
+    fn complaint(&self) -> Option<String> {
         let complaint =
             if self.kind == ColumnType::Json { self.lacks_column() } else { self.ignores_rename() };
-        if let Some(complaint) = complaint {
-            tracing::warn!("the field `{}` of the view {view} {complaint}", self.name);
-        }
+        Some(format!("The field `{}` {}", self.name, complaint?))
     }
 
     fn lacks_column(&self) -> Option<String> {
-        let type_name = self.type_name;
         let (shown_as, keeping, advice) = if self.option.is_some() {
-            let scalar = self.scalar()?;
-            let is_no_text = matches!(scalar, Scalar::Like(_) | Scalar::Decimal);
-            ("text", "text", is_no_text.then(|| self.advice(scalar))?)
+            let number = self.scalar().filter(|scalar| !matches!(scalar, Scalar::Text))?;
+            ("text", "text", self.advice(number))
         } else {
-            let advice = times::advice(type_name).or_else(|| Some(self.advice(self.scalar()?)));
+            let misread = || self.scalar().filter(|scalar| scalar.is_misread_in_json());
+            let advice = times::advice(self.type_name).or_else(|| Some(self.advice(misread()?)));
             ("JSON", "json", advice?)
         };
         Some(format!(
-            "is {shown_as} in SQL, because Flock has no column for this `{type_name}`. {advice}. To \
-             keep the {shown_as} without this warning, {}",
+            "is {shown_as} in SQL, because Flock has no column for this `{}`. {advice}. To keep the \
+             {shown_as} and the stored rows, {}",
+            self.type_name,
             self.how_to_choose(keeping)
         ))
     }
@@ -65,7 +81,7 @@ impl FieldType {
         let RenamedVariant { in_column, for_serde } = (self.renamed_variant)()?;
         Some(format!(
             "has {in_column:?} in SQL where serde writes {for_serde:?}. For serde's names, {}. To keep \
-             the others without this warning, {}, with the field's own type",
+             the others and the stored rows, {}, with the field's own type",
             self.how_to_choose("text"),
             self.how_to_choose("as = Type")
         ))
@@ -75,11 +91,10 @@ impl FieldType {
         let accepts = |text: &str| run_probe(text, self.read).1.is_some();
         match run_probe("", self.read).0 {
             Request::Type(name) => Some(Scalar::Like(name)),
-            Request::Text | Request::Any if accepts("-1.5") && !accepts("word") => {
+            Request::Text | Request::Any if accepts("15") && !accepts("word") => {
                 Some(Scalar::Decimal)
             }
             Request::Text => Some(Scalar::Text),
-            Request::Enum(names) if names.iter().all(|name| accepts(name)) => Some(Scalar::Variant),
             Request::Any | Request::Enum(_) | Request::Other => None,
         }
     }
@@ -96,11 +111,10 @@ impl FieldType {
                 format!("For a column that compares as numbers, {}", self.how_to_choose("decimal"))
             }
             Scalar::Text => format!(
-                "{}. In place of `text`, write `decimal` if it holds a number, and `as = Type` if it \
-                 wraps a time or a UUID",
-                self.advice(Scalar::Variant)
+                "For a column of text, {}. In place of `text`, write `decimal` if it holds a number, and \
+                 `as = Type` if it wraps a time or a UUID",
+                self.how_to_choose("text")
             ),
-            Scalar::Variant => format!("For a column of text, {}", self.how_to_choose("text")),
         }
     }
 
