@@ -69,7 +69,7 @@
 //!
 //! SQL changes to a new version when that is complete, or when no nest has the old one. On PostgreSQL, the
 //! database view keeps its rights, owner, options, comments, defaults, triggers and rules. So does each
-//! column that stays. Default privileges apply only when a view is first created.
+//! column that stays. Default privileges apply only when a view is first created, and not in `public`.
 //!
 //! | change of the row | PostgreSQL's view | your objects that depend on it |
 //! |---|---|---|
@@ -227,7 +227,8 @@ pub use flock_actix_macros::ViewRow;
 /// | event | what happens |
 /// |---|---|
 /// | The view gets a new version, even by renaming a variable. | The old one is removed an hour after its last nest. |
-/// | You change a called function, a type inside a field or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows, and reports a difference in its health. |
+/// | You change a called function or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows. Its health reports a difference until the rows of all birds are right. |
+/// | You deploy another executable, and the row has a type that Flock doesn't know. | That type may have gained a field. So about 10 s after the last nest of another executable has gone, a nest computes all rows again. Queries go on meanwhile, and `flockctl views` shows the progress as `NAME.build`. |
 /// | A nest without this version changes a bird: in a rolling deploy, or after a rollback. | The bird is missing until a nest with the view has read it, usually within a second. |
 /// | The function fails for a stored bird, or its state can't be read. | The bird stays missing, and health names it with the cause. Fix the function, or change or delete the bird. |
 /// | You remove the view from the program. | Its rows stay for a rollback, until `flockctl views remove NAME`. |

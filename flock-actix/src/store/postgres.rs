@@ -12,6 +12,7 @@
 //! - `migrations`: the list of the `.sql` files. `schema`: applies them, and checks the tables' format.
 //! - `script`: prints the DDL that is pending. `functions`: which functions a user can call.
 //! - `location`, `access`: check that a session has the right tables, and may use all their rows.
+//! - `default_privileges`: closes Flock's objects in `public` to the roles that get every new table.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
 //! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds down.
@@ -27,6 +28,7 @@ mod bounded;
 mod changes;
 mod channel_binding;
 mod connection;
+mod default_privileges;
 mod expression;
 mod failure;
 mod functions;
@@ -65,6 +67,7 @@ use tokio::time::timeout;
 use crate::base::runtime::lock;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::{Dialer, Purpose};
+use crate::store::postgres::default_privileges::PendingRevocations;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::SchemaContent;
@@ -90,6 +93,7 @@ pub(super) struct PostgresStore {
     inbox: inbox::Upkeep,
     witnesses: WitnessMonitor,
     snapshots: SnapshotMonitor,
+    revocations: PendingRevocations,
 }
 
 impl PostgresStore {
@@ -105,6 +109,7 @@ impl PostgresStore {
             inbox: inbox::Upkeep::default(),
             witnesses: WitnessMonitor::default(),
             snapshots: SnapshotMonitor::default(),
+            revocations: PendingRevocations::default(),
         })
     }
 
@@ -169,6 +174,8 @@ impl Store for PostgresStore {
             self.connect().await?;
             let dialer = &self.pool.supply.dialer;
             let open = |db: session::Db| async move {
+                // First, because a migration would revoke the same grants without logging them.
+                self.revocations.revoke(&db).await?;
                 let opened = schema::open(&db, dialer.settings()).await?;
                 self.raise_functions(Functions::All);
                 // A nest without views starts even if it can't use their tables.
@@ -354,6 +361,7 @@ impl Store for PostgresStore {
             move |db: session::Db| async move { queries::expire(&db, flock, older_than).await };
         let check = move |db: session::Db| async move {
             self.inbox.check(&db).await?;
+            self.revocations.check(&db).await?;
             self.snapshots.check(&db).await
         };
         Box::pin(async move {
@@ -363,7 +371,7 @@ impl Store for PostgresStore {
     }
 
     fn warning(&self) -> Option<String> {
-        let warnings = [self.snapshots.warning(), self.inbox.warning()];
+        let warnings = [self.snapshots.warning(), self.inbox.warning(), self.revocations.warning()];
         warnings.into_iter().flatten().reduce(|first, second| format!("{first}. Also, {second}"))
     }
 }

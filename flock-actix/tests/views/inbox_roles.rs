@@ -14,6 +14,10 @@ use crate::wallets::*;
 const HOSTED: &str = "CREATE ROLE guest; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO guest;
     ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO guest";
 
+/// In such a schema, Flock leaves default privileges alone.
+const OWN_SCHEMA: &str = "CREATE SCHEMA flock; GRANT USAGE ON SCHEMA flock TO PUBLIC;
+    ALTER DATABASE postgres SET search_path = flock";
+
 const ROW_SECURITY: &str = "ALTER TABLE flock_inbox ENABLE ROW LEVEL SECURITY";
 
 /// Has wallet 1 with the items 140 and 141, and a row that books 7.
@@ -37,7 +41,7 @@ async fn security_invoker_on_either_view_applies_the_rights_and_policies_of_the_
     if !has_security_invoker(site) {
         return;
     }
-    site.sql(HOSTED).unwrap();
+    site.sql(&format!("{OWN_SCHEMA}; {HOSTED}")).unwrap();
     let nest = site.nest(wallets).await;
     site.sql(&format!(
         "{ROW_SECURITY}; CREATE ROLE billing; GRANT INSERT ON flock_inbox_shop, flock_calls_shop TO guest, billing;
@@ -64,7 +68,7 @@ async fn the_lock_holds_however_the_flock_is_spelled(site: &Site) {
     if !has_security_invoker(site) {
         return;
     }
-    site.sql(HOSTED).unwrap();
+    site.sql(&format!("{OWN_SCHEMA}; {HOSTED}")).unwrap();
     let _nest = wallets(Flock::builder("Zoë's Café").store(site.source())).local().await.unwrap();
     let view = "flock_inbox_zo__s_caf_";
     site.sql(&format!("{ROW_SECURITY}; ALTER VIEW {view} SET (security_invoker)")).unwrap();
@@ -74,7 +78,7 @@ async fn the_lock_holds_however_the_flock_is_spelled(site: &Site) {
 
 on!(postgres: health_names_a_role_that_is_locked_out_only_of_the_table);
 async fn health_names_a_role_that_is_locked_out_only_of_the_table(site: &Site) {
-    site.sql(HOSTED).unwrap();
+    site.sql(&format!("{OWN_SCHEMA}; {HOSTED}")).unwrap();
     let nest = site.nest(wallets).await;
     site.sql("CREATE ROLE billing; GRANT INSERT ON flock_calls_shop TO billing").unwrap();
     site.sql("REVOKE ALL ON flock_inbox FROM guest").unwrap();
@@ -107,9 +111,12 @@ async fn the_grant_for_an_orm_shows_only_ids(site: &Site) {
 
 on!(postgres: the_inboxs_trigger_lends_no_rights_to_another_view);
 async fn the_inboxs_trigger_lends_no_rights_to_another_view(site: &Site) {
-    site.sql(HOSTED).unwrap();
     create_inbox(site).await;
-    site.sql(&format!("{ROW_SECURITY}; GRANT CREATE ON SCHEMA public TO guest")).unwrap();
+    site.sql(&format!(
+        "{ROW_SECURITY}; CREATE ROLE guest; GRANT CREATE ON SCHEMA public TO guest;
+         GRANT ALL ON ALL TABLES IN SCHEMA public TO guest; GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO guest"
+    ))
+    .unwrap();
     for schema in ["public", "pg_temp"] {
         let error = site.sql(&format!(
             "SET ROLE guest; CREATE TABLE pg_temp.flock_inbox (LIKE public.flock_inbox);

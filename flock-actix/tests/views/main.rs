@@ -8,6 +8,7 @@ mod site;
 
 mod continuing;
 mod database_views;
+mod default_privileges;
 mod deploys;
 mod dumps;
 mod emptied;

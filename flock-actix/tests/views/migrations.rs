@@ -33,10 +33,7 @@ impl<'a> Guarded<'a> {
     }
 
     fn set_up(&self) {
-        let manual = std::fs::read_to_string("../docs/operate/postgres.md").unwrap();
-        let (_, section) = manual.split_once("## Applying the schema yourself").unwrap();
-        let (_, sql) = section.split_once("```sql").unwrap();
-        self.0.sql(sql.split_once("```").unwrap().0).unwrap();
+        self.0.sql(&recipe(0)).unwrap();
     }
 
     fn start_over(&self) {
@@ -85,8 +82,7 @@ impl<'a> Guarded<'a> {
 
     /// Creates the store as a release does, with its own SQL.
     fn install(&self, version: &str) {
-        let read = |file: &str| std::fs::read_to_string(format!("{SCHEMAS}/{file}")).unwrap();
-        let script: String = read(&format!("{version}.txt")).lines().map(read).collect();
+        let script = released_schema(version);
         self.try_to_apply(&format!("BEGIN; SET LOCAL search_path = flock;\n{script}; COMMIT;"))
             .unwrap();
     }
@@ -122,8 +118,21 @@ impl<'a> Guarded<'a> {
     }
 }
 
-fn everything(nest: Builder) -> Builder {
+/// A block of SQL from the manual's steps for an administrator, counted from 0.
+fn recipe(block: usize) -> String {
+    let manual = std::fs::read_to_string("../docs/operate/postgres.md").unwrap();
+    let (_, section) = manual.split_once("## Applying the schema yourself").unwrap();
+    let sql = section.split("```sql").nth(block + 1).unwrap();
+    sql.split_once("```").unwrap().0.into()
+}
+
+pub(crate) fn everything(nest: Builder) -> Builder {
     with_view(all_views(nest))
+}
+
+pub(crate) fn released_schema(version: &str) -> String {
+    let read = |file: &str| std::fs::read_to_string(format!("{SCHEMAS}/{file}")).unwrap();
+    read(&format!("{version}.txt")).lines().map(read).collect()
 }
 
 fn run(command: &mut Command) -> String {
@@ -180,6 +189,29 @@ async fn a_nest_that_may_run_no_ddl_has_all_features_after_its_printed_ddl(site:
     let again = database.try_to_apply(&script).unwrap_err();
     assert!(again.contains("the store already has the migration 01-birds"), "{again}");
     assert_alike(&database.dump(), &dump, "an old printout changes nothing");
+}
+
+on!(postgres: the_manuals_three_roles_have_their_rights_in_a_new_and_an_upgraded_store);
+async fn the_manuals_three_roles_have_their_rights_in_a_new_and_an_upgraded_store(site: &Site) {
+    let database = Guarded::new(site);
+    site.sql(
+        "CREATE USER web; ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO web",
+    )
+    .unwrap();
+    let grants = recipe(1).replace("bank_balances", "shop_orders").replace("bank", "shop");
+    for release in [None, RELEASES.last()] {
+        database.start_over();
+        release.into_iter().for_each(|version| database.install(version));
+        database.apply(everything).await;
+        site.sql(&grants).unwrap();
+        // The owner's nest could revoke any grant.
+        everything(database.as_owner()).local().await.unwrap().leave().await.unwrap();
+        database.assert_has_all_features().await;
+        let as_web = |sql| site.sql(&format!("SET ROLE web; {sql}"));
+        assert!(as_web("SELECT customer FROM shop_orders").unwrap().ends_with("ada"));
+        as_web("INSERT INTO flock_inbox_shop VALUES ('wallet-2', 'book', '{}')").unwrap();
+        assert!(as_web("SELECT FROM flock_birds").unwrap_err().contains("permission denied"));
+    }
 }
 
 on!(postgres: a_program_prints_only_the_parts_that_it_uses);

@@ -184,7 +184,7 @@ impl Maintenance {
             if is_filler {
                 let obsolete = all.iter().find(|version| {
                     version.name == *name && (!version.is_active || is_obsolete(version, view))
- || backfill::is_abandoned(version, view)
+                        || backfill::is_abandoned(version, view)
                 });
                 obsolete.into_iter().for_each(|version| self.remove(version));
             }

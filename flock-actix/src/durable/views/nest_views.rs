@@ -117,10 +117,7 @@ impl MaintainedView {
     pub(super) fn ids(&self) -> impl Iterator<Item = ViewId> {
         let is_maintained =
             |version: &ViewId| *version == self.declaration.id || !planted(Bug::ForsakenVersions);
-        self.declaration
-            .versions()
-            .filter(is_maintained)
-            .chain(self.backfills())
+        self.declaration.versions().filter(is_maintained).chain(self.backfills())
     }
 
     pub(super) fn backfills(&self) -> impl Iterator<Item = ViewId> {

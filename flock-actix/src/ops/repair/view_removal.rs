@@ -62,7 +62,9 @@ impl Inspector {
         let storage = self.flock.storage().ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
-        versions.retain(|version| version.name == name || view_of_backfill(&version.name) == Some(&name));
+        versions.retain(|version| {
+            version.name == name || view_of_backfill(&version.name) == Some(&name)
+        });
         if versions.is_empty() {
             return Err(RemovalError::NoSuchView);
         }

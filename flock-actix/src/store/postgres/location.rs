@@ -23,7 +23,7 @@ const FIND: &str = "
 #[derive(Debug)]
 pub(super) struct StoreLocation {
     database: String,
-    user: String,
+    pub(super) user: String,
     /// Where the tables are, or would be created. Empty if the user can use no schema.
     schema: String,
     pub(super) has_tables: bool,

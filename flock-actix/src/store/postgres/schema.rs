@@ -19,7 +19,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::location::StoreLocation;
 use crate::store::postgres::migrations::{Migration, SchemaPart};
-pub(super) use crate::store::postgres::schema::applied::AppliedMigrations;
+pub(super) use crate::store::postgres::schema::applied::{AppliedMigrations, object_names};
 pub(super) use crate::store::postgres::schema::content::SchemaContent;
 pub(super) use crate::store::postgres::schema::migrator::{explain_wait, migrate};
 pub(super) use crate::store::postgres::schema::step::DdlStep;

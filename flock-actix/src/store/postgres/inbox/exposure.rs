@@ -5,7 +5,7 @@
 //! | a role counts as locked out if | if it is meant to call birds |
 //! |---|---|
 //! | `flock_inbox` has row-level security, and the role has no policy that is `true` | `CREATE POLICY billing ON flock_inbox FOR INSERT TO billing WITH CHECK (true)` |
-//! | default privileges give it the right, and it lacks that on `flock_inbox` | grant it the right on `flock_inbox` |
+//! | outside `public`, default privileges give it the right, and it lacks that on `flock_inbox` | grant it the right on `flock_inbox` |
 
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
@@ -19,7 +19,7 @@ const NAMED: usize = 10;
 
 /// A role counts as locked out in two cases. Row-level security is on, and no policy lets all its rows in. Or default
 /// privileges gave it the right on both relations, and it has lost only that on the table. A role that has only ever
-/// had a right on the view is meant to use it.
+/// had a right on the view is meant to use it. So is each role in `public`, where Flock revokes default privileges.
 const EXPOSED: &str = "
     WITH views AS (
         SELECT oid AS id, relowner AS owner, EXISTS (
@@ -39,7 +39,7 @@ const EXPOSED: &str = "
                 WHERE polrelid = t.oid AND polcmd::text IN ('*', command)
                     AND EXISTS (SELECT FROM unnest(polroles) AS one WHERE one = 0 OR pg_has_role(r.oid, one, 'USAGE'))
             ) IS NOT TRUE AS by_policy,
-            NOT has_table_privilege(r.oid, t.oid, privilege) AND EXISTS (
+            t.relnamespace IS DISTINCT FROM to_regnamespace('public') AND NOT has_table_privilege(r.oid, t.oid, privilege) AND EXISTS (
                 SELECT FROM pg_default_acl, aclexplode(defaclacl)
                 WHERE defaclobjtype = 'r' AND defaclrole = owner AND defaclnamespace IN (0, t.relnamespace)
                     AND privilege_type = privilege AND (grantee = 0 OR pg_has_role(r.oid, grantee, 'USAGE'))) AS by_revoke

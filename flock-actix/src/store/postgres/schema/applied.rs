@@ -42,6 +42,14 @@ struct Artifact {
     condition: String,
 }
 
+/// The names of the tables, views and functions that the migrations create.
+pub(in crate::store::postgres) fn object_names() -> impl Iterator<Item = &'static str> {
+    let objects = ARTIFACTS.iter().filter_map(|artifact| artifact.object);
+    objects
+        .filter(|object| matches!(object.kind, Kind::Table | Kind::View | Kind::Function))
+        .map(|object| object.name)
+}
+
 impl AppliedMigrations {
     pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Self, Failure> {
         let conditions: Vec<_> =

@@ -2,6 +2,7 @@
 
 use tokio_postgres::Client;
 
+use crate::store::postgres::default_privileges::{NestsRole, revoking_block};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::quoting::literal;
 
@@ -39,7 +40,8 @@ impl DdlStep {
             return Ok(false);
         }
         // The statements of one message are one transaction, which needs nothing more from us.
-        let sql = format!("{first}{PREFER_STORE_SCHEMA}{}", self.guarded());
+        let last = revoking_block(NestsRole::Current);
+        let sql = format!("{first}{PREFER_STORE_SCHEMA}{}{last}", self.guarded());
         match db.batch_execute(&sql).await {
             Ok(()) => Ok(true),
             // Another nest has been faster.
