@@ -69,7 +69,7 @@
 //!
 //! SQL changes to a new version when that is complete, or when no nest has the old one. On PostgreSQL, the
 //! database view keeps its rights, owner, options, comments, defaults, triggers and rules. So does each
-//! column that stays. Default privileges apply only when a view is first created.
+//! column that stays. Default privileges apply only when a view is first created, and not in `public`.
 //!
 //! | change of the row | PostgreSQL's view | your objects that depend on it |
 //! |---|---|---|
@@ -166,8 +166,8 @@ pub use flock_actix_macros::ViewKey;
 /// `null`. Queries in Rust return all values as they were.
 ///
 /// Instants, dates and `Uuid` get these columns only with the feature of their crate's name, and only from
-/// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the field is JSON, and the nest logs a
-/// warning at its start. That includes all times of `jiff` 0.2, and times without a zone, such as
+/// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the nest doesn't start until you
+/// [choose](#choosing-a-column) a column. That includes all times of `jiff` 0.2, and times without a zone, such as
 /// `NaiveDateTime`. For a `timestamptz`, put `SystemTime::from(timestamp)` into the row.
 ///
 /// # Choosing a column
@@ -182,11 +182,11 @@ pub use flock_actix_macros::ViewKey;
 /// `None` is `NULL` in each. A value that doesn't fit its column undoes the turn. A decimal can have 1,000
 /// digits, and an exponent up to ±1,000.
 ///
-/// At its start, a nest warns of each field without a choice that SQL would misread:
+/// A nest refuses to start with a field that has no choice, and that SQL would misread:
 ///
 /// | field | remedy | to keep the column and its rows |
 /// |---|---|---|
-/// | JSON, although it is one number, text, time, `bool` or variant without fields | the choice above | `json` |
+/// | JSON, although it is one decimal, text, time, or integer of 128 bits | the choice above | `json` |
 /// | an enum that derives `ViewKey`, whose column ignores serde's `rename` and `rename_all` | `text` | `as =` the field's own type |
 /// | a table's id or key that is text, although it is a number | `id(…)` or `key(…)` with the choice above | `id(text)` or `key(text)` |
 ///
@@ -227,7 +227,8 @@ pub use flock_actix_macros::ViewRow;
 /// | event | what happens |
 /// |---|---|
 /// | The view gets a new version, even by renaming a variable. | The old one is removed an hour after its last nest. |
-/// | You change a called function, a type inside a field or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows, and reports a difference in its health. |
+/// | You change a called function or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows. Its health reports a difference until the rows of all birds are right. |
+/// | You deploy another executable, and the row has a type that Flock doesn't know. | That type may have gained a field. So about 10 s after the last nest of another executable has gone, a nest computes all rows again. Queries go on meanwhile, and `flockctl views` shows the progress as `NAME.build`. |
 /// | A nest without this version changes a bird: in a rolling deploy, or after a rollback. | The bird is missing until a nest with the view has read it, usually within a second. |
 /// | The function fails for a stored bird, or its state can't be read. | The bird stays missing, and health names it with the cause. Fix the function, or change or delete the bird. |
 /// | You remove the view from the program. | Its rows stay for a rollback, until `flockctl views remove NAME`. |

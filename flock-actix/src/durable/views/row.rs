@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 use crate::base::codec;
 use crate::base::error::amounts::check_size;
 use crate::durable::views::field::Json;
-use crate::durable::views::field::warnings::FieldType;
+use crate::durable::views::field::misreading::FieldType;
 use crate::durable::views::nest_views::{Digest, Input};
 use crate::durable::views::spelling::Spelling;
 use crate::store::views::{Column, StoredRow};
@@ -65,6 +65,10 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
 
     #[doc(hidden)]
     const DENIES_UNKNOWN_FIELDS: bool = false;
+
+    /// Whether a field is [opaque](super::field::Field::is_opaque).
+    #[doc(hidden)]
+    const HAS_OPAQUE_FIELDS: bool = false;
 
     /// `stored` is this row as a query returns it. It differs if serde rounds a field.
     #[doc(hidden)]
