@@ -255,6 +255,8 @@ async fn lists_are_read_as_they_are_saved_or_refused_with_the_cause() {
     expect(&runs.start("each delete --dry-run --column who", "who,bird\nuser-0,x"), 0, "1 of 1");
     for (list, words) in [
         (&b"user-0|100\nuser-1|100\n"[..], "no column \"bird\""),
+        (b"bird,bird\nuser-0,user-1\n", "several columns \"bird\""),
+        (b"  bird  |  Bird\n--------+--------\n user-0 | user-1\n", "several columns \"bird\""),
         (b"user-0\nuser-1,user-2\n", "row 2 of the list has more columns"),
         (b"bird,cents\nuser-0,1\n,2\n", "row 3 of the list has no valid name"),
         (b"bird\nuser-\xe4\n", "row 2 of the list isn't UTF-8"),
@@ -272,6 +274,7 @@ async fn lists_are_read_as_they_are_saved_or_refused_with_the_cause() {
     expect(&runs.start(own, format!("{list}user-1,7")), 2, "user-1 twice");
     expect(&runs.start(own, format!("{list}user-2,Ada")), 2, "no JSON for user-2");
     expect(&runs.start(own, "bird\nuser-0"), 2, "no column \"new\"");
+    expect(&runs.start(own, "bird,new,new\nuser-0,{},{}"), 2, "several columns \"new\"");
 }
 
 #[tokio::test]

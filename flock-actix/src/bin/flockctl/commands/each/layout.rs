@@ -60,11 +60,12 @@ impl Layout {
         let separators: &[u8] = if rule.is_some() { b"|" } else { &SEPARATORS };
         for &separator in separators {
             let header = split(first, separator, rule.is_none());
-            let find = |name| header.iter().position(|cell| cell.trim().eq_ignore_ascii_case(name));
             let is_only_column = rule.is_some() && header.len() == 1;
-            let Some(name_at) = find(name).or(is_only_column.then_some(0)) else { continue };
+            let Some(name_at) = find(&header, name)?.or(is_only_column.then_some(0)) else {
+                continue;
+            };
             let [json, expected] = wanted.json.map(|name| {
-                name.map(|name| find(name).ok_or_else(|| lacks(name, first))).transpose()
+                name.map(|name| find(&header, name)?.ok_or_else(|| lacks(name, first))).transpose()
             });
             let style = match rule {
                 Some(rule) => Style::Aligned(rule.into()),
@@ -127,6 +128,17 @@ impl Layout {
         cells.push(rest);
         Some(cells)
     }
+}
+
+/// The position of a column. Fails if there are several, as after a join of two tables.
+fn find(header: &[String], column: &str) -> Result<Option<usize>> {
+    let mut found = (0..header.len()).filter(|at| header[*at].trim().eq_ignore_ascii_case(column));
+    let first = found.next();
+    if found.next().is_some() {
+        let why = format!("the list has several columns {column:?}");
+        return Err(Code::Usage.because(why).hint("remove or rename all but one of them"));
+    }
+    Ok(first)
 }
 
 fn split(line: &str, separator: u8, has_quotes: bool) -> Vec<String> {
