@@ -2,7 +2,7 @@
 //! never waits for the core.
 
 use flock_proto::{
-    LostNest, Nest, NestName, NestState, Shown, SpeciesId, Time, UndialableNest, Via,
+    LostNest, Nest, NestId, NestName, NestState, Shown, SpeciesId, Time, UndialableNest, Via, View,
 };
 use tokio::time::Instant;
 
@@ -20,8 +20,8 @@ pub(crate) struct Status {
     /// stays true.
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
-    /// How many of this nest's birds can't run anywhere, because no nest has both their species and
-    /// the labels that they require.
+    /// How many birds this nest reports as unplaced, because no nest has their species, their labels
+    /// and a weight above 0.
     pub(crate) unplaced: usize,
     /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
@@ -48,7 +48,11 @@ impl Status {
         self.unproven = unproven.map(|member| member.name.clone()).collect();
         self.note_undialable(nest.undialable_nests());
         self.note_withheld(nest.withheld());
-        self.unplaced = nest.unplaced();
+        self.unplaced = if reporter_of_ownerless(&view) == Some(nest.id()) {
+            nest.count()
+        } else {
+            nest.unplaced()
+        };
         let members = view.members().iter().map(|member| {
             let state = match member.state {
                 _ if suspects.iter().any(|(id, _)| *id == member.id) => "suspected",
@@ -91,6 +95,13 @@ impl Status {
         }
         self.withheld = species;
     }
+}
+
+/// If all nests that are up are drained, the ring is empty and no bird has an owner. Returns the one nest that then
+/// counts and lists all birds as unplaced.
+pub(crate) fn reporter_of_ownerless(view: &View) -> Option<NestId> {
+    let first = view.members().iter().find(|member| member.state == NestState::Up)?;
+    view.ring().is_empty().then_some(first.id)
 }
 
 /// Reports the missing labels of unplaced birds and of this nest's species. Call this every second.

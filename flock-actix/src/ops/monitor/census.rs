@@ -9,6 +9,7 @@ use crate::base::collections::SortedMap;
 use crate::base::error::CallError;
 use crate::base::runtime::handler_times::HandlerTime;
 use crate::base::runtime::lock;
+use crate::cluster::control::status::reporter_of_ownerless;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::stats::{CallRoute, CallStats};
@@ -81,13 +82,21 @@ pub(crate) const fn label(phase: &BirdPhase) -> &'static str {
     }
 }
 
-/// Visits each bird that belongs to the nest `owner`. Returns `None` if the core doesn't answer.
+/// Visits each bird that belongs to the nest `owner`, or that has no owner and is reported by that nest. Returns
+/// `None` if the core doesn't answer.
 pub(crate) fn scan(
     flock: &Flock,
     view: &View,
     owner: NestId,
     mut visit: impl FnMut(BirdSummary),
 ) -> Option<()> {
+    if reporter_of_ownerless(view) == Some(owner) {
+        return scan_ranges(flock, vec![ALL_HASHES], |bird| {
+            if bird.owner.is_none() {
+                visit(BirdSummary { unplaced: true, asleep: false, ..bird });
+            }
+        });
+    }
     let ranges = if view.is_uniform() {
         view.ring().arcs(owner).flat_map(|arc| arc.ranges()).collect()
     } else {

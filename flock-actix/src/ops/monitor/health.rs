@@ -6,7 +6,7 @@ pub(crate) mod wording;
 
 use std::time::Duration;
 
-use flock_proto::{BirdName, NestName, SpeciesId, UndialableNest};
+use flock_proto::{BirdName, NestName, NestState, SpeciesId, UndialableNest};
 
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
@@ -87,11 +87,17 @@ pub enum Problem {
     },
     /// Too few nests are up for the flock's [policy](crate::nests::Policy).
     NoQuorum,
-    /// Some birds have no eligible nest to run on. An eligible nest must know the bird's species
-    /// and have all of its required labels.
+    /// Some birds have no eligible nest to run on. An eligible nest must know the bird's species,
+    /// have all of its required labels, and not be drained.
     NoEligibleNest {
-        /// How many such birds this nest owns.
+        /// How many such birds this nest reports. Only one nest reports each.
         birds: usize,
+    },
+    /// This nest is drained, and so is every other nest that has these species. None of their birds can run or wake.
+    #[non_exhaustive]
+    AllDrained {
+        /// The names of the species.
+        species: Vec<&'static str>,
     },
     /// No nest that could run these birds has a label that they need. The problem ends when such a
     /// nest joins, or a minute after the label was last needed.
@@ -516,6 +522,7 @@ impl Flock {
             is_refused.then_some(Problem::Refused { by: refusals }),
             (!status.unproven.is_empty()).then_some(Problem::UnprovenStore(status.unproven)),
             status.lacks_quorum.then_some(Problem::NoQuorum),
+            all_drained(plane),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
             plane
@@ -589,6 +596,24 @@ impl Flock {
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
     }
+}
+
+fn all_drained(plane: &DataPlane) -> Option<Problem> {
+    let view = plane.view();
+    view.member(view.me()).filter(|me| me.state == NestState::Up && me.weight.max(me.due) == 0)?;
+    let has_host = |species: SpeciesId| {
+        view.members().iter().any(|member| {
+            member.state != NestState::Leaving
+                && member.weight.max(member.due) > 0
+                && member.profile.species.contains(&species)
+        })
+    };
+    let species: Vec<_> = plane
+        .hosted_species()
+        .filter(|species| !species.is_built_in && !has_host(SpeciesId::of(species.name)))
+        .map(|species| species.shown_as)
+        .collect();
+    (!species.is_empty()).then_some(Problem::AllDrained { species })
 }
 
 fn unread(Finding { species, kind }: Finding) -> Problem {

@@ -86,3 +86,33 @@ async fn only_a_dead_nest_can_be_forgotten() {
     assert_eq!(ctl.ok("forget nest-2 -y"), "forgot nest-2\n");
     ctl.until("status", |run| run.code == 0);
 }
+
+#[tokio::test]
+async fn a_flock_whose_remaining_nests_are_all_drained_is_not_healthy() {
+    for birds in [0, 12] {
+        let mut flock = three_nests(birds).await;
+        let ctl = Ctl::of(flock.nest(0));
+        ctl.ok("drain nest-0 --wait");
+        ctl.ok("drain nest-1 --wait");
+        ctl.until("status", |run| run.code == 0);
+        flock.kill(2).await;
+        ctl.until("forget nest-2 -y", |run| run.code == 0);
+
+        let status = ctl.until("status", |run| run.out.contains("run `flockctl undrain`"));
+        assert_eq!(status.code, 7);
+        let mut unplaced = 0;
+        for nest in flock.nests() {
+            let metrics = nest.metrics().await;
+            unplaced += row(&metrics, "flock_unplaced_birds")[1].parse::<usize>().unwrap();
+        }
+        assert_eq!(unplaced, birds);
+        if birds > 0 {
+            ctl.until("status", |run| run.out.contains("no nest is eligible for 12 birds"));
+            assert_eq!(ctl.ok("birds --state unplaced").matches("user-").count(), birds);
+        }
+
+        ctl.ok("undrain nest-1");
+        flock.one_life_each(birds, PATIENCE).await;
+        ctl.until("status", |run| run.code == 0);
+    }
+}

@@ -81,6 +81,11 @@ impl Problem {
                 ", which `flockctl birds --state unplaced` lists. Start a nest with their \
                  species and labels",
             ),
+            Self::AllDrained { species } => Wording::plain(format_args!(
+                "all nests with these species are drained, so their birds can't run: {}. Start another \
+                 nest, or run `flockctl undrain`",
+                species.join(", ")
+            )),
             Self::MissingLabel { species, label, similar } => Wording::plain(Event::MissingLabel {
                 species: species.clone(),
                 label: label.clone(),
