@@ -88,7 +88,8 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
     assert!(export("postgres:///", &variables).unwrap().contains("robin"));
     variables.extend([("PGSSLMODE", "require"), ("PGOPTIONS", "-csearch_path=missing")]);
     assert!(export("postgres:///", &variables).unwrap_err().contains("not support TLS"));
-    let told = export(&format!("postgres://ada@127.0.0.1:{port}/postgres"), &variables).unwrap();
+    let url = format!("postgres://ada@127.0.0.1:{port}/postgres?sslmode=prefer");
+    let told = export(&url, &variables).unwrap();
     assert!(told.contains("robin") && told.contains("PGOPTIONS is ignored"), "{told}");
     let url = format!("{}?sslrootcert=", server.url());
     let told = export(&url, &[("PGSSLROOTCERT", "system")]).unwrap();
@@ -97,9 +98,24 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
 
 #[tokio::test]
 async fn an_ignored_pgsslmode_is_logged() {
-    if harness::Postgres::is_installed() && is_own_process(&["PGSSLMODE=verify-full"]) {
+    if harness::Postgres::is_installed() && is_own_process(&["PGSSLMODE=prefer"]) {
         let Some(server) = postgres("") else { return };
         open(&server.url()).await;
         until_logged(&["PGSSLMODE is ignored", "Put `sslmode` in the URL"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_url_that_would_ignore_a_demand_for_protection_is_refused() {
+    let Some(server) = postgres("") else { return };
+    open(&server.url()).await;
+    for variable @ (name, _) in [
+        ("PGSSLMODE", "verify-full"),
+        ("PGREQUIRESSL", "1"),
+        ("PGCHANNELBINDING", "require"),
+        ("PGREQUIREAUTH", "scram-sha-256"),
+    ] {
+        let told = export(&server.url(), &[variable]).unwrap_err();
+        assert!(told.contains(&format!("{name} wouldn't protect")), "{told}");
     }
 }

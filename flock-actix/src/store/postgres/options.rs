@@ -79,6 +79,19 @@ const VARIABLES: [(&str, &str); 28] = [
     ("PGUSER", "user"),
 ];
 
+/// The variables that can ask for a safer connection, each with the values that don't.
+const PROTECTIONS: [(&str, &[&str]); 4] = [
+    ("PGCHANNELBINDING", &["disable", "prefer"]),
+    ("PGREQUIREAUTH", &[]),
+    ("PGREQUIRESSL", &["0"]),
+    ("PGSSLMODE", &["disable", "allow", "prefer"]),
+];
+
+fn asks_for_protection(variable: &str) -> bool {
+    let value = env::var(variable).unwrap_or_default().to_ascii_lowercase();
+    PROTECTIONS.iter().any(|(name, lax)| *name == variable && !lax.contains(&value.as_str()))
+}
+
 /// The code that handles an option removes it from here, and [`finish`](Self::finish) refuses what is left. So no
 /// option is skipped by accident.
 #[derive(Default)]
@@ -189,7 +202,8 @@ impl Options {
         self.warnings.push(warning.into());
     }
 
-    /// Refuses the options that nobody has taken, and returns the warnings.
+    /// Refuses the options that nobody has taken, and the unused variables that ask for protection. Returns the
+    /// warnings.
     pub(super) fn finish(mut self) -> Result<Vec<String>, UrlError> {
         let ignored = self.given.remove_if(|key, _| WITHOUT_EFFECT.contains(&key.as_str()));
         // Its value may have swallowed an option that asks for security.
@@ -206,6 +220,13 @@ impl Options {
         if let Some(key) = self.given.keys().next() {
             let shown = if self.hides_names { String::new() } else { format!(" `{key}`") };
             return Err(format!("has an unknown option{shown}. Correct it, or remove it"));
+        }
+        if let Some((key, variable)) =
+            self.ignored.iter().find(|(_, name)| asks_for_protection(name))
+        {
+            return Err(format!(
+                "names a host, so {variable} wouldn't protect its connections. Put `{key}` in the URL"
+            ));
         }
         self.warnings.extend(self.ignored.iter().map(|(key, variable)| {
             format!("{variable} is ignored, because the URL names a host. Put `{key}` in the URL")
