@@ -69,6 +69,7 @@ build!(Purge { purge: "0 5 * * *" });
 build!(Empty {});
 build!(InHatch {} hatch sets "digest": "0 3 * * *");
 build!(Wrong { digest: "0 25 * * *" });
+build!(Uneven { digest: "*/90 * * * *" });
 
 /// Has no method for reminders.
 #[derive(Hatch)]
@@ -225,6 +226,7 @@ async fn a_nest_and_a_check_refuse_a_schedule_that_they_can_not_follow() {
     assert!(matches!(error, StartError::BadSchedule { .. }), "{error}");
     assert_says(error, &["nightly", "in the method `digest`"]);
     assert_says(builder().species::<Wrong>().check().await.unwrap_err(), &["`digest`"]);
+    assert_says(builder().species::<Uneven>().local().await.unwrap_err(), &["every 90 minutes"]);
     let sleepy = builder().species::<One>().idle_after::<One>(Duration::from_secs(1));
     assert_says(sleepy.local().await.unwrap_err(), &["remove `idle_after`"]);
 }

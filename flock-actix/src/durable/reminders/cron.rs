@@ -44,6 +44,10 @@ impl Cron {
 
 #[cfg(not(feature = "cron"))]
 impl Cron {
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.after(0).map(drop)
+    }
+
     pub(crate) fn after(&self, _: i64) -> Result<i64, String> {
         Err("it has a cron schedule, but this build lacks Flock's feature `cron`".into())
     }

@@ -48,8 +48,8 @@ struct WithTime {
 /// The error says which schedule this nest can't follow, and why.
 pub(crate) fn check(schedules: &[&'static DeclaredSchedule]) -> Result<(), String> {
     schedules.iter().try_for_each(|declared| {
-        let first = Schedule::new(declared).and_then(|schedule| schedule.cron.after(0));
-        first.map(drop).map_err(|why| format!("in the method `{}`: {why}", declared.method))
+        let checked = Schedule::new(declared).and_then(|schedule| schedule.cron.check());
+        checked.map_err(|why| format!("in the method `{}`: {why}", declared.method))
     })
 }
 

@@ -46,6 +46,11 @@ impl Cron {
         self.find(Schedule::at(time).first_time(0)).ok().map(system_time)
     }
 
+    /// Fails if the schedule is invalid, or has a [`warning`](Self::warning).
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.warning().map_or_else(|| self.after(0).map(drop), Err)
+    }
+
     /// Like [`Self::next_after`], in microseconds since 1970.
     pub(crate) fn after(&self, time: i64) -> Result<i64, String> {
         self.find(time).map_err(|error| error.to_string())
