@@ -54,16 +54,21 @@
 //! parameters. The [wire names and aliases](crate::bird!) that a nest's species have for the type count, too. A nest
 //! uses up to 32 names of a type, and the first 255 bytes of each.
 //!
-//! - If you rename a type, keep its name with `#[serde(rename = "…")]`, or as an `alias`. A nest warns once if a
-//!   group with members there gets a broadcast of a type that the nest has never used.
-//! - `Event<A>` and `Event<B>` have the same name, and so do `a::Event` and `b::Event`. A nest warns if actors join one
-//!   group for both.
+//! - If you rename a type, keep its name with `#[serde(rename = "…")]`, or as an `alias`.
+//! - serde hides that name for a type with `tag`, `untagged` or `flatten`. Flock knows such a type by its name in Rust, and
+//!   also by its *shape*: its tag and variants, or its required fields if there are several. A nest takes a type from
+//!   another executable for its own type of that shape, unless either nest has used two types of that shape. Each nest of a
+//!   `TestFlock` counts as another executable.
+//! - So keep the shape in a deploy that renames such a type. Wrap the type in a newtype struct, which serde names, if it
+//!   has no shape, or if another type in its group has the same shape.
+//! - `Event<A>` and `Event<B>` have the same name, and so do `a::Event` and `b::Event`. A nest refuses to let actors
+//!   join one group for both.
 
 // For contributors: `delivery::recipients` keeps the members, and carries the messages.
 //
 // - `group`: the handles of a group and of a member.
 // - `bird_groups`: how a bird joins.
-// - `message_type`: the names of a type of message.
+// - `message_type`: the names of a type of message. `shape`: recognizes a type that serde doesn't name.
 // - `request`: the future of a list or a call.
 // - `operations`: what these do, without the type of the message.
 
@@ -72,6 +77,7 @@ mod group;
 mod message_type;
 mod operations;
 mod request;
+mod shape;
 
 pub use crate::base::error::GroupError;
 pub use crate::groups::bird_groups::BirdGroups;

@@ -115,7 +115,8 @@ impl BirdGroups {
     /// Makes this instance of the bird a member of a group, unless it is one.
     ///
     /// # Errors
-    /// The name is invalid, a [limit](GroupError::Full) is reached, or this nest is shut down.
+    /// The name is invalid, a [limit](GroupError::Full) is reached, the group has another type of the
+    /// [same name](GroupError::SameName), or this nest is shut down.
     pub fn join<M: Wire>(
         &self,
         group: &str,

@@ -52,7 +52,7 @@ impl<M: Wire> Group<M> {
     /// if the recipient has come from another, so let each actor join where it runs.
     ///
     /// # Errors
-    /// [`GroupError::Full`], or this nest is shut down.
+    /// [`GroupError::Full`], [`GroupError::SameName`], or this nest is shut down.
     pub fn join(&self, actor: Recipient<M>) -> Result<(), GroupError> {
         let AnyGroup { plane, name: group, message_type } = self.any.clone();
         let key = mailbox_key(&actor);

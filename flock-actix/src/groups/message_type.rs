@@ -9,8 +9,9 @@ use serde::forward_to_deserialize_any;
 
 use crate::base::runtime::panics::caught;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::recipients::groups::message_types::MessageType;
+use crate::cluster::delivery::recipients::groups::message_types::{KnownType, MessageType};
 use crate::engine::bird::Wire;
+use crate::groups::shape;
 
 /// The name that serde gives `M`, and the wire names and aliases that this nest's species have for it.
 pub(super) fn message_type<M: Wire>(plane: &DataPlane) -> MessageType {
@@ -18,16 +19,25 @@ pub(super) fn message_type<M: Wire>(plane: &DataPlane) -> MessageType {
     plane.recipients.message_types.of(id, &|| {
         let name = Cell::new(None);
         let _ = caught(|| M::deserialize(NameProbe(&name)).is_ok());
-        with_wire_names(plane, id, name.get().unwrap_or_else(|| without_path(type_name::<M>())))
+        let shape = name.get().is_none().then(|| caught(shape::of::<M>).ok().flatten()).flatten();
+        describe(plane, id, without_path(type_name::<M>()), name.get(), shape)
     })
 }
 
-fn with_wire_names(plane: &DataPlane, id: TypeId, name: &str) -> MessageType {
+fn describe(
+    plane: &DataPlane,
+    id: TypeId,
+    rust_name: &'static str,
+    serde_name: Option<&'static str>,
+    shape: Option<u64>,
+) -> KnownType {
+    let name = serde_name.unwrap_or(rust_name);
     let mut names = vec![name];
     for species in plane.all_species() {
         names.extend((species.names_of_type)(id));
     }
-    MessageType::new(names)
+    let unchanged_name = (name == rust_name).then_some(name);
+    KnownType { names: MessageType::new(names), unchanged_name, shape }
 }
 
 /// What serde would call a type that it doesn't name, such as a tagged enum or a struct with a flattened field.

@@ -255,6 +255,7 @@ impl AnyGroup {
         until: Instant,
     ) -> impl Future<Output = Result<Option<Vec<Listing>>, GroupError>> + use<> {
         let Self { plane, name, message_type } = self.clone();
+        let message_type = plane.recipients.message_types.outgoing(&plane, message_type);
         let asked = Asked::new(&plane, nest, GroupQuestion::Members(name, message_type));
         async move {
             let Some(list) = asked.answer(&plane, until).await else { return Ok(None) };

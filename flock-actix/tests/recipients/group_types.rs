@@ -146,20 +146,113 @@ async fn a_renamed_message_finds_its_members_by_the_name_of_serde_or_by_an_alias
     assert_eq!(answers::<Joined>(flock.nest(2)).await, all);
 }
 
-#[simulated::test(virtual_only)]
-async fn a_nest_warns_once_of_a_type_that_it_does_not_know_and_of_two_types_with_one_name() {
-    let log = Warnings::install();
-    let count = |words| log.lines_of_this_thread().iter().filter(|it| it.contains(words)).count();
-    let (flock, ear) = (TestFlock::new(2).await, Ear::default().start());
-    join::<Entered>(flock.nest(1), &ear);
-    flock.nest(1).group::<Left>("room").unwrap();
-    for _ in 0..2 {
-        flock.nest(0).group("room").unwrap().broadcast(Left::default());
-        flock.nest(0).group("room").unwrap().broadcast(Joined::default());
+/// Declares messages whose `rename` serde drops, or that only resemble these. `Ear` answers with their names.
+macro_rules! unnamed {
+    ($($name:ident: $item:item)*) => {$(
+        #[derive(Default, Message, Serialize, Deserialize)]
+        #[rtype(result = "String")]
+        $item
+
+        impl Handler<$name> for Ear {
+            type Result = String;
+            fn handle(&mut self, _: $name, _: &mut Context<Self>) -> String {
+                self.0.lock().unwrap().push(stringify!($name));
+                stringify!($name).into()
+            }
+        }
+    )*};
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Author {
+    name: String,
+    age: u8,
+}
+
+unnamed! {
+    Subject: #[serde(rename = "Topic", tag = "type")] enum Subject { #[default] Changed }
+    Door: #[serde(tag = "type")] enum Door { #[default] Changed, Opened }
+    Say: struct Say { text: String, #[serde(flatten)] author: Author }
+    Speak: #[serde(rename = "Say")] struct Speak { text: String, #[serde(flatten)] author: Author }
+    Shout: struct Shout { text: String, #[serde(flatten)] author: Author }
+    Whisper: struct Whisper { text: String, to: Vec<u64>, #[serde(flatten)] author: Author }
+}
+
+#[simulated::test]
+async fn a_renamed_message_with_a_tag_or_a_flattened_field_finds_its_members() {
+    async fn check<Sent: Wire<Result = String> + Default, Taken: Wire>(name: &str)
+    where
+        Ear: Handler<Taken>,
+    {
+        let (flock, heard) = (TestFlock::new(2).await, Ear::default());
+        join::<Taken>(flock.nest(1), &heard.clone().start());
+        let group = flock.nest(0).group::<Sent>("room").unwrap();
+        group.broadcast(Sent::default());
+        assert_eq!(answers::<Sent>(flock.nest(0)).await, [name]);
+        assert_eq!(group.call_one(Sent::default()).await.unwrap(), name);
+        assert_eq!(*heard.0.lock().unwrap(), [name; 3]);
     }
-    let unknown = flock.nest(0).group("room").unwrap().call_one(Joined::default());
-    assert_eq!(unknown.await, Err(GroupError::NoMember));
-    assert_eq!([count("takes `Joined`"), count("takes `Left`"), count("two types")], [1, 0, 0]);
-    join::<Arrived>(flock.nest(1), &ear);
-    assert_eq!(count("two types of message with the name `Entered`"), 1);
+    check::<Subject, Topic>("Topic").await;
+    check::<Topic, Subject>("Subject").await;
+    check::<Speak, Say>("Say").await;
+    check::<Say, Speak>("Speak").await;
+}
+
+#[simulated::test(virtual_only)]
+async fn a_message_of_another_type_reaches_nobody_and_causes_no_warning() {
+    async fn check<Sent: Wire<Result = String> + Default>(prepare: fn(&TestFlock)) {
+        let (flock, heard) = (TestFlock::new(2).await, Ear::default());
+        let ear = heard.clone().start();
+        join::<Entered>(flock.nest(1), &ear);
+        join::<Topic>(flock.nest(1), &ear);
+        join::<Say>(flock.nest(1), &ear);
+        let group = flock.nest(0).group::<Sent>("room").unwrap();
+        prepare(&flock);
+        group.broadcast(Sent::default());
+        assert_eq!(group.call_one(Sent::default()).await, Err(GroupError::NoMember));
+        assert_eq!(*heard.0.lock().unwrap(), [""; 0]);
+    }
+    let log = Warnings::install();
+    check::<Left>(|_| {}).await;
+    check::<Door>(|_| {}).await;
+    check::<Whisper>(|_| {}).await;
+    // A nest that has used both types knows that neither has replaced the other.
+    check::<Shout>(|flock| drop(flock.nest(0).group::<Say>("hall"))).await;
+    check::<Shout>(|flock| drop(flock.nest(1).group::<Shout>("hall"))).await;
+    assert_eq!(log.lines_of_this_thread(), [""; 0]);
+}
+
+#[simulated::test]
+async fn nests_of_one_executable_take_no_type_for_a_renamed_one() {
+    let sender = Flock::builder("test").name("sender").kill_on_drop();
+    let sender = sender.form_after(std::time::Duration::ZERO).join().await.unwrap();
+    let host = Flock::builder("test").name("host").seeds([seed(&sender)]).kill_on_drop();
+    let host = host.join().await.unwrap();
+    let ear = Ear::default().start();
+    join::<Entered>(&host, &ear);
+    join::<Say>(&host, &ear);
+    wait_until("the nests meet", async || answers::<Entered>(&sender).await.len() == 1).await;
+    assert_eq!(answers::<Shout>(&sender).await, [""; 0]);
+}
+
+mod other {
+    use crate::recipients::group_types::*;
+
+    messages! {
+        Entered;
+    }
+
+    pub(super) fn join(nest: &Flock, ear: Addr<Ear>) -> Result<(), GroupError> {
+        nest.group::<Entered>("room").unwrap().join(ear.recipient())
+    }
+}
+
+#[simulated::test]
+async fn a_group_refuses_a_second_type_of_the_same_name_unless_that_was_renamed() {
+    let (flock, ear) = (TestFlock::new(1).await, Ear::default().start());
+    join::<Entered>(flock.nest(0), &ear);
+    let refused = other::join(flock.nest(0), ear.clone()).unwrap_err();
+    assert!(refused.to_string().contains("two types of message"), "{refused}");
+    join::<Arrived>(flock.nest(0), &ear);
+    assert_eq!(answers::<Entered>(flock.nest(0)).await, ["Entered", "Arrived"]);
 }

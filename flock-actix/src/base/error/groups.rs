@@ -16,6 +16,12 @@ pub enum GroupError {
         "a nest may have 50,000 members in one group, and a million in all; use more groups or more nests"
     )]
     Full,
+    /// The actor hasn't joined, because the group has another type of message with this name on this nest.
+    #[error(
+        "the group would have two types of message with the name `{0}`, and each member would get both; \
+         rename one, or use two groups"
+    )]
+    SameName(&'static str),
     /// The group had no member until the deadline, or the called member has left. The message wasn't handled.
     #[error("the group has no member, or the called one has left; the message wasn't handled")]
     NoMember,

@@ -167,6 +167,7 @@ impl ForClient for GroupError {
         match self {
             Self::BadName(error) => error.for_client(),
             Self::Full | Self::NoMember => HttpError::UNAVAILABLE,
+            Self::SameName(_) => HttpError::INTERNAL,
             Self::Call(error) => error.for_client(),
         }
     }

@@ -66,6 +66,13 @@ pub(crate) struct SystemClock {
 }
 
 impl SystemClock {
+    pub(crate) const fn is_of_test_flock(&self) -> bool {
+        cfg_select! {
+            feature = "testing" => { self.test.is_some() }
+            _ => { false }
+        }
+    }
+
     /// The wall-clock time that reminders and birds see. Only `TestFlock::advance` makes it differ from
     /// [`Self::read`].
     pub(crate) fn calendar(&self) -> Time {

@@ -12,7 +12,7 @@ use crate::cluster::delivery::recipients::groups::message_types::MessageType;
 use crate::cluster::delivery::recipients::groups::questions::all_nests;
 use crate::cluster::delivery::recipients::groups::wire::Broadcast;
 use crate::cluster::delivery::recipients::wire::{GroupName, Item};
-use crate::cluster::delivery::recipients::{lose_cast, new_id, receiver, warn};
+use crate::cluster::delivery::recipients::{lose_cast, new_id, receiver};
 
 /// Held while a broadcast gets its id and enters the queues. So all nests get broadcasts in the order of their ids.
 #[derive(Default)]
@@ -32,6 +32,7 @@ pub(crate) fn send(
     message: Bytes,
 ) {
     let recipients = &plane.recipients;
+    let message_type = recipients.message_types.outgoing(plane, message_type);
     let order = lock(&recipients.broadcast_order.0);
     let broadcast = Arc::new(Broadcast { id: new_id(plane), group, message_type, message });
     let mut full = all_nests(plane);
@@ -51,18 +52,9 @@ pub(crate) fn receive(plane: &Arc<DataPlane>, broadcast: &Arc<Broadcast>) {
     deliver(plane, broadcast, plane.recipients.memberships.accept(broadcast, plane));
 }
 
-fn deliver(plane: &Arc<DataPlane>, broadcast: &Broadcast, receivers: Option<Vec<Receiver>>) {
-    let Broadcast { group, message_type, message, .. } = broadcast;
-    if receivers.is_none() && plane.recipients.message_types.is_newly_unknown(message_type) {
-        warn(
-            plane,
-            &format_args!(
-                "no member of the group {group} on this nest takes {message_type}; if that type was \
-                 renamed, keep its name with `#[serde(rename = \"…\")]`"
-            ),
-        );
-    }
-    for receiver in receivers.unwrap_or_default() {
+fn deliver(plane: &Arc<DataPlane>, broadcast: &Broadcast, receivers: Vec<Receiver>) {
+    let message = &broadcast.message;
+    for receiver in receivers {
         match receiver {
             Receiver::Actor(actor) => {
                 in_router_lane(|| receiver::deliver_cast(plane, &*actor, message))

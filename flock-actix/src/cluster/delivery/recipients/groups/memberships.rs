@@ -16,14 +16,14 @@ use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::recipients::endpoints::{Caller, Destination, MailboxKey};
 use crate::cluster::delivery::recipients::groups::held::Held;
-use crate::cluster::delivery::recipients::groups::message_types::MessageType;
+use crate::cluster::delivery::recipients::groups::message_types::{MessageType, MessageTypes};
 use crate::cluster::delivery::recipients::groups::wire::{
     BirdMembership, BirdMethod, Broadcast, Listing, Presence,
 };
 use crate::cluster::delivery::recipients::receiver::MAX_SENDERS;
 use crate::cluster::delivery::recipients::registry::SWEPT_AT_ONCE;
 use crate::cluster::delivery::recipients::wire::{GroupName, Id};
-use crate::cluster::delivery::recipients::{GIVE_UP_AFTER, new_id, warn};
+use crate::cluster::delivery::recipients::{GIVE_UP_AFTER, new_id};
 
 /// The list of a group must fit into a frame, even if all members are birds with the longest names.
 const MAX_IN_GROUP: usize = 50_000;
@@ -104,18 +104,10 @@ impl Memberships {
         if in_group >= MAX_IN_GROUP || table.by_id.len() >= MAX_MEMBERSHIPS {
             return Err(GroupError::Full);
         }
-        let id = new_id(plane);
         let group = table.by_group.entry(new.group.clone()).or_default();
-        let clash = group.add_type(new.key.1, &new.message_type).then(|| {
-            format!(
-                "the group {} has two types of message with the name {}, so each member gets both; \
-                 give one `#[serde(rename = \"…\")]`, or use two groups",
-                new.group, new.message_type
-            )
-        });
+        group.add_type(new.key.1, &new.message_type, &plane.recipients.message_types)?;
+        let id = new_id(plane);
         table.insert(id, new);
-        drop(table);
-        clash.into_iter().for_each(|text| warn(plane, &text));
         Ok(Some(id))
     }
 
@@ -235,24 +227,23 @@ impl Memberships {
         typed.filter_map(listing).collect()
     }
 
-    /// Holds a broadcast for the members that are in a handover, and returns the others of its type. `None` if the
-    /// group has members here, but none for this type.
-    pub(super) fn accept(
-        &self,
-        broadcast: &Arc<Broadcast>,
-        plane: &DataPlane,
-    ) -> Option<Vec<Receiver>> {
+    /// Holds a broadcast for the members that are in a handover, and returns the others of its type.
+    pub(super) fn accept(&self, broadcast: &Arc<Broadcast>, plane: &DataPlane) -> Vec<Receiver> {
+        let renamed = plane.recipients.message_types.renamed(plane, &broadcast.message_type);
+        let message_type = renamed.as_ref().unwrap_or(&broadcast.message_type);
         let (now, limit) = (plane.now(), plane.settings.messages.mailbox / 2);
         let Table { by_id, by_group, last_broadcasts, .. } = &mut *lock(&self.0);
         let Id(process, number) = broadcast.id;
         if last_broadcasts.len() < MAX_SENDERS || last_broadcasts.contains_key(&process) {
             last_broadcasts.insert(process, (number, now));
         }
-        let Some(group) = by_group.get(&broadcast.group) else { return Some(Vec::new()) };
-        group.types.iter().find(|(_, known)| known.matches(&broadcast.message_type))?;
+        let Some(group) = by_group.get(&broadcast.group) else { return Vec::new() };
+        if !group.types.iter().any(|(_, known)| known.matches(message_type)) {
+            return Vec::new();
+        }
         let receiver = |id| {
             let member = by_id.get_mut(id)?;
-            if !member.message_type.matches(&broadcast.message_type) {
+            if !member.message_type.matches(message_type) {
                 return None;
             }
             match member.bird.as_deref_mut() {
@@ -263,7 +254,7 @@ impl Memberships {
                 bird => bird.map(|bird| Receiver::Restarting(bird.name.clone(), bird.method)),
             }
         };
-        Some(group.members.iter().filter_map(receiver).collect())
+        group.members.iter().filter_map(receiver).collect()
     }
 
     /// Checks the next batch of members, and removes the plain actors that have ended.
@@ -334,14 +325,23 @@ impl Membership {
 }
 
 impl Group {
-    /// Returns whether the type is new, and shares a name with another.
-    fn add_type(&mut self, id: TypeId, message_type: &MessageType) -> bool {
-        if self.types.iter().any(|(known, _)| *known == id) {
-            return false;
+    /// Refuses a type whose members would also get the messages of another type, unless a rename has asked for that.
+    fn add_type(
+        &mut self,
+        id: TypeId,
+        message_type: &MessageType,
+        known: &MessageTypes,
+    ) -> Result<(), GroupError> {
+        if self.types.iter().any(|(other, _)| *other == id) {
+            return Ok(());
         }
-        let clashes = self.types.iter().any(|(_, known)| known.matches(message_type));
+        if let Some(name) =
+            self.types.iter().find_map(|(other, _)| known.accidental_name(id, *other))
+        {
+            return Err(GroupError::SameName(name));
+        }
         self.types.push((id, message_type.clone()));
-        clashes
+        Ok(())
     }
 }
 

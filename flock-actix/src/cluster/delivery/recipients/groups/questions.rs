@@ -62,6 +62,8 @@ pub(crate) fn answer(plane: &Arc<DataPlane>, question: GroupQuestion, caller: Bo
     match question {
         GroupQuestion::Members(group, message_type) => {
             let is_leaving = caller.is_remote() && recipients.member_calls.is_draining();
+            let message_type =
+                recipients.message_types.renamed(plane, &message_type).unwrap_or(message_type);
             let list = recipients.memberships.list(&group, &message_type, is_leaving);
             caller.finish(plane, Ok(encode(&list)));
         }
