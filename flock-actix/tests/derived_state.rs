@@ -44,3 +44,13 @@ async fn the_state_outlasts_a_join_and_a_kill_without_the_word_migrates() {
     flock.agree().await;
     assert_eq!(add_to_all(&flock).await, 60);
 }
+
+#[simulated::test(virtual_only)]
+async fn an_idle_bird_that_does_not_save_its_state_stays_awake() {
+    let flock =
+        TestFlock::with(1, |nest| nest.species::<Score>().idle_after::<Score>(PERIOD)).await;
+    for sum in [20, 40, 60] {
+        assert_eq!(add_to_all(&flock).await, sum);
+        sleep(20 * PERIOD).await;
+    }
+}

@@ -58,6 +58,11 @@ macro_rules! hatches {
             async fn hatch(_: u32, bird: &Hatching) -> anyhow::Result<Self> {
                 Ok(Self { guests: Guests::default(), checkpoints: bird.checkpoints() })
             }
+
+            /// Lets the bird end when it is idle, although it migrates.
+            fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+                Box::pin(async { Ok(()) })
+            }
         }
     )*};
 }

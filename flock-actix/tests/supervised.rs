@@ -235,10 +235,23 @@ async fn a_bird_whose_peer_is_down_moves_with_its_state_or_reports_the_loss() {
 async fn a_bird_that_keeps_restarting_saves_and_ends_when_it_is_idle() {
     for how in [Connection::Closes, Connection::Fails] {
         let (flock, peer, bird) = client(Duration::from_secs(2)).await;
+        let has_ended = async || flock.nest(0).local_birds().await.is_empty();
+        // The first idle end shows the nest that the species saves.
+        wait_until("it ends", has_ended).await;
+        bird.send(Add(0)).await.unwrap();
         peer.fail(&bird, how).await;
-        wait_until("it ends", async || flock.nest(0).local_birds().await.is_empty()).await;
-        assert_eq!(peer.count("before_end"), 1);
+        wait_until("it ends again", has_ended).await;
+        assert_eq!(peer.count("before_end"), 2);
     }
+}
+
+#[simulated::test(virtual_only)]
+async fn a_migrating_bird_that_keeps_restarting_stays_awake_unless_it_is_known_to_save() {
+    let (_flock, peer, bird) = client(Duration::from_secs(2)).await;
+    peer.fail(&bird, Connection::Fails).await;
+    sleep(Duration::from_secs(60)).await;
+    peer.set(Connection::Stays);
+    assert_eq!(bird.send(Add(0)).deadline(PATIENCE).await, Ok(7));
 }
 
 #[derive(Hatch)]

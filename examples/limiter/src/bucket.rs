@@ -46,6 +46,12 @@ impl Bird for Bucket {
     async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self { full_at: Instant::now() })
     }
+
+    /// An idle bucket is full, so there is nothing to save. Without this method, Flock would keep
+    /// the bird awake to protect its state.
+    fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 impl OnDemand for Bucket {

@@ -20,6 +20,7 @@
 //! - `by_id`: birds on demand whose name is a prefix and an id.
 //! - `clock`: the time that a bird reads.
 //! - `awake`: guards that keep a bird from becoming idle.
+//! - `default_save`: tells whether a species saves its state at its end.
 //! - `wire_name`: computes and checks wire names at compile time.
 
 pub(crate) mod any_actor;
@@ -27,6 +28,7 @@ mod awake;
 pub(crate) mod by_id;
 mod checkpoint;
 mod clock;
+pub(crate) mod default_save;
 pub(crate) mod expansion;
 mod feed;
 pub(crate) mod field_rules;
@@ -341,12 +343,15 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// nevertheless, and the nest reports [`Event::EndedUnsaved`](crate::watching::Event::EndedUnsaved).
     fn before_end(&mut self, why: Ending) -> actix::ResponseFuture<anyhow::Result<()>> {
         let _ = why;
-        Box::pin(std::future::ready(Ok(())))
+        default_save::run()
     }
 
     /// Saves the state of a bird that is about to end because it is
     /// [idle](crate::Builder::idle_after). It isn't called when the bird moves or is stopped, so most
     /// birds want [`before_end`](Self::before_end), which an idle bird runs after this method.
+    ///
+    /// A bird with [`Migrate`] ends as idle only if it has one of the two methods. If it may lose its state
+    /// then, write this one, and let it save nothing.
     ///
     /// Messages wait while the bird saves, but only for the first 500 ms. If one waits then, the bird
     /// stays awake and handles it, while the future runs to its end.
@@ -355,7 +360,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// If saving fails or takes longer than [`drain_timeout`](crate::Builder::drain_timeout), the
     /// bird keeps running. It tries again after the next idle timeout.
     fn before_idle_end(&mut self) -> actix::ResponseFuture<anyhow::Result<()>> {
-        Box::pin(std::future::ready(Ok(())))
+        default_save::run()
     }
 }
 
@@ -566,7 +571,7 @@ pub enum Never {}
 ///
 /// - The pause is 50 ms, and doubles with each stop within 30 s, up to 10 s. Stops never ground the bird. A panic
 ///   is still a crash.
-/// - To end the bird, call [`Flock::stop`](crate::Flock::stop). It also moves and goes idle as usual.
+/// - To end the bird, call [`Flock::stop`](crate::Flock::stop). It also moves and [goes idle](crate::Builder::idle_after).
 /// - If Flock ends it during a pause, `started` and `restarting` run once more, because actix gives no access to
 ///   a stopped actor. If it stops again without any wait, it ends without `before_end` and a snapshot, which the
 ///   nest reports.

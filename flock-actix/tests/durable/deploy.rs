@@ -22,6 +22,11 @@ impl Bird for OldVault {
     async fn hatch(_: String, _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self(0))
     }
+
+    /// Lets the bird end when it is idle, although it migrates.
+    fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 impl Migrate for OldVault {

@@ -104,6 +104,11 @@ impl Bird for Board {
     async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
         Self::new(0, bird)
     }
+
+    /// Lets the bird end when it is idle, although it migrates.
+    fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 impl Migrate for Board {

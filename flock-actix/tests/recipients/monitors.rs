@@ -50,6 +50,11 @@ impl Bird for Server {
     async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self::default())
     }
+
+    /// Lets the bird end when it is idle, although it migrates.
+    fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 impl Actor for Server {

@@ -3,7 +3,7 @@
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_proto::{MessageId, SpeciesId, Time};
@@ -63,6 +63,9 @@ pub(crate) struct Species {
     pub(crate) names_of_type: fn(TypeId) -> Vec<&'static str>,
     pub(crate) rules: flock_proto::SpeciesRules,
     pub(crate) sleep: Sleep,
+    /// Whether a bird may end when it is idle. If the species migrates, that depends on whether it saves its state,
+    /// which only its first idle bird shows.
+    pub(crate) may_end_idle: OnceLock<bool>,
     /// How many birds have woken from the store on this nest.
     pub(crate) wakes: AtomicU64,
     /// Whether this species uses checkpoints (copies of a bird's state that another nest holds).

@@ -104,6 +104,11 @@ pub(crate) fn species<B: Bird>() -> Species {
             hatches_to_stop: stop_hooks::of::<B>().is_some(),
         },
         sleep: Sleep::AsSet,
+        may_end_idle: if B::DURABLE || B::MIGRATION.is_none() {
+            true.into()
+        } else {
+            Default::default()
+        },
         wakes: 0.into(),
         has_checkpoints: Migration::has_checkpoints(&B::MIGRATION),
         has_methods: handlers.has(|handler| handler.is_method),

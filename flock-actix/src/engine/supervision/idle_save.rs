@@ -1,4 +1,4 @@
-//! Lets an idle bird save its state, and then ends its instance.
+//! Lets an idle bird save its state, and then ends its instance. A bird that migrates and doesn't save stays awake.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -15,6 +15,7 @@ use crate::cluster::delivery::bird_entry::BirdEntry;
 use crate::cluster::delivery::ending::Ending;
 use crate::cluster::delivery::save_limit::SavePermit;
 use crate::engine::bird::any_actor::{AnyActor, Script};
+use crate::engine::bird::default_save;
 use crate::engine::in_flight::{InFlight, InFlightGuard};
 use crate::engine::supervision::saving::saved;
 
@@ -45,11 +46,16 @@ impl IdleSave {
         let begun = Instant::now();
         let guard = in_flight.begin();
         let this = Self { entry, in_flight, begun, instance, _permit: permit, guard };
-        let first = this.run(actor.before_idle_end());
-        actor.run_alone(Script::after(async {
+        let (first, has_first) = default_save::detect(|| actor.before_idle_end());
+        let first = this.run(first);
+        actor.run_alone(Script::after(async move {
             let Some(this) = first.await else { return Script::Done };
-            Script::act(|actor| {
-                let second = this.run(actor.before_end(Ending::Idle));
+            Script::act(move |actor| {
+                let (second, has_second) = default_save::detect(|| actor.before_end(Ending::Idle));
+                if !this.may_end(has_first || has_second) {
+                    return Script::Done;
+                }
+                let second = this.run(second);
                 Script::after(async {
                     second.await.into_iter().for_each(Self::end_instance);
                     Script::Done
@@ -57,6 +63,21 @@ impl IdleSave {
             })
         }));
         alive
+    }
+
+    fn may_end(&self, has_own_hook: bool) -> bool {
+        let Some(species) = self.entry.species() else { return true };
+        *species.may_end_idle.get_or_init(|| {
+            if !has_own_hook {
+                tracing::warn!(
+                    "the birds of species {} stay awake despite `idle_after`, because they migrate and \
+                     would lose their state; save it in `before_end`, or give it up with an empty \
+                     `before_idle_end`",
+                    species.shown_as
+                );
+            }
+            has_own_hook
+        })
     }
 
     /// Runs one hook's future. Returns `None` if the bird stays awake.

@@ -109,7 +109,8 @@ impl IdleTimer {
     }
 
     /// Ends a supervised bird that is idle. An actor that stops itself after each start, as when its connection
-    /// fails, never gets to [`Self::poll`]. So it saves while its instance ends instead.
+    /// fails, never gets to [`Self::poll`]. So it saves while its instance ends instead. It can't stay awake after
+    /// that, so it must already be known that the bird may end.
     pub(super) fn on_pause(
         &mut self,
         entry: &BirdEntry,
@@ -121,13 +122,13 @@ impl IdleTimer {
         if !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
             self.tick(entry, task);
         }
-        if self.is_idle(entry, shared) {
+        if self.is_idle(entry, shared) && may_end_idle(entry) == Some(true) {
             entry.end_idle();
         }
     }
 
     fn tick(&mut self, entry: &BirdEntry, task: &mut TaskContext<'_>) {
-        if entry.take_touch() {
+        if entry.take_touch() || may_end_idle(entry) == Some(false) {
             self.touch();
         }
         self.quiet_ticks = self.quiet_ticks.saturating_add(self.sleep.is_some().into());
@@ -257,4 +258,8 @@ impl IdleTimer {
     fn is_asked(&self) -> bool {
         self.early.as_ref().is_some_and(EvictionHandle::is_asked)
     }
+}
+
+fn may_end_idle(entry: &BirdEntry) -> Option<bool> {
+    entry.species()?.may_end_idle.get().copied()
 }
