@@ -76,6 +76,11 @@ impl Vault {
         if *self.locks.read() == 0 { Ok(7) } else { Err("locked".into()) }
     }
 
+    #[message(type = Owners)]
+    fn owners(&self) -> BTreeMap<String, u8> {
+        [("Err".into(), 1)].into()
+    }
+
     fn lock(&mut self) -> u32 {
         *self.locks.write() += 1;
         *self.locks.read()
@@ -127,6 +132,14 @@ async fn an_error_as_the_snapshot_refuses_a_new_follower_and_ends_an_old_one() {
     assert_eq!(soon(admitted.next()).await, Some(Follow::End(FollowError::Refused)));
     vault.publish_grid().await.unwrap();
     assert_eq!(soon(admitted.next()).await, None);
+}
+
+#[simulated::test]
+async fn a_map_whose_only_key_is_err_refuses_nobody() {
+    let nests = vaults().await;
+    let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
+    let first = soon(vault.follow(Owners {})).await.unwrap().next().await;
+    assert!(matches!(first, Some(Follow::Start { .. })), "{first:?}");
 }
 
 async fn status_and_text(response: ServiceResponse) -> String {

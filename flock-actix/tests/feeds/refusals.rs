@@ -138,7 +138,6 @@ async fn a_recheck_is_undone_with_its_turn_and_spares_the_events_of_earlier_turn
 #[simulated::test]
 async fn a_refused_guest_is_never_present() {
     let flock = flock(2).await;
-    // This species refuses only the followers that ask for it.
     let hall = bird_on::<Hall>(&flock, 0);
     act(&hall[0], [ban("eve")]).await.unwrap();
     let [mut ada] = enter([(&hall[1], "ada")]).await;
@@ -147,14 +146,25 @@ async fn a_refused_guest_is_never_present() {
     }
     assert_eq!(items(&mut ada).await, [""; 0]);
     assert_eq!(hall[0].send(News {}).await.unwrap(), (1, vec![]));
-
-    let mut plain = soon(hall[1].follow(Enter { name: "eve".into() })).await.unwrap();
-    act(&hall[0], [say("public")]).await.unwrap();
-    assert_eq!(items(&mut plain).await, ["start", "+ada=in", "public"]);
 }
 
 #[simulated::test]
-async fn a_species_that_checks_its_followers_refuses_them_without_while_ok() {
+async fn an_error_refuses_a_plain_follower_at_its_first_snapshot_and_at_a_later_one() {
+    let flock = flock(2).await;
+    let hall = bird_on::<Hall>(&flock, 0);
+    let follow = |nest: usize| soon(hall[nest].follow(Enter { name: "eve".into() }));
+    let mut eve = follow(1).await.unwrap();
+    act(&hall[0], [ban("eve")]).await.unwrap();
+    for nest in [0, 1] {
+        assert_eq!(follow(nest).await.unwrap_err(), FollowError::Refused);
+    }
+    hall[0].send(Do { acts: vec![Act::Panic] }).await.unwrap_err();
+    act(&hall[0], [say("secret")]).await.unwrap();
+    assert_eq!(items(&mut eve).await, ["start", "Refused"]);
+}
+
+#[simulated::test]
+async fn a_recheck_refuses_a_plain_follower() {
     let flock = flock(2).await;
     let club = bird_on::<Club>(&flock, 0);
     let follow = || soon(club[1].follow(Enter { name: "bob".into() }));

@@ -33,7 +33,6 @@ pub(crate) struct Note {
 impl Publishes for Desk {
     type Event = String;
     type Presence = ();
-    const CHECKS_FOLLOWERS: bool = true;
 }
 
 #[species("desk", id = u64)]

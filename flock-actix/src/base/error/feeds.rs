@@ -38,9 +38,7 @@ pub enum FollowError {
     /// The name in [`as_user`](crate::feeds::FollowRequest::as_user) is empty or too long.
     #[error("a user's name has 1 to 200 bytes")]
     BadUser,
-    /// The snapshot method has returned an `Err`, and the follower uses
-    /// [`while_ok`](crate::feeds::FollowRequest::while_ok), or the species
-    /// [checks its followers](crate::feeds::Publishes::CHECKS_FOLLOWERS).
+    /// The snapshot method has returned an `Err`. To get that, use [`while_ok`](crate::feeds::FollowRequest::while_ok).
     #[error("the bird has refused the follower")]
     Refused,
 }

@@ -60,9 +60,8 @@ pub trait Publishes: Bird {
     /// How many followers a bird may have on all nests together.
     const MAX_FOLLOWERS: usize = 1_000_000;
 
-    /// Whether an `Err` as the snapshot refuses every follower, also one without
-    /// [`while_ok`](crate::feeds::FollowRequest::while_ok).
-    /// [`Feed::recheck_followers`] needs this.
+    /// Lets a species that isn't durable call [`Feed::recheck_followers`]. Its events then wait until their handler
+    /// has returned, as those of a durable bird wait for their commit.
     const CHECKS_FOLLOWERS: bool = false;
 }
 
@@ -172,7 +171,6 @@ impl Hatching {
         let turns = turns.transpose()?;
         let limits = Limits {
             max_followers: B::MAX_FOLLOWERS,
-            checks_followers: B::CHECKS_FOLLOWERS,
             check_value: |plane, value| decode_from_feed::<B, B::Presence>(plane, value).map(drop),
         };
         let publisher = Publisher::open(&self.entry, limits)
@@ -274,22 +272,25 @@ impl<B: Publishes> Feed<B> {
     /// For a [durable](crate::Stored) bird, this happens once the turn is committed, and not if it is
     /// undone.
     ///
-    /// It compiles only if the species [checks its followers](Publishes::CHECKS_FOLLOWERS):
+    /// For any other bird, it compiles only if the species sets [`CHECKS_FOLLOWERS`](Publishes::CHECKS_FOLLOWERS):
     ///
     /// ```compile_fail,E0080
-    /// # use flock_actix::prelude::*;
-    /// # #[derive(Hatch)] struct Room { feed: Feed<Self> }
+    /// # use actix::prelude::*; use flock_actix::bird; use flock_actix::birds::{Bird, Hatching}; use flock_actix::feeds::{Feed, Publishes};
+    /// # struct Room { feed: Feed<Self> }
+    /// # impl Actor for Room { type Context = Context<Self>; }
+    /// # impl Bird for Room {
+    /// #     type Args = ();
+    /// #     async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> { Ok(Room { feed: bird.feed()? }) }
+    /// # }
+    /// bird!(Room as "room" {});
     /// impl Publishes for Room {
     ///     type Event = String;
     ///     type Presence = ();
     /// }
-    /// #[species("room", id = u64)]
-    /// impl Room {
-    ///     fn lock(&self) {
-    ///         self.feed.recheck_followers();
-    ///     }
+    /// fn lock(room: &Room) {
+    ///     room.feed.recheck_followers();
     /// }
-    /// # fn main() { std::hint::black_box(Room::lock as fn(&Room)); }
+    /// # fn main() { std::hint::black_box(lock as fn(&Room)); }
     /// ```
     ///
     /// A recheck costs one call for each follower.
@@ -305,8 +306,8 @@ impl<B: Publishes> Feed<B> {
     pub fn recheck_followers(&self) {
         const {
             assert!(
-                B::CHECKS_FOLLOWERS,
-                "to refuse followers, write `const CHECKS_FOLLOWERS: bool = true;` in `impl Publishes`"
+                B::DURABLE || B::CHECKS_FOLLOWERS,
+                "this species isn't durable, so write `const CHECKS_FOLLOWERS: bool = true;` in `impl Publishes`"
             );
         }
         self.publisher.take(Step::Recheck, || self.end_of_turn());

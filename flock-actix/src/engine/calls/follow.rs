@@ -19,7 +19,7 @@ use crate::engine::calls::following::decode_item;
 use crate::engine::calls::following::{Follow, Following};
 use crate::engine::calls::restriction;
 use crate::engine::feeds::follower::{Reader, Request, User};
-use crate::engine::feeds::wire::{MAX_USER, Presence, check_presence_size, encode_value};
+use crate::engine::feeds::wire::{MAX_USER, Presence, check_presence_size, encode_value, is_map};
 
 impl<B: Publishes> BirdRef<B> {
     /// Follows the bird, from any nest. The answer to `message` is the follower's *snapshot*. After
@@ -31,19 +31,21 @@ impl<B: Publishes> BirdRef<B> {
     /// ends. The bird stays awake while it has followers.
     ///
     /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
-    /// actor. See [`Feed`](crate::feeds::Feed) for an example. A snapshot that is an `Err` refuses the
-    /// follower only with [`while_ok`](FollowRequest::while_ok), or if the species
-    /// [checks its followers](Publishes::CHECKS_FOLLOWERS).
+    /// actor. See [`Feed`](crate::feeds::Feed) for an example.
+    ///
+    /// A snapshot that is an `Err` [refuses](FollowError::Refused) the follower, so the handler can check
+    /// permissions. A refused follower gets no event, and doesn't become present. A bird that revokes a permission
+    /// calls [`Feed::recheck_followers`](crate::feeds::Feed::recheck_followers).
     ///
     /// If the snapshot's handler returns a future, read the state before, and not within the future.
     ///
     /// # Errors
-    /// A [`FollowError`] if the feed can't take the follower, or if the first call fails.
+    /// A [`FollowError`] if the bird refuses the follower, if the feed can't take it, or if the first call fails.
     pub fn follow<M: Wire>(&self, message: M) -> FollowRequest<B, M>
     where
         B: Hears<M>,
     {
-        FollowRequest { bird: self.clone(), message, presence: None, user: None, while_ok: false }
+        FollowRequest { bird: self.clone(), message, presence: None, user: None }
     }
 }
 
@@ -54,7 +56,6 @@ pub struct FollowRequest<B: Publishes, M> {
     message: M,
     presence: Option<(String, B::Presence)>,
     user: Option<String>,
-    while_ok: bool,
 }
 
 impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
@@ -83,13 +84,8 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         Self { user: Some(user.into()), ..self }
     }
 
-    /// Follows the bird for as long as its snapshot method returns `Ok`, so that this method can check
-    /// permissions: `board.follow(Cards { user }).while_ok().await??`. Each snapshot is the value inside
-    /// the `Ok`. A follower whose snapshot is an `Err` gets no event, and doesn't become
-    /// [present](Self::present_as).
-    ///
-    /// The method runs whenever the follower needs a snapshot. A bird that revokes a permission calls
-    /// [`Feed::recheck_followers`](crate::feeds::Feed::recheck_followers).
+    /// Follows a bird whose snapshot is a `Result`, and unwraps that: `board.follow(Cards { user }).while_ok().await??`.
+    /// Each snapshot is the value inside the `Ok`, and the caller gets the `Err` with which the bird refuses it.
     ///
     /// # Errors
     /// The outer `Result` has the errors of [`follow`](BirdRef::follow). The inner one has the method's
@@ -103,8 +99,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         S: DeserializeOwned + 'static,
         X: DeserializeOwned + 'static,
     {
-        let reader = Self { while_ok: true, ..self }.begin()?;
-        Following::started_while_ok::<B, X>(reader).await
+        Following::started_while_ok::<B, X>(self.begin()?).await
     }
 
     /// Begins to follow, and sends the items to an actor, which may be a bird. A refusal arrives as
@@ -173,7 +168,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
             message: B::ID,
             body: encode_value(B::SPECIES, &self.message)?,
             presence: presence.transpose().map_err(FollowError::BadPresence)?,
-            while_ok: self.while_ok,
+            is_snapshot_a_map: is_map::<M::Result>(),
             user: self.user.map(|name| Box::new(User { name, log: None, hears_signals: false })),
         };
         Ok((plane.clone(), request))

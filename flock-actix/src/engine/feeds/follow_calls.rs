@@ -289,8 +289,16 @@ async fn call(
     previous_presence: Option<PreviousPresence>,
     crashes: &mut u32,
 ) -> Result<(Cursor, Start, Hlc), FollowError> {
-    let Request { bird, species, why_not_started, message, body, presence, while_ok, user } =
-        &follower.request;
+    let Request {
+        bird,
+        species,
+        why_not_started,
+        message,
+        body,
+        presence,
+        is_snapshot_a_map,
+        user,
+    } = &follower.request;
     let (feeds, within) = (Feeds::of(plane), plane.settings.call_deadline);
     let mut join = feeds.joins.add(feeds.fresh_number(), follower);
     let (replaces, made) = follower.last_call();
@@ -302,7 +310,7 @@ async fn call(
         replaces,
         presence: presence.as_deref().cloned(),
         previous_presence,
-        while_ok: *while_ok,
+        is_snapshot_a_map: *is_snapshot_a_map,
         extra_records: user.as_ref().map(|user| ExtraRecords { log: user.log.clone() }),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };

@@ -30,8 +30,8 @@ pub(crate) struct Request {
     pub(crate) message: MessageId,
     pub(crate) body: Bytes,
     pub(crate) presence: Option<Box<Presence>>,
-    /// Whether an `Err` as the snapshot refuses the follower, whatever its species.
-    pub(crate) while_ok: bool,
+    /// Whether the snapshot's type is a map. It then refuses nobody, although its only key may be `Err`.
+    pub(crate) is_snapshot_a_map: bool,
     pub(crate) user: Option<Box<User>>,
 }
 

@@ -58,8 +58,6 @@ pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
 /// What a species allows its followers.
 pub(crate) struct Limits {
     pub(crate) max_followers: usize,
-    /// Whether an `Err` as the snapshot refuses every follower, and not only one that asks for that.
-    pub(crate) checks_followers: bool,
     /// Decodes the value of a presence.
     pub(crate) check_value: fn(&Arc<DataPlane>, &[u8]) -> Result<(), CallError>,
 }
@@ -111,16 +109,13 @@ pub(crate) enum Step {
     },
 }
 
-/// A follower whose snapshot has been taken.
+/// A follower whose snapshot has been taken. It is present only once it is [admitted](Publisher::admit).
 pub(crate) struct Join {
     /// `None` for this nest.
     pub(super) nest: Option<NestId>,
     pub(super) join_id: u64,
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
-    /// Whether the snapshot may still refuse the follower. It is then present only once it is
-    /// [admitted](Publisher::admit).
-    pub(super) is_provisional: bool,
     pub(super) previous_presence: Option<PreviousPresence>,
     pub(super) extra_records: Option<ExtraRecords>,
     pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
@@ -129,7 +124,7 @@ pub(crate) struct Join {
 pub(super) struct Joined {
     pub(super) subscription: u64,
     pub(super) session: Option<Session>,
-    /// Set if the follower is provisional, and will become present when it is admitted.
+    /// Set if the follower will become present when it is admitted.
     pending_presence: Option<PendingPresence>,
 }
 
@@ -181,10 +176,6 @@ impl Publisher {
 
     pub(crate) fn name(&self) -> &BirdName {
         &self.entry.name
-    }
-
-    pub(super) const fn checks_followers(&self) -> bool {
-        self.limits.checks_followers
     }
 
     pub(crate) fn followers(&self) -> usize {
@@ -326,16 +317,8 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join {
-            nest,
-            join_id,
-            replaces,
-            presence,
-            is_provisional,
-            previous_presence,
-            extra_records,
-            joined,
-        } = join;
+        let Join { nest, join_id, replaces, presence, previous_presence, extra_records, joined } =
+            join;
         if joined.is_closed() {
             return;
         }
@@ -371,13 +354,9 @@ impl Publisher {
             let subscription = &mut state.subscriptions[at];
             extra_records.into_iter().for_each(|extra_records| subscription.grant(extra_records));
             let is_return = replaces.is_some();
-            let mut pending_presence =
+            let pending_presence =
                 presence.map(|presence| PendingPresence { join_id, presence, is_return, has_slot });
-            let connection =
-                pending_presence.take_if(|_| !is_provisional).map(|pending_presence| {
-                    pending_presence.connect(subscription.id, &mut state.presence, now)
-                });
-            subscription.followers.insert(join_id, connection);
+            subscription.followers.insert(join_id, None);
             subscription.send(plane, Item::Joined(join_id));
             Joined {
                 subscription: subscription.id,

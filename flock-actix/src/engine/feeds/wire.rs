@@ -46,8 +46,8 @@ pub(super) struct FollowCall {
     pub(super) presence: Option<Presence>,
     /// Who was present in the feed that the calling nest has lost.
     pub(super) previous_presence: Option<PreviousPresence>,
-    /// Whether an `Err` as the snapshot refuses the follower, whatever its species.
-    pub(super) while_ok: bool,
+    /// Whether the snapshot's type is a map. It then refuses nobody, although its only key may be `Err`.
+    pub(super) is_snapshot_a_map: bool,
     /// Set if the follower has a user.
     pub(super) extra_records: Option<ExtraRecords>,
 }
@@ -182,6 +182,11 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
     Ok(Bytes::copy_from_slice(&codec::encode_for(species, value)?.0))
 }
 
+/// Whether `T` is encoded as a map with any keys. Unlike a `Result`, such a type can be read from an empty map.
+pub(crate) fn is_map<T: DeserializeOwned>() -> bool {
+    codec::decode::<T>(b"\xc1\x02\x80").is_ok()
+}
+
 /// Whether a user's value is the `Err` of a `Result`: a map whose only key is `Err`.
 pub(super) fn is_err(value: &[u8]) -> bool {
     without_format(value).starts_with(b"\x81\xa3Err")
@@ -213,7 +218,7 @@ mod tests {
         let (session, feed, one) = (Session(NestId(7), 8), (NestId(7), 9), Bytes::from("\x01"));
         let list = Record::list([("ada".into(), one.clone())].into_iter().collect());
         let follow = FollowCall {
-            while_ok: true,
+            is_snapshot_a_map: false,
             extra_records: None,
             bird: BirdName::new("room").unwrap(),
             message: 2,
@@ -238,7 +243,7 @@ mod tests {
             shown(&Unfollow(vec![(1, 4)])),
         ];
         let expected = [
-            r#"{"bird":"room","message":2,"body":[1],"join_id":4,"replaces":3,"presence":{"name":"ada","value":[1],"since":5},"previous_presence":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}],"while_ok":true,"extra_records":null}"#,
+            r#"{"bird":"room","message":2,"body":[1],"join_id":4,"replaces":3,"presence":{"name":"ada","value":[1],"since":5},"previous_presence":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}],"is_snapshot_a_map":false,"extra_records":null}"#,
             r#"{"Ok":{"session":[7,8],"made":6,"snapshot":[1],"log":null}}"#,
             r#"{"Err":{"too_many_followers":3}}"#,
             "[[7,8],0]",

@@ -136,7 +136,6 @@ impl Connection {
         let tag =
             hello.owner.map(|owner| owner.confirm(&user).ok_or(Close::OTHER_USER)).transpose()?;
         let owner_message = tag.map(|tag| Message::<'_, ()>::Owner(tag).json()).transpose()?;
-        request.while_ok = true;
         if let Some(user) = &mut request.user {
             user.log = log.as_ref().map(|log| log.name().into());
             user.hears_signals = signals.is_some();

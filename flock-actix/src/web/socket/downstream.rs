@@ -17,7 +17,7 @@ use crate::engine::bird::field_rules::decode_from_feed;
 use crate::engine::feeds::follower::{Read, Reader, Start};
 use crate::engine::feeds::record::{Change, Content, Record};
 use crate::engine::feeds::upstream::FeedPosition;
-use crate::engine::feeds::wire::is_ok;
+use crate::engine::feeds::wire::{is_map, is_ok};
 use crate::web::socket::history::History;
 use crate::web::socket::protocol::{self, Close, Message, json};
 
@@ -29,6 +29,7 @@ pub(super) struct FeedTypes {
     /// Stands for the types of events and of presence.
     id: TypeId,
     snapshot: ToJson<[u8]>,
+    is_snapshot_a_map: bool,
     event: ToJson<[u8]>,
     list: ToJson<Record>,
     change: ToJson<Change>,
@@ -46,6 +47,7 @@ impl FeedTypes {
         Self {
             id: TypeId::of::<(E, V)>(),
             snapshot: |plane, snapshot| json(&decode_from_feed::<B, S>(plane, snapshot)?),
+            is_snapshot_a_map: is_map::<S>(),
             event: |plane, event| Message::Event(&decode_from_feed::<B, E>(plane, event)?).json(),
             list: |plane, list| {
                 let list = list
@@ -169,8 +171,9 @@ impl Downstream {
             history.on_snapshot(start.log)?;
         }
         let json = (self.types.snapshot)(plane, &start.snapshot)?;
+        let is_result = !self.types.is_snapshot_a_map && is_ok(&start.snapshot);
         let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|rest| rest.strip_suffix(b"}"));
-        let snapshot = inside_ok.filter(|_| is_ok(&start.snapshot)).unwrap_or(&json);
+        let snapshot = inside_ok.filter(|_| is_result).unwrap_or(&json);
         let present =
             start.present.json(self.types.id, || (self.types.list)(plane, &start.present))?;
         self.start = Some(protocol::start(snapshot, &present));

@@ -28,7 +28,6 @@ pub(super) struct State {
 impl Publishes for Table {
     type Event = ();
     type Presence = ();
-    const CHECKS_FOLLOWERS: bool = true;
 }
 
 #[species("table", id = u64)]

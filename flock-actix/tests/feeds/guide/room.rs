@@ -19,7 +19,6 @@ pub struct Room {
 impl Publishes for Room {
     type Event = String;
     type Presence = ();
-    const CHECKS_FOLLOWERS: bool = true; // an `Err` as the snapshot refuses the follower
 }
 
 #[species("room", id = u64)]

@@ -52,7 +52,7 @@ fn check(banned: &BTreeSet<String>, name: &str) -> Result<(), String> {
 }
 
 macro_rules! durable_venue {
-    ($bird:ident as $name:tt, checks: $checks:literal, $on_ban:expr) => {
+    ($bird:ident as $name:tt, $on_ban:expr) => {
         #[derive(flock_actix::Hatch)]
         pub(super) struct $bird {
             banned: Stored<BTreeSet<String>>,
@@ -89,7 +89,7 @@ macro_rules! durable_venue {
             }
         }
 
-        venue!($bird, checks: $checks);
+        venue!($bird, checks: false);
     };
 }
 
@@ -111,8 +111,8 @@ macro_rules! venue {
     };
 }
 
-durable_venue!(Club as "club", checks: true, Feed::recheck_followers);
-durable_venue!(Hall as "hall", checks: false, std::convert::identity);
+durable_venue!(Club as "club", Feed::recheck_followers);
+durable_venue!(Hall as "hall", std::convert::identity);
 
 /// Isn't durable.
 pub(super) struct Tent {

@@ -29,7 +29,6 @@ pub struct Line {
 impl Publishes for Room {
     type Event = String; // a new title
     type Presence = ();
-    const CHECKS_FOLLOWERS: bool = true; // allows `recheck_followers`
 }
 
 #[species("room", id = u64)]

@@ -1,7 +1,7 @@
 //! Accepts or refuses a follower, once its snapshot is ready.
 //!
-//! A follower's position among the events is fixed when its handler returns, but its snapshot may come later. If
-//! that snapshot can be an `Err` that refuses the follower, the follower is provisional until then. It isn't in the
+//! A follower's position among the events is fixed when its handler returns, but its snapshot may come later. That
+//! snapshot can be an `Err`, which refuses the follower. So the follower is provisional until then. It isn't in the
 //! presence list, and it can't read an event, because its call hasn't been answered.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) struct Admission {
     join_id: u64,
     made: Hlc,
     log: Option<LogExtent>,
-    is_provisional: bool,
+    is_snapshot_a_map: bool,
     /// The name under which a returning follower was present.
     former_name: Option<String>,
     joined: oneshot::Receiver<Result<Joined, Refusal>>,
@@ -40,11 +40,10 @@ impl Admission {
             replaces,
             presence,
             previous_presence,
-            while_ok,
+            is_snapshot_a_map,
             extra_records,
             ..
         } = call;
-        let is_provisional = publisher.checks_followers() || while_ok;
         let former_name = replaces.and(presence.as_ref()).map(|presence| presence.name.clone());
         let (to, joined) = oneshot::channel();
         let join = Join {
@@ -52,14 +51,13 @@ impl Admission {
             join_id,
             replaces,
             presence,
-            is_provisional,
             previous_presence,
             extra_records,
             joined: to,
         };
         publisher.take(Step::Join(Box::new(join)), || None);
         let made = publisher.plane().hlc();
-        Self { publisher, nest, join_id, made, log, is_provisional, former_name, joined }
+        Self { publisher, nest, join_id, made, log, is_snapshot_a_map, former_name, joined }
     }
 
     /// Returns the answer to the follower's call.
@@ -68,7 +66,7 @@ impl Admission {
         snapshot: Result<Bytes, CallError>,
     ) -> Result<FollowAnswer, CallError> {
         let Self { publisher, nest, join_id, made, log, .. } = self;
-        let is_refused = self.is_provisional && snapshot.as_deref().is_ok_and(is_err);
+        let is_refused = !self.is_snapshot_a_map && snapshot.as_deref().is_ok_and(is_err);
         let joined = self.joined.await.ok();
         if is_refused && let Some(name) = &self.former_name {
             publisher.stop_waiting_for(name);
