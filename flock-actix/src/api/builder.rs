@@ -129,6 +129,8 @@ pub struct Builder {
     flock: String,
     /// The settings from the builder's methods, the environment or a file.
     chosen: Settings,
+    /// Whether the program has called [`settings`](Self::settings).
+    has_taken_settings: bool,
     species: SpeciesTable,
     launchers: Launchers,
     /// `None` gives the birds a `System` of their own.
@@ -180,6 +182,7 @@ impl Builder {
                 workers: Some(1),
                 ..Settings::default()
             },
+            has_taken_settings: false,
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
             system: actix::System::try_current(),

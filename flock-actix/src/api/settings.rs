@@ -7,7 +7,7 @@
 //! - `text`: removes what shells and editors leave around a value.
 //! - `names`: finds the field of a name, or the name that was meant.
 //! - `variables`: reads environment variables.
-//! - `unused`: warns of variables that a program doesn't apply.
+//! - `unused`: finds the variables that a program doesn't apply.
 //! - `document`: reads and writes any format of serde.
 
 mod document;
@@ -16,7 +16,7 @@ mod kinds;
 mod names;
 pub(crate) mod secrets;
 mod text;
-mod unused;
+pub(crate) mod unused;
 mod variables;
 
 use std::time::Duration;

@@ -136,6 +136,13 @@ pub enum StartError {
         /// incomplete.
         missing: Vec<NestName>,
     },
+    /// This environment variable names another store, other seeds or other credentials than the nest would use, and
+    /// the program never calls [`settings`](crate::Builder::settings).
+    #[error(
+        "{0} is set, but this nest wouldn't use its value; call `.settings(Settings::from_env()?)` after the \
+         builder's other methods, or remove the variable"
+    )]
+    UnusedVariable(String),
     /// One of the seeds isn't a valid `host:port`.
     #[error("the seed {seed:?} is invalid: {why}")]
     BadSeed {

@@ -94,7 +94,10 @@ impl StoreSource {
             #[cfg(feature = "sqlite-system")]
             (Source::SqliteFile(one), Source::SqliteFile(other)) => one != other,
             #[cfg(feature = "sqlite-system")]
-            _ => true,
+            (Source::SqliteFile(path), Source::Url(url, _))
+            | (Source::Url(url, _), Source::SqliteFile(path)) => {
+                !matches!(Database::parse(url), Ok(Database::Sqlite(rest)) if path.as_os_str() == rest)
+            }
         }
     }
 

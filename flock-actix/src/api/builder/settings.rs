@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::api::builder::Builder;
+use crate::api::settings::unused::UnusedVariable;
 use crate::api::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
+use crate::base::error::StartError;
 use crate::cluster::memory::MAX_BUDGET;
 use crate::cluster::memory::messages::MessageBudget;
 
@@ -32,7 +34,11 @@ impl Builder {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// A program that never calls this can't [`join`](Self::join) while it ignores the variable for its store, its
+    /// seeds, its key or its certificates. To ignore them on purpose, pass `Settings::default()`.
     pub fn settings(mut self, settings: Settings) -> Self {
+        self.has_taken_settings = true;
         self.chosen.overlay(settings);
         self
     }
@@ -45,13 +51,24 @@ impl Builder {
         self
     }
 
-    pub(super) fn warn_of_unused_variables(&self) {
+    /// Refuses a nest that would overlook an essential variable, and warns of the others that it doesn't use.
+    pub(super) fn check_variables(&self, networked: bool) -> Result<(), StartError> {
         // A test should ignore the variables of a developer's shell.
         #[cfg(feature = "testing")]
-        if self.settings.system_clock.test.is_some() {
-            return;
+        if self.settings.system_clock.test.is_some() || self.host.is_in_simulator() {
+            return Ok(());
         }
-        self.chosen.warn_of_unused_variables();
+        for UnusedVariable { name, is_essential } in self.chosen.unused_variables() {
+            if is_essential && networked && !self.has_taken_settings {
+                return Err(StartError::UnusedVariable(name));
+            }
+            tracing::warn!(
+                "{name} is set, but this nest doesn't use its value. Call \
+                 `.settings(Settings::from_env()?)` after the builder's other methods, or remove \
+                 the variable"
+            );
+        }
+        Ok(())
     }
 
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the

@@ -97,7 +97,7 @@ impl Builder {
     /// The other errors indicate an invalid setting or an operating system failure: see
     /// [`StartError`]. A failed join leaves no threads or sockets behind.
     pub async fn join(self) -> Result<Flock, StartError> {
-        self.warn_of_unused_variables();
+        self.check_variables(true)?;
         let span = spans::join(&self.flock, self.chosen.nest.as_deref());
         let joined = self.start(true).instrument(span.clone()).await;
         spans::finish(&span, joined.is_err().then_some("failed"));
@@ -110,7 +110,7 @@ impl Builder {
     /// A setting is wrong, or the operating system can't start a thread: see [`StartError`]. The start also
     /// fails if a nest of an incompatible version of Flock runs on the store.
     pub async fn local(mut self) -> Result<Flock, StartError> {
-        self.warn_of_unused_variables();
+        self.check_variables(false)?;
         self.chosen.seeds = None;
         self.chosen.form_after = Some(Duration::ZERO);
         self.start(false).await

@@ -1,6 +1,7 @@
 //! Finds the environment variables that have no effect on a nest, because its program doesn't apply
 //! them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::api::settings::field::{Field, Input};
@@ -8,25 +9,30 @@ use crate::api::settings::names::{FILE, Reader};
 use crate::api::settings::variables::variable;
 use crate::api::settings::{FIELDS, Settings, names, text};
 
+/// These settings decide where a nest keeps its data, which flock it joins, and who may join it.
+const ESSENTIAL: [&str; 4] = ["store", "seeds", "key", "tls"];
+
+/// A `FLOCK_*` variable whose value the nest doesn't use. The value isn't kept, because it may be a secret.
+pub(crate) struct UnusedVariable {
+    pub(crate) name: String,
+    pub(crate) is_essential: bool,
+}
+
 impl Settings {
-    /// Logs a warning for each `FLOCK_*` variable whose value differs from these
-    /// settings. No value is logged, because it may be a secret.
-    pub(crate) fn warn_of_unused_variables(&self) {
-        for setting in names::all() {
+    /// Returns the variables of this process whose values differ from these settings.
+    pub(crate) fn unused_variables(&self) -> impl Iterator<Item = UnusedVariable> {
+        names::all().filter_map(|setting| {
             let name = variable(&setting);
-            let Ok(value) = std::env::var(&name) else { continue };
-            if !text::unquoted(&value).is_empty() && self.differs_from(&setting, &value) {
-                tracing::warn!(
-                    "{name} is set, but this nest doesn't use its value. Call \
-                     `.settings(Settings::from_env()?)` after the builder's other methods, or remove \
-                     the variable"
-                );
-            }
-        }
+            let value = std::env::var(&name).ok()?;
+            let is_unused =
+                !text::unquoted(&value).is_empty() && self.differs_from(&setting, &value);
+            let is_essential = ESSENTIAL.contains(&stem(&setting));
+            is_unused.then_some(UnusedVariable { name, is_essential })
+        })
     }
 
     fn differs_from(&self, setting: &str, value: &str) -> bool {
-        let stem = setting.strip_suffix(FILE).unwrap_or(setting);
+        let stem = stem(setting);
         let Some(Field { show, is_secret, .. }) = FIELDS.iter().find(|field| field.name == stem)
         else {
             return false;
@@ -34,19 +40,34 @@ impl Settings {
         if show(self).is_none() {
             return true;
         }
-        match setting {
+        match stem {
             // A pipe can be read only once.
-            "store_file" if !Path::new(text::unquoted(value)).is_file() => false,
-            "store" | "store_file" => {
+            _ if stem != setting && !Path::new(text::unquoted(value)).is_file() => false,
+            "store" => {
                 let stores = self.store.as_ref().zip(read(setting, value).store);
                 stores.is_none_or(|(used, asked)| used.differs_from(&asked))
             }
-            // Keys, tokens and certificates aren't compared. If one is set, assume that it came from
-            // the variable.
+            #[cfg(feature = "noise")]
+            "key" => read(setting, value).key.is_none_or(|asked| {
+                let used = || self.key.iter().flatten();
+                !asked.iter().all(|key| used().any(|used| used.bytes() == key.bytes()))
+            }),
+            "seeds" => self.distinct_seeds() != read(setting, value).distinct_seeds(),
+            // Tokens and certificates aren't compared. If one is set, assume that it came from the variable.
             _ if *is_secret || setting == "tls" => false,
             _ => show(self) != show(&read(setting, value)),
         }
     }
+
+    fn distinct_seeds(&self) -> BTreeSet<&str> {
+        let seeds = self.seeds.iter().flatten().map(|seed| seed.trim());
+        seeds.filter(|seed| !seed.is_empty()).collect()
+    }
+}
+
+/// The name of a setting without `_file`.
+fn stem(setting: &str) -> &str {
+    setting.strip_suffix(FILE).unwrap_or(setting)
 }
 
 /// Returns settings with only this field, or with none if the value is invalid.

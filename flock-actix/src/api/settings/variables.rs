@@ -17,7 +17,7 @@ const CLIENT_URL: &str = "FLOCK_URL";
 
 impl Settings {
     /// Reads the variables of this process whose names begin with `FLOCK_`. They take effect only
-    /// through [`Builder::settings`](crate::Builder::settings). A nest warns of each that it doesn't use.
+    /// through [`Builder::settings`](crate::Builder::settings).
     ///
     /// A variable that is unknown, and isn't similar to a known one, is logged as a warning. The
     /// variables that Kubernetes sets for a service called `flock` or `flock-…` are skipped.
