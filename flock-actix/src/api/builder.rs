@@ -63,7 +63,7 @@ use crate::cluster::directory::other_versions::VersionCheck;
 #[cfg(feature = "noise")]
 use crate::cluster::security::noise::Keyring;
 use crate::cluster::transport::interface::NestHandle;
-use crate::cluster::transport::{Identity, LinkConfig, Links};
+use crate::cluster::transport::{Identity, LinkConfig, Links, UserCheck};
 use crate::durable;
 use crate::durable::jobs::nest_jobs::{self, JobKinds};
 use crate::durable::lost_store;
@@ -164,6 +164,7 @@ struct Resources {
     threads: Arc<Threads>,
     listener: Option<Listener>,
     address: Option<SocketAddr>,
+    user_check: UserCheck,
     store: Option<Arc<dyn Store>>,
     views: OwnViews,
     paused_jobs: std::collections::BTreeSet<String>,
@@ -275,6 +276,7 @@ impl Builder {
         }
         let address = listener.as_ref().map(Listener::address).transpose();
         let address = address.map_err(|source| self.cant_bind(source))?;
+        let user_check = self.choose_user_check(address)?;
         let advertised = match (&self.chosen.advertise, address) {
             (Some(advertise), _) => advertise.clone(),
             (None, Some(address)) => address.to_string(),
@@ -300,6 +302,7 @@ impl Builder {
             threads: threads.clone(),
             listener,
             address,
+            user_check,
             store,
             views,
             paused_jobs,
@@ -389,11 +392,12 @@ impl Builder {
         let config = LinkConfig {
             messages: plane.settings.messages.clone(),
             #[cfg(feature = "noise")]
-            keys: self.chosen.key.and_then(Keyring::new),
+            keys: self.chosen.key.or_else(|| resources.user_check.keys()).and_then(Keyring::new),
             #[cfg(feature = "tls")]
             tls: self.chosen.tls,
             directory: self.directory,
             loopback_only,
+            user_check: resources.user_check,
             clock,
             max_skew,
             ..LinkConfig::default()

@@ -86,6 +86,10 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
+    /// The nest has neither a key nor certificates, and can't make sure that its peers run as the same user. The
+    /// source says why.
+    #[error("can't keep the other users of this machine out of the flock; give the nest a key")]
+    OpenToOtherUsers(#[source] io::Error),
     /// The list of keys is empty, or contains more than eight keys.
     #[cfg(feature = "noise")]
     #[error("`.keys(…)` takes one to eight keys, not {0}")]

@@ -1,6 +1,7 @@
 //! Keys, certificates, and encrypted connections. Uses only `runtime`.
 //!
 //! - `cluster_key`, `certificates`: the credentials that users configure.
+//! - `user_key`: the key of nests that have none, on systems that don't tell who owns a socket.
 //! - `secure_stream`: the two directions of a connection, encrypted or plain.
 //! - `noise`: key exchange for nests that share a cluster key.
 //! - `noise_record`: encryption for those nests.
@@ -21,6 +22,8 @@ pub(crate) mod noise_record;
 pub(crate) mod secure_stream;
 #[cfg(feature = "tls")]
 pub(crate) mod tls_session;
+#[cfg(all(feature = "noise", unix))]
+pub(crate) mod user_key;
 
 /// The first byte of each handshake frame, which is also part of the Noise prologue. It never changes with the wire
 /// version, so that any two versions of Flock get far enough to tell each other why they can't link.

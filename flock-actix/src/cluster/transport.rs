@@ -12,6 +12,7 @@
 //! - `handshake`: a new connection, and its encryption. `hello`: the frames with which two nests
 //!   introduce themselves. `admission`: whether a peer is admitted. `store_check`: whether it has
 //!   the same store. `name_check`: whether it may have its name. `version_check`: refuses other wire versions.
+//!   `user_check`: refuses the machine's other users.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
 //!   received frames. `frame`: splits a byte stream into frames. `send_times`: when each frame was sent.
 //! - `resume`: gives a data link a new connection when one breaks. `acks`: tells the peer what has arrived.
@@ -46,6 +47,7 @@ mod store_check;
 #[cfg(test)]
 mod tests;
 mod tunnel;
+mod user_check;
 mod version_check;
 
 use std::sync::Mutex;
@@ -57,6 +59,7 @@ pub(crate) use crate::cluster::transport::config::LinkConfig;
 pub(crate) use crate::cluster::transport::hello::Identity;
 pub(crate) use crate::cluster::transport::links::Links;
 pub(crate) use crate::cluster::transport::log_limiter::LogLimiter;
+pub(crate) use crate::cluster::transport::user_check::UserCheck;
 
 /// Counters of frames that were dropped and connections that were refused.
 #[derive(Debug, Default)]

@@ -12,6 +12,8 @@ mod mails;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
 mod orders;
+#[cfg(target_os = "linux")]
+mod other_users;
 #[path = "../common/own_process.rs"]
 mod own_process;
 mod settings;

@@ -13,6 +13,7 @@ use crate::cluster::security::certificates::Tls;
 use crate::cluster::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::cluster::security::noise::Keyring;
+use crate::cluster::transport::UserCheck;
 
 /// The timeout for resolving the host name in [`Builder::bind`].
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,8 +39,8 @@ impl Builder {
     /// connect. A nest with a key and a nest without one refuse each other.
     /// Needs the feature `noise`.
     ///
-    /// Without a key or certificates, nests use only loopback addresses, unless they are
-    /// [`insecure`](Self::insecure).
+    /// Without a key or certificates, nests use only loopback addresses, and link only with processes of the same
+    /// user, unless they are [`insecure`](Self::insecure).
     #[cfg(feature = "noise")]
     pub fn key(self, key: ClusterKey) -> Self {
         self.keys([key])
@@ -73,7 +74,7 @@ impl Builder {
         self
     }
 
-    /// Lets this nest connect to other machines without a key or certificates. Use it only in a
+    /// Lets this nest connect to other machines and users without a key or certificates. Use it only in a
     /// closed network: anyone who can reach the port can join the flock, read everything, and call
     /// every bird. The nest logs a warning at each start. With a key or certificates this setting
     /// has no effect.
@@ -149,6 +150,17 @@ impl Builder {
             self.chosen.advertise = Some(SocketAddr::new(own, port).to_string());
         }
         Ok(listener)
+    }
+
+    /// `address` is where the nest listens, if it does.
+    pub(super) fn choose_user_check(
+        &self,
+        address: Option<SocketAddr>,
+    ) -> Result<UserCheck, StartError> {
+        match address.filter(|_| self.is_loopback_only() && self.host.has_threads()) {
+            Some(address) => UserCheck::choose(address).map_err(StartError::OpenToOtherUsers),
+            None => Ok(UserCheck::Off),
+        }
     }
 
     pub(super) fn bind_address(&self) -> &str {

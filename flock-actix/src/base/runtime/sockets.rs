@@ -2,6 +2,7 @@
 //!
 //! - `address`: checks addresses that users have written.
 //! - `dns`: resolves host names. `tcp`: opens TCP sockets of this machine.
+//! - `owners`: which user is at the other end of a connection within this machine.
 //! - `held_ports` (feature `testing`): keeps the flocks of parallel tests apart.
 //! - `turmoil` (feature): sockets of a simulated host.
 
@@ -9,6 +10,7 @@ pub(crate) mod address;
 pub(crate) mod dns;
 #[cfg(all(feature = "testing", target_os = "linux"))]
 pub(crate) mod held_ports;
+pub(crate) mod owners;
 pub(crate) mod tcp;
 #[cfg(feature = "turmoil")]
 pub(crate) mod turmoil;

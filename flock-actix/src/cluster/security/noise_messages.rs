@@ -42,6 +42,8 @@ impl Mismatch {
     pub(crate) const CERTIFICATE_NEEDED: Self = Self(4);
     /// This nest uses a certificate, and the peer doesn't.
     pub(crate) const NO_CERTIFICATE: Self = Self(5);
+    /// Neither nest has a key or a certificate, and they run as different users.
+    pub(crate) const OTHER_USER: Self = Self(6);
 
     /// The same mismatch, as the peer sees it.
     pub(crate) const fn mirrored(self) -> Self {
@@ -76,6 +78,10 @@ impl fmt::Display for Mismatch {
             Self::NO_CERTIFICATE => {
                 "it has no certificate, and this nest has one: give all nests of the flock \
                  certificates of one authority"
+            }
+            Self::OTHER_USER => {
+                "it runs as another user of this machine: run both nests as one user, or give them \
+                 the same key with `.key(…)`"
             }
             Self(code) => {
                 return write!(

@@ -204,7 +204,9 @@ impl Links {
             let refusal = Refusal::new(Reason::UNREADABLE, e.to_string());
             let _ = connection.outgoing.write_all(&HandshakeFrame::Refusal(refusal).encode()).await;
         }
-        opening
+        let opening = opening?;
+        self.config.user_check.check(connection, false)?;
+        Ok(opening)
     }
 
     fn report_refused(&self, hello: &Hello, refusal: &Refusal) {

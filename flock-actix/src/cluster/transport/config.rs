@@ -11,6 +11,7 @@ use crate::cluster::security::certificates::Tls;
 #[cfg(feature = "noise")]
 use crate::cluster::security::noise::Keyring;
 use crate::cluster::transport::link_choice::MAX_LINKS_EACH;
+use crate::cluster::transport::user_check::UserCheck;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LinkConfig {
@@ -24,6 +25,7 @@ pub(crate) struct LinkConfig {
     pub(crate) directory: Option<Arc<Directory>>,
     /// Only dial addresses of this machine.
     pub(crate) loopback_only: bool,
+    pub(crate) user_check: UserCheck,
     /// Timeout for name lookups, for connecting, and for the handshake.
     pub(crate) handshake: Duration,
     /// Maximum number of bytes buffered on a control link. If a frame doesn't fit, the link is
@@ -66,6 +68,7 @@ impl Default for LinkConfig {
             tls: None,
             directory: None,
             loopback_only: true,
+            user_check: UserCheck::Off,
             handshake: Duration::from_secs(3),
             control_limit: 32 << 20,
             messages: MessageBudget::new(messages::default_mailbox()),

@@ -280,9 +280,18 @@ impl Links {
         hello: Hello,
         ahead: i64,
     ) -> Result<(Hello, NewConnection), DialFailed> {
-        let time_limit = self.config.handshake;
-        let stream = sockets::dial(&self.executors.host, at, time_limit).await?;
-        self.introduce(NewConnection::new(stream), hello, ahead).await
+        self.introduce(self.open_connection(at).await?, hello, ahead).await
+    }
+
+    /// Connects, and sends nothing yet.
+    pub(super) async fn open_connection(
+        &self,
+        at: SocketAddr,
+    ) -> Result<NewConnection, DialFailed> {
+        let stream = sockets::dial(&self.executors.host, at, self.config.handshake).await?;
+        let connection = NewConnection::new(stream);
+        self.config.user_check.check(&connection, true)?;
+        Ok(connection)
     }
 
     pub(super) async fn introduce(

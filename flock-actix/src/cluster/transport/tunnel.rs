@@ -10,7 +10,6 @@ use bytes::BytesMut;
 use flock_proto::{Member, NestId, NestName};
 
 use crate::base::runtime::lock;
-use crate::base::runtime::sockets;
 use crate::cluster::security::secure_stream::{Incoming, Outgoing};
 use crate::cluster::transport::dial_failure::DialFailed;
 use crate::cluster::transport::handshake::NewConnection;
@@ -60,12 +59,15 @@ impl Links {
             let found = self.find(&member.address).await?;
             // Each attempt has another nonce, so the addresses of a host name take turns.
             let at = found.iter().cycle().nth(hello.nonce as usize % found.len().max(1));
-            let at = at.ok_or(io::ErrorKind::NotFound)?;
-            sockets::dial(&self.executors.host, *at, self.config.handshake).await
+            let at = at.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+            self.open_connection(*at).await
         };
-        let stream = connect.await.map_err(|error: io::Error| refusal(&error.kind()))?;
+        let connection = connect.await.map_err(|failed| match failed {
+            DialFailed::Network(error) => refusal(&error.kind()),
+            failed => refusal(&failed),
+        })?;
         let nests = [hello.nest.clone(), member.name.clone()];
-        Ok(FarEnd { connection: NewConnection::new(stream), nests })
+        Ok(FarEnd { connection, nests })
     }
 
     /// Copies bytes in both directions on the data thread, until both connections have ended or one has failed.

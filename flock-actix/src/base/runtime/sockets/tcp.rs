@@ -15,6 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 #[cfg(all(feature = "testing", target_os = "linux"))]
 use crate::base::runtime::sockets::held_ports::HeldPorts;
+use crate::base::runtime::sockets::owners::{self, PeerUser};
 use crate::base::runtime::sockets::{ReadHalf, Stream, WriteHalf};
 
 /// Listening sockets for all addresses that a host name resolves to.
@@ -125,6 +126,14 @@ impl Socket {
         *stream = moved.and_then(|moved| {
             moved.inspect_err(|e| tracing::debug!("can't move a connection: {e}")).ok()
         });
+    }
+
+    /// Only for a connection within this machine. `dialled` says whether this process has opened it.
+    pub(crate) fn peer_user(&self, dialled: bool) -> io::Result<PeerUser> {
+        match self.with(|stream| (stream.local_addr(), stream.peer_addr()))? {
+            (Ok(own), Ok(peer)) => owners::peer_user(own, peer, dialled),
+            _ => Ok(PeerUser::Gone),
+        }
     }
 
     fn with<R>(&self, operation: impl FnOnce(&TcpStream) -> R) -> io::Result<R> {
