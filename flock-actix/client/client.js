@@ -138,7 +138,6 @@ export class Socket {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #absentTimer;
   #listeners = new AbortController();
-  #hasWarnedOfRounding = false;
 
   /**
    * @param {Address} url
@@ -181,11 +180,10 @@ export class Socket {
    */
   send(command) {
     return new Promise((resolve, reject) => {
-      const body = JSON.stringify(command) ?? "null";
+      const body = stringify(command);
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
-      this.#checkIntegers(body);
       this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
@@ -197,9 +195,8 @@ export class Socket {
    * @param {T["signal"]} signal
    */
   signal(signal) {
-    const message = JSON.stringify({ signal: signal ?? null });
+    const message = stringify({ signal: signal ?? null });
     if (isTooLarge(message)) throw new SocketError(413, "the signal is too large");
-    this.#checkIntegers(message);
     this.#signal = message;
     this.#flush();
   }
@@ -366,8 +363,7 @@ export class Socket {
    * @returns {void}
    */
   #receive(json) {
-    const [[kind, content]] = Object.entries(JSON.parse(json));
-    this.#checkIntegers(json);
+    const [[kind, content]] = Object.entries(parse(json));
     const options = this.#options;
     switch (kind) {
       case "owner":
@@ -408,14 +404,6 @@ export class Socket {
       case "problem":
         return console.warn(`flock: ${content}`);
     }
-  }
-
-  /** @param {string} json */
-  #checkIntegers(json) {
-    const integer = !this.#hasWarnedOfRounding && largeInteger(json);
-    if (!integer) return;
-    this.#hasWarnedOfRounding = true;
-    console.error(`flock: JavaScript rounds integers as large as ${integer}, and can take one id for another; send such ids as texts`);
   }
 
   /** @param {{ id: string, ok?: any, error?: { status: number, text: string } }} ack */
@@ -501,14 +489,39 @@ function randomId() {
 }
 
 /**
- * Returns the digits of the first integer that a number can't tell from its neighbours.
+ * Like `JSON.parse`, but an integer that a number can't tell from its neighbours becomes a `BigInt`. It passes through
+ * `JSON.parse` as a text with a random prefix, because older browsers don't show a reviver the digits.
  * @param {string} json
+ * @returns {any}
  */
-function largeInteger(json) {
-  if (!/\d{16}/.test(json)) return undefined;
-  const withoutTexts = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  const numbers = withoutTexts.match(/[\d.e+-]{16,}/g);
-  return numbers?.find((number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)));
+function parse(json) {
+  if (!/\d{16}/.test(json)) return JSON.parse(json);
+  const prefix = randomId();
+  let isInText = false;
+  const quoted = json.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') isInText = !isInText;
+    const isLarge = !isInText && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    return isLarge ? `"${prefix}${token}"` : token;
+  });
+  return JSON.parse(quoted, (_, value) =>
+    typeof value === "string" && value.startsWith(prefix) ? BigInt(value.slice(prefix.length)) : value,
+  );
+}
+
+/**
+ * Like `JSON.stringify`, but writes a `BigInt` as an integer. A number that may have been rounded is written as a
+ * float, so that the server doesn't take it for an id.
+ * @param {unknown} message
+ */
+function stringify(message) {
+  let prefix = "";
+  const json = JSON.stringify(message, (_, value) => {
+    const mayBeRounded = Number.isInteger(value) && !Number.isSafeInteger(value);
+    if (!mayBeRounded && typeof value !== "bigint") return value;
+    prefix ||= randomId();
+    return prefix + (mayBeRounded ? value.toExponential() : value);
+  });
+  return prefix ? json.replace(new RegExp(`"${prefix}([^"]+)"`, "g"), "$1") : (json ?? "null");
 }
 
 /**

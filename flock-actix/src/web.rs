@@ -39,7 +39,7 @@
 //! ```
 
 // - `sse`: a follower's items as server-sent events. `socket`: the same with commands, over a WebSocket.
-// - `shutdown`: ends both when the server shuts down. `large_integers`: warns of those that a browser would round.
+// - `shutdown`: ends both when the server shuts down.
 // - `idempotency_key`: the extractor for the header `Idempotency-Key`.
 // - `for_actix_web`, `for_axum`: each server's traits for these types and for Flock's errors.
 
@@ -49,7 +49,6 @@ mod for_actix_web;
 mod for_axum;
 #[cfg(any(feature = "actix-web", feature = "axum"))]
 mod idempotency_key;
-mod large_integers;
 mod shutdown;
 #[cfg(feature = "ws")]
 pub(crate) mod socket;

@@ -15,7 +15,6 @@ use crate::base::error::{CallError, FollowError, ForClient as _};
 use crate::engine::calls::following::{Follow, Following};
 use crate::engine::feeds::Feeds;
 use crate::engine::feeds::streams::StreamEnd;
-use crate::web::large_integers;
 
 /// Well below the 30 to 60 s after which common proxies cut a silent connection.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -48,8 +47,8 @@ where
     /// If JSON can't express an item, such as a map with tuples as keys, the nest logs a warning, and
     /// the stream ends with [`Follow::End`].
     ///
-    /// JavaScript rounds integers from 2<sup>53</sup> on, so write such ids as texts. The nest logs a warning
-    /// when it first sends such an integer.
+    /// A plain `JSON.parse` rounds integers from 2<sup>53</sup> on. The script in the manual's page on feeds reads
+    /// them as `BigInt`s.
     pub fn sse(self) -> Sse {
         let mut end = self.plane().map(|plane| StreamEnd::of(&Feeds::of(plane).streams));
         let mut following = Some(self);
@@ -87,7 +86,6 @@ where
     }
     let mut event = b"data: ".to_vec();
     serde_json::to_writer(&mut event, item)?;
-    large_integers::check::<Follow<S, E, V>>(&event);
     event.extend_from_slice(b"\n\n");
     Ok(event.into())
 }

@@ -9,7 +9,6 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use crate::base::error::{CallError, FollowError, ForClient as _, HttpError, LogError};
-use crate::web::large_integers;
 use crate::web::socket::owner::Owner;
 
 const VERSION: u32 = 1;
@@ -126,10 +125,7 @@ pub(crate) fn body<T: DeserializeOwned>(text: &[u8]) -> Result<T, HttpError> {
         return Err(invalid(&format_args!("it is nested more than {MAX_DEPTH} levels deep")));
     }
     match serde_json::from_slice(text).map_err(|why| invalid(&why))? {
-        Sent::Command { body, .. } | Sent::Signal(body) => {
-            large_integers::check::<T>(text);
-            Ok(body)
-        }
+        Sent::Command { body, .. } | Sent::Signal(body) => Ok(body),
         Sent::Hello { .. } => Err(invalid(&"it has no body")),
     }
 }
@@ -171,20 +167,14 @@ pub(super) enum Message<'a, T = ()> {
 
 impl<T: Serialize> Message<'_, T> {
     pub(super) fn json(&self) -> Result<Bytes, CallError> {
-        checked::<T>(serde_json::to_vec(self))
+        json(self)
     }
 }
 
 pub(super) fn json<T: Serialize>(value: &T) -> Result<Bytes, CallError> {
-    checked::<T>(serde_json::to_vec(value))
-}
-
-/// `T` is the user's type in this JSON.
-fn checked<T>(json: serde_json::Result<Vec<u8>>) -> Result<Bytes, CallError> {
-    let json = json
-        .map_err(|why| CallError::NotEncodable(format!("a socket's message isn't JSON: {why}")))?;
-    large_integers::check::<T>(&json);
-    Ok(json.into())
+    serde_json::to_vec(value)
+        .map(Bytes::from)
+        .map_err(|why| CallError::NotEncodable(format!("a socket's message isn't JSON: {why}")))
 }
 
 pub(super) fn start(snapshot: &[u8], present: &[u8]) -> Bytes {

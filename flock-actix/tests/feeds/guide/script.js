@@ -1,6 +1,10 @@
+// A number would round a large id, so that becomes a BigInt.
+const exact = (key, value, token) =>
+  typeof value === "number" && Math.abs(value) >= 2 ** 53 && /^-?\d+$/.test(token.source) ? BigInt(token.source) : value;
+
 function follow(url, onItem) {
   const source = new EventSource(url);
-  source.onmessage = ({ data }) => onItem(JSON.parse(data));
+  source.onmessage = ({ data }) => onItem(JSON.parse(data, exact));
   source.onerror = () => {
     source.close(); // by itself, it would give up after the first 502
     setTimeout(follow, 500 + 2000 * Math.random(), url, onItem);

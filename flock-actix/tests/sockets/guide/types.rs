@@ -16,5 +16,6 @@ pub struct RoomTypes {
 }
 
 pub fn export(folder: &std::path::Path) -> Result<(), ts_rs::ExportError> {
-    RoomTypes::export_all(&ts_rs::Config::new().with_out_dir(folder).with_large_int("number"))
+    let config = ts_rs::Config::new().with_large_int("number | bigint");
+    RoomTypes::export_all(&config.with_out_dir(folder))
 }

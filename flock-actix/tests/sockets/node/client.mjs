@@ -163,56 +163,77 @@ scenario("a socket that is closed while it waits for its URL never connects", as
 });
 
 /**
- * Opens a socket whose server is the test. Returns it, a function that gives it a frame, and its logged errors.
+ * Opens a socket whose server is the test. Returns it, the values that the page gets, the frames that it sends, and a
+ * function that gives it a frame.
  * @param {import("node:test").TestContext} context
  */
 function withoutServer(context) {
   /** @type {any} */
   let connection;
+  /** @type {any[]} */
+  const got = [];
+  /** @type {string[]} */
+  const sent = [];
   const real = globalThis.WebSocket;
   const fake = function () {
-    return (connection = { close() {} });
+    return (connection = { readyState: real.OPEN, send: (/** @type {string} */ frame) => sent.push(frame), close() {} });
   };
-  Object.assign(globalThis, { WebSocket: Object.assign(fake, { OPEN: 1 }) });
-  const room = connect("http://flock.test/");
+  Object.assign(globalThis, { WebSocket: fake });
+  const note = (/** @type {any} */ value) => void got.push(value);
+  const room = connect("http://flock.test/", {
+    onSnapshot: note,
+    onEvent: note,
+    onItem: note,
+    onSignal: (_, signal) => note(signal),
+    onPresence: (present) => present.forEach(note),
+  });
   Object.assign(globalThis, { WebSocket: real });
   context.after(() => room.close());
-  /** @type {string[]} */
-  const errors = [];
-  context.mock.method(console, "error", (/** @type {string} */ text) => errors.push(text));
-  return { room, errors, receive: (/** @type {string} */ data) => connection.onmessage({ data }) };
+  const receive = (/** @type {string} */ data) => connection.onmessage({ data });
+  receive('{"owner":"ada"}');
+  return { room, got, sent, receive };
 }
 
-const LARGE = "9007199254740993";
+const LARGE = 2n ** 53n + 1n;
 
 const FRAMES_WITH_LARGE_INTEGERS = {
-  "a snapshot": [`{"start":{"snapshot":[{"id":${LARGE}}],"present":{}}}`],
-  "an event": [`{"event":["\\\\",-${LARGE},""]}`],
+  "a snapshot": [`{"start":{"snapshot":${LARGE},"present":{}}}`],
+  "an event": [`{"event":${LARGE}}`],
   "a presence": [`{"presence":{"joined":{"ada":${LARGE}},"left":[]}}`],
   "an item": [`{"item":{"position":0,"value":${LARGE}}}`],
   "a signal": [`{"signal":{"user":"ada","value":${LARGE}}}`],
-  "an answer": [`{"ack":{"id":"a","ok":${LARGE}}}`],
   "two parts": ['{"part":{"text":"{\\"event\\":90071992","last":false}}', '{"part":{"text":"54740993}","last":true}}'],
 };
 
 for (const [name, frames] of Object.entries(FRAMES_WITH_LARGE_INTEGERS)) {
-  test(`a large integer in ${name} is reported once`, (context) => {
-    const { errors, receive } = withoutServer(context);
-    [...frames, ...frames].forEach(receive);
-    assert.deepEqual(errors.map((error) => error.includes(LARGE)), [true]);
+  test(`a large integer in ${name} arrives as a BigInt`, (context) => {
+    const { got, receive } = withoutServer(context);
+    frames.forEach(receive);
+    assert.deepEqual(got, [LARGE]);
   });
 }
 
-for (const method of /** @type {const} */ (["send", "signal"])) {
-  test(`a large integer that is passed to ${method} is reported`, (context) => {
-    const { room, errors } = withoutServer(context);
-    Promise.resolve(room[method]({ remove: Number(LARGE) })).catch(() => {});
-    assert.equal(errors.length, 1);
-  });
-}
+test("only unsafe integers become BigInts, and no float or text does", (context) => {
+  const { got, receive } = withoutServer(context);
+  const integers = `-9007199254740991,9007199254740992,"\\\\",-${LARGE},${2n ** 127n}`;
+  receive(`{"event":[${integers},0.${LARGE},${LARGE}.0,1e+300,"\\":${LARGE},",{"${LARGE}":true}]}`);
+  const others = [Number(`0.${LARGE}`), 2 ** 53, 1e300, `":${LARGE},`, { [`${LARGE}`]: true }];
+  assert.deepEqual(got, [[1 - 2 ** 53, 2n ** 53n, "\\", -LARGE, 2n ** 127n, ...others]]);
+});
 
-test("safe integers, floats and digits in texts aren't reported", (context) => {
-  const { errors, receive } = withoutServer(context);
-  receive(`{"event":[-9007199254740991,0.${LARGE},${LARGE}.0,1e300,"\\":${LARGE},",{"${LARGE}":true}]}`);
-  assert.deepEqual(errors, []);
+test("a BigInt goes out as an integer, and comes back in an answer", async (context) => {
+  const { room, sent, receive } = withoutServer(context);
+  const answer = room.send({ remove: [-LARGE, 7n, `${LARGE}`] });
+  const { id } = JSON.parse(sent[0]).command;
+  receive(`{"ack":{"id":"${id}","ok":${LARGE}}}`);
+  assert.equal(await answer, LARGE);
+  room.signal(LARGE);
+  const command = `{"command":{"id":"${id}","age":0,"body":{"remove":[-${LARGE},7,"${LARGE}"]}}}`;
+  assert.deepEqual(sent, [command, `{"signal":${LARGE}}`]);
+});
+
+test("a number that may have been rounded goes out as a float, which no integer type reads", (context) => {
+  const { room, sent } = withoutServer(context);
+  room.signal([Number(LARGE), 2 ** 53 - 1, 0.5, Infinity]);
+  assert.deepEqual(sent, ['{"signal":[9.007199254740992e+15,9007199254740991,0.5,null]}']);
 });
