@@ -7,6 +7,8 @@ const MAX_MESSAGE_BYTES = 64 * 1024;
 const MAX_IN_FLIGHT = 32;
 const MAX_WAITING = 1000;
 const SIGNAL_EVERY_MS = 33;
+// From this age on, the server knows that a command was sent before.
+const MIN_REPEAT_AGE_MS = 2;
 // The server sends something every 15 s. After this long a silence, the connection is dead.
 const SILENCE_MS = 40_000;
 // The longest pause before the next connection doubles from the first to the last of these.
@@ -340,9 +342,8 @@ export class Socket {
   #flush() {
     if (!this.#isWelcome || this.#socket?.readyState !== WebSocket.OPEN) return;
     for (const command of this.#pending.slice(this.#inFlight, MAX_IN_FLIGHT)) {
-      const { wall, steady } = (command.sent ??= { wall: Date.now(), steady: performance.now() });
-      // The first clock can be set back, and the second may stand still while the computer sleeps.
-      const age = Math.ceil(Math.max(Date.now() - wall, performance.now() - steady));
+      const age = command.sent ? ageOfRepeat(command.sent) : 0;
+      command.sent ??= { wall: Date.now(), steady: performance.now() };
       this.#socket.send(`{"command":{"id":"${command.id}","age":${age},"body":${command.body}}}`);
       this.#inFlight++;
     }
@@ -463,6 +464,12 @@ function whenPageIsCached(action, signal) {
     addEventListener(next, listener, { signal });
   };
   for (const type of ["pagehide", "pageshow", "visibilitychange"]) addEventListener(type, listener, { signal });
+}
+
+/** @param {{ wall: number, steady: number }} sent */
+function ageOfRepeat({ wall, steady }) {
+  // The first clock can be set back, and the second may stand still while the computer sleeps.
+  return Math.ceil(Math.max(Date.now() - wall, performance.now() - steady, MIN_REPEAT_AGE_MS));
 }
 
 /** @param {URL} url */

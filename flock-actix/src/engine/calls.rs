@@ -9,6 +9,7 @@
 //! - `follow`: begins to follow a bird. `following`: the stream of a follower.
 //! - `restriction`: refuses a call to a durable bird from the body of a transaction.
 //! - `deferred_casts`: keeps what a bird sends to durable birds while a transaction holds it.
+//! - `interception`: hands the messages of a socket's command to that socket.
 //! - `measurement`: records calls for metrics and traces.
 //! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
@@ -17,6 +18,7 @@ pub(crate) mod callee;
 pub(crate) mod deferred_casts;
 pub(crate) mod follow;
 pub(crate) mod following;
+pub(crate) mod interception;
 pub(crate) mod measurement;
 pub(crate) mod recipient;
 pub(crate) mod request;

@@ -4,6 +4,7 @@
 //! - `connection`: the loop, which knows no web server. `flow_control`: its rate limit, heartbeat and backpressure.
 //! - `downstream`: turns the follower's items into messages. `history`: the same for a log.
 //! - `commands`: runs commands in order. `acks`: sends each answer only after its command's events.
+//! - `repeats`: keeps a command that runs again from taking effect twice.
 //! - `owner`: checks that a client reconnects as the same user. `parts`: splits large messages.
 //! - `last_commands`: runs the commands of a client that has left.
 //! - `signals`: passes the client's signals on.
@@ -25,6 +26,7 @@ mod last_commands;
 mod owner;
 mod parts;
 pub(crate) mod protocol;
+mod repeats;
 mod script;
 mod signals;
 
@@ -74,8 +76,8 @@ pub use crate::web::socket::script::{ClientScript, client_script};
 ///     Ok(upgrade.serve(socket))
 /// }
 ///
-/// async fn add(Command { bird, body, key, .. }: Command<Counter, u64>) -> HttpResult<()> {
-///     Ok(bird.add(body).once(key).await?)
+/// async fn add(Command { bird, body, .. }: Command<Counter, u64>) -> HttpResult<()> {
+///     Ok(bird.add(body).await?)
 /// }
 /// # }
 /// # fn main() {}
@@ -117,12 +119,21 @@ impl<B: Publishes> Socket<B> {
     /// Lets the client send commands of the type `C`, as JSON. `run` gets them one at a time, in order. The
     /// client gets its answer after the events that the followed bird has published by then.
     ///
-    /// A command can come again after a lost connection. To let it take effect once, pass its
-    /// [key](CommandKey) to `once`, and put nothing into that call that differs between two runs.
+    /// # Repeats
+    /// A client sends a command again if a lost connection has taken its answer. If the followed bird isn't durable, the
+    /// command then fails with 504, and doesn't run. Otherwise it runs again, and takes effect at most once:
     ///
-    /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait.
-    /// This happens only if the command has used its key. Any other error goes to the client.
+    /// - Each call to a durable bird gets a [key](crate::calls::Outgoing::once), also one that only reads. So the repeat
+    ///   gets the first answers. Such a call has a deadline of 30 s, and dropping it doesn't cancel it.
+    /// - The repeat fails with 504 at a call that differs from the first run's, at a cast, and at a call to a bird that
+    ///   isn't durable. [`CommandKey::not_needed`] lets them through.
+    /// - Flock sees only what `run` itself sends through a `BirdRef`. Other work runs again: a spawned task, a message
+    ///   to the router or to a group, or a request to another service. Move it into a method or a job of the bird.
     ///
+    /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait. This happens
+    /// only if a call to a durable bird has failed, or the command has used its key. Any other error goes to the client.
+    ///
+    /// # Leaving
     /// If the client leaves, the commands that have arrived still run, for up to 60 s in all. Its user stays
     /// present until then. After a lost connection, they begin only within 2 s, because the client may be back.
     ///

@@ -9,7 +9,6 @@ use tokio::time::sleep;
 use crate::bench::Bench;
 use crate::client::{Client, ack, closed, event, start};
 use crate::desk::DeskCalls as _;
-use crate::warnings;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -180,18 +179,4 @@ async fn a_command_that_ends_its_own_socket_is_acknowledged() {
     let mut ada = bench.enter(1, "ada").await;
     ada.command(1, json!({ "ban": "ada" })).await;
     ada.gets(&[ack(1, ()), closed(4403)]).await;
-}
-
-#[simulated::test]
-async fn a_command_that_ignores_its_key_is_logged() {
-    warnings();
-    let bench = Bench::new(1).await;
-    let mut ada = bench.enter(0, "ada").await;
-    ada.command(1, json!({ "add": "a" })).await;
-    ada.command(2, json!({ "echo": 0 })).await;
-    ada.gets(&[event("a"), ack(1, 1), ack(2, 0)]).await;
-    assert!(!warnings().contains("its key"), "{}", warnings());
-    ada.command(3, json!({ "add_without_key": "b" })).await;
-    ada.gets(&[event("b"), ack(3, 2)]).await;
-    assert!(warnings().contains("add `.once(key)`"), "{}", warnings());
 }

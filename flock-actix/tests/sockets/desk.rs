@@ -102,7 +102,6 @@ impl Desk {
 enum Order {
     Add(String),
     AddAndRecheck(String),
-    AddWithoutKey(String),
     /// Adds the first text, waits a second, and adds the other.
     AddTwice(String, String),
     Write(String),
@@ -135,7 +134,6 @@ async fn obey(Command { bird, body, key, .. }: Command<Desk, Order>) -> HttpResu
     Ok(match body {
         Order::Add(text) => json!(bird.add(text).once(key).await?),
         Order::AddAndRecheck(text) => json!(bird.add_and_recheck(text).once(key).await?),
-        Order::AddWithoutKey(text) => json!(bird.add(text).await?),
         Order::AddTwice(first, second) => {
             bird.add(first).once(&key).await?;
             tokio::time::sleep(Duration::from_secs(1)).await;

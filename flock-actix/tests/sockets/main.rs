@@ -1,7 +1,7 @@
 //! Tests of WebSockets. Most run in virtual time, with axum and a client that talk through memory.
 //!
 //! - `desk`: their bird. `bench`: their servers. `client`: speaks the protocol.
-//! - `commands`: order, keys and acknowledgements. `history`: logs.
+//! - `commands`: order, keys and acknowledgements. `repeats`: commands that don't pass their key on. `history`: logs.
 //! - `owners`: a client stays with its user. `leaving`: its last commands. `purchases`: transactions and their errors.
 //! - `privacy`: private events and revocations. `signals`: cursors and transient events.
 //! - `limits`: clients that are too slow, too fast or wrong.
@@ -37,6 +37,7 @@ mod privacy;
 mod proxy;
 mod purchases;
 mod released;
+mod repeats;
 mod scenarios;
 #[cfg(unix)]
 mod servers;

@@ -33,6 +33,8 @@ use crate::engine::bird::{Durable, Hears, Wire, message_handler};
 use crate::engine::calls::ATTEMPTS_THAT_CRASH;
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::calls::callee::Callee;
+#[cfg(feature = "ws")]
+use crate::engine::calls::interception::PlainCall;
 use crate::engine::calls::request::{Deferred, Outgoing, Reply, Unsent};
 use crate::engine::calls::underway::Attempt;
 
@@ -181,6 +183,37 @@ impl DurableCall<Report> {
         });
         let is_valid = (1..=MAX_KEY).contains(&key.len());
         Self(State::Ready(is_valid.then_some(call).ok_or(CallError::BadKey)), PhantomData)
+    }
+}
+
+#[cfg(feature = "ws")]
+impl DurableCall<Vec<u8>> {
+    /// The call leaves its answer encoded. Give it a key with [`Self::with_key`].
+    pub(crate) fn of_plain_call(call: PlainCall<'_>) -> Self {
+        let PlainCall { to, callee, id, message, handlers, deadline, wait } = call;
+        let call = Call {
+            to,
+            callee,
+            message: id,
+            payload: Vec::new(),
+            decode: |_, bytes| Ok(Box::new(bytes.to_vec())),
+            handlers,
+            key: None,
+            is_compared: true,
+            must_exist: false,
+            deadline,
+            wait,
+        };
+        Self(State::Ready(call.with_message(message)), PhantomData)
+    }
+
+    pub(crate) fn with_key(mut self, key: &[u8]) -> Self {
+        match &mut self.0 {
+            State::Ready(Ok(call)) if key.len() <= MAX_KEY => call.key = Some(key.into()),
+            State::Ready(call @ Ok(_)) => *call = Err(CallError::BadKey),
+            _ => {}
+        }
+        self
     }
 }
 

@@ -18,10 +18,11 @@ use crate::cluster::delivery::call_info::{CallInfo, NEVER_STARTS};
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::engine::bird::field_rules::decode_answer;
-use crate::engine::bird::message_handler::typed;
+use crate::engine::bird::message_handler::{self, typed};
 use crate::engine::bird::{Chirp, Hears, KeepAwake, Wire};
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::calls::callee::Callee;
+use crate::engine::calls::interception::{self, Interceptor, PlainCall};
 use crate::engine::calls::restriction;
 use crate::engine::calls::underway::{self, Attempt, NewCall, Underway, UnsentMessage};
 
@@ -88,7 +89,7 @@ impl<B> BirdRef<B> {
         if B::DURABLE && restriction::refuse_plain_call(self.name()).is_err() {
             return;
         }
-        if let Some(plane) = self.to.home() {
+        if let Some(plane) = self.to.home().filter(|_| !interception::refuses_cast()) {
             self.cast(plane, message, plane.hlc());
         }
     }
@@ -240,6 +241,14 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
     /// if there is one yet.
     #[inline]
     pub(super) fn send(self, waker: Option<&Waker>) -> Reply<M::Result> {
+        if let Some(interceptor) = interception::current() {
+            if B::DURABLE {
+                return self.send_with_key(interceptor, waker);
+            }
+            if let Err(error) = interceptor.admit_without_key() {
+                return Reply::failed(error);
+            }
+        }
         let Self { to, message, deadline, wait } = self;
         let to = to.into_target();
         let mut reply = Reply {
@@ -255,6 +264,28 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let sent = reply.call.send(call, &mut unsent);
         match sent {
             Ok(()) => reply,
+            Err(error) => Reply::failed(error),
+        }
+    }
+
+    #[cold]
+    fn send_with_key(
+        self,
+        interceptor: Arc<dyn Interceptor>,
+        waker: Option<&Waker>,
+    ) -> Reply<M::Result> {
+        let completion = Completion::new(waker, decode_answer::<B, M>);
+        let call = PlainCall {
+            to: self.to.into_target(),
+            callee: &const { Callee::of::<B, M>() },
+            id: B::ID,
+            message: &self.message,
+            handlers: message_handler::of::<B>(),
+            deadline: self.deadline,
+            wait: self.wait,
+        };
+        match interceptor.call_with_key(call, completion.clone()) {
+            Ok(()) => Reply::of_encoded(completion, Underway::new(&Callee::NONE)),
             Err(error) => Reply::failed(error),
         }
     }

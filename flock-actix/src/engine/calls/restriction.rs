@@ -9,6 +9,7 @@ use flock_proto::BirdName;
 
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::engine::calls::deferred_casts::{self, DeferredCasts};
+use crate::engine::calls::interception;
 
 tokio::task_local! {
     static CURRENT: Restriction;
@@ -47,7 +48,7 @@ impl SenderScope {
             self.deferred.or_else(|| deferred_casts::applies().then(DeferredCasts::undeferred));
         let restriction = Restriction { allows_all: !self.is_in_body, ..Restriction::default() };
         CURRENT.sync_scope(restriction, || {
-            DeferredCasts::within(deferred, send);
+            interception::within(None, || DeferredCasts::within(deferred, send));
             CURRENT.with(|current| current.first_mistake.get().cloned()).map_or(Ok(()), Err)
         })
     }

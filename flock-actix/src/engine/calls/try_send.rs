@@ -10,6 +10,7 @@ use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::send::{Sent, Target};
 use crate::engine::bird::{Hears, Wire};
 use crate::engine::calls::callee::Callee;
+use crate::engine::calls::interception;
 use crate::engine::calls::request::TypedUnsentMessage;
 use crate::engine::calls::restriction;
 use crate::engine::calls::underway;
@@ -42,6 +43,7 @@ impl<B> TrySend<B> {
         let name = self.to.name();
         // The refusal ends the transaction from which this is sent.
         let is_refused = B::DURABLE && restriction::refuse_plain_call(name).is_err();
+        let is_refused = is_refused || interception::refuses_cast();
         let Some(plane) = self.to.home().filter(|plane| !is_refused && !plane.is_closed()) else {
             return Err(SendError::Closed(message));
         };

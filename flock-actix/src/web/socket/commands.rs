@@ -5,7 +5,6 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -19,12 +18,18 @@ use crate::base::error::{HttpError, HttpResult};
 use crate::base::runtime::backoff::Backoff;
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::tasks::BoxFuture;
+use crate::engine::bird::Bird;
 use crate::engine::calls::bird_ref::BirdRef;
+use crate::engine::calls::interception;
 use crate::engine::flock::Flock;
 use crate::web::socket::protocol;
+use crate::web::socket::repeats::RepeatGuard;
 
 /// The pauses before a command is repeated.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+
+/// A command up to this age is being sent for the first time. It isn't 0, because a client may round the age up.
+const FIRST_AGE: Duration = Duration::from_millis(1);
 
 /// A command of the type `C` from a client that follows a `B`. Needs the feature `actix-ws` or `axum-ws`.
 ///
@@ -38,7 +43,7 @@ pub struct Command<B, C> {
     pub user: String,
     /// What the client has sent.
     pub body: C,
-    /// Pass it to [`once`](crate::calls::Outgoing::once).
+    /// For a [transaction](crate::transactions), or for another service. Calls to durable birds get keys by themselves.
     pub key: CommandKey,
     /// For calls to other birds. This handle doesn't keep the nest running.
     pub flock: Flock,
@@ -54,63 +59,77 @@ impl<B, C: fmt::Debug> fmt::Debug for Command<B, C> {
 /// The idempotency key of a [`Command`]. Needs the feature `actix-ws` or `axum-ws`.
 ///
 /// It consists of the client's id for the command and the user's name, so no user can take another's key. Each
-/// bird has keys of its own: one key serves one call to each bird.
-///
-/// If a command succeeds without having used its key, the nest logs a warning.
-#[derive(Clone, Debug)]
+/// bird has keys of its own: this key serves one transaction or one call with [`once`](crate::calls::Outgoing::once) on
+/// each bird.
+#[derive(Clone)]
 pub struct CommandKey {
     key: Bytes,
-    is_used: Arc<AtomicBool>,
+    guard: Arc<RepeatGuard>,
 }
 
 impl CommandKey {
-    /// Says that this command needs no key, because it only reads, or is safe to repeat.
+    /// Says that the rest of this command only reads, or is safe to repeat. Its later calls get no keys, which saves a
+    /// commit for each read. They go out again if the command is repeated, and so do its later casts.
     pub fn not_needed(&self) {
-        self.is_used.store(true, Ordering::Relaxed);
+        self.guard.turn_off();
+        self.guard.allow_retry();
     }
 }
 
 impl AsRef<[u8]> for CommandKey {
     fn as_ref(&self) -> &[u8] {
-        self.is_used.store(true, Ordering::Relaxed);
+        self.guard.allow_retry();
         &self.key
     }
 }
 
-type Attempt = BoxFuture<'static, HttpResult<Bytes>>;
+impl fmt::Debug for CommandKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CommandKey").field(&self.key).finish()
+    }
+}
 
-/// Begins one attempt, from the client's message, the user, the key and the nest. The answer is JSON.
-pub(super) type Run = Box<dyn Fn(Bytes, &str, CommandKey, Flock) -> HttpResult<Attempt> + Send>;
+/// The answer is JSON.
+type Answer = BoxFuture<'static, HttpResult<Bytes>>;
 
-pub(super) fn erase<B: 'static, C: DeserializeOwned, R: Serialize, F>(
+/// Begins one attempt, from the client's message, the user, the key and the nest.
+type Begin = dyn Fn(Bytes, &str, CommandKey, Flock) -> HttpResult<Answer> + Send;
+
+/// The user's function for commands, without its types.
+pub(super) struct Run {
+    begin: Box<Begin>,
+    is_bird_durable: bool,
+}
+
+pub(super) fn erase<B: Bird, C: DeserializeOwned, R: Serialize, F>(
     bird: BirdRef<B>,
     run: impl Fn(Command<B, C>) -> F + Send + 'static,
 ) -> Run
 where
     F: Future<Output = HttpResult<R>> + Send + 'static,
 {
-    Box::new(move |text, user, key, flock| {
-        let body = protocol::body(&text)?;
-        let is_used = key.is_used.clone();
-        let running = run(Command { bird: bird.clone(), user: user.into(), body, key, flock });
-        let command = std::any::type_name::<C>();
-        Ok(Box::pin(async move {
-            let answer = protocol::json(&running.await?)?;
-            if !is_used.load(Ordering::Relaxed) {
-                warn_of_unused_key(command);
-            }
-            Ok(answer)
-        }))
-    })
+    Run {
+        begin: Box::new(move |text, user, key, flock| {
+            let body = protocol::body(&text)?;
+            let running = run(Command { bird: bird.clone(), user: user.into(), body, key, flock });
+            Ok(Box::pin(async move { Ok(protocol::json(&running.await?)?) }))
+        }),
+        is_bird_durable: B::DURABLE,
+    }
 }
 
-fn warn_of_unused_key(command: &str) {
-    tracing::warn!(
-        target: "flock_actix::web",
-        command,
-        "a command hasn't used its key, so it can take effect twice after a lost connection; \
-         add `.once(key)` to its call, or call `key.not_needed()`"
-    );
+/// One run of a command.
+struct Attempt {
+    answer: Answer,
+    guard: Arc<RepeatGuard>,
+}
+
+impl Attempt {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<HttpResult<Bytes>> {
+        let polled = guarded(&self.guard, || self.answer.as_mut().poll(cx));
+        let outcome = ready!(polled.unwrap_or_else(|error| Poll::Ready(Err(error))));
+        Poll::Ready(if self.guard.has_stopped() { Err(not_repeatable()) } else { outcome })
+    }
 }
 
 pub(super) struct Commands {
@@ -131,8 +150,8 @@ struct PendingCommand {
     /// The command's age on arrival, counted from the client's first sending.
     age: Duration,
     backoff: Backoff,
-    /// Whether an attempt has used the key, or has said that it needs none.
-    is_safe_to_repeat: Arc<AtomicBool>,
+    /// Whether this server repeats the command, because an attempt has left its outcome in doubt.
+    is_retried: bool,
 }
 
 enum Step {
@@ -159,15 +178,15 @@ impl Commands {
             received: Instant::now(),
             age,
             backoff: BACKOFF,
-            is_safe_to_repeat: Arc::default(),
+            is_retried: false,
         });
     }
 
     /// Returns the acknowledgement of the next command that has a final outcome.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Bytes> {
         loop {
-            let outcome = match &mut self.step {
-                Some(Step::Attempt(attempt)) => ready!(poll_attempt(attempt, cx)),
+            let (outcome, guard) = match &mut self.step {
+                Some(Step::Attempt(attempt)) => (ready!(attempt.poll(cx)), attempt.guard.clone()),
                 Some(Step::Pause(pause)) => {
                     ready!(pause.as_mut().poll(cx));
                     self.step = None;
@@ -184,8 +203,11 @@ impl Commands {
             };
             match self.queue.front_mut() {
                 Some(first)
-                    if is_in_doubt(&outcome) && first.is_safe_to_repeat.load(Ordering::Relaxed) =>
+                    if is_in_doubt(&outcome)
+                        && (first.is_retried || guard.allows_retry())
+                        && !guard.has_stopped() =>
                 {
+                    first.is_retried = true;
                     self.step = Some(Step::Pause(Box::pin(sleep(first.backoff.advance()))));
                 }
                 _ => return self.acknowledge(outcome),
@@ -196,7 +218,7 @@ impl Commands {
     /// Waits for the attempt that is running, and begins no other. Returns its acknowledgement if it is final.
     pub(super) async fn finish(&mut self) -> Option<Bytes> {
         let Some(Step::Attempt(attempt)) = &mut self.step else { return None };
-        let outcome = poll_fn(|cx| poll_attempt(attempt, cx)).await;
+        let outcome = poll_fn(|cx| attempt.poll(cx)).await;
         self.step = None;
         let first = self.queue.pop_front().filter(|_| !is_in_doubt(&outcome))?;
         Some(protocol::ack(&first.id, outcome))
@@ -209,11 +231,15 @@ impl Commands {
             let why = "the command is too old to be repeated, and may have taken effect";
             return Err(HttpError::new(504, why));
         }
-        // An id has no slash, so the keys of different users never meet.
-        let key = format!("socket/{}/{}", command.id, self.user).into();
-        let key = CommandKey { key, is_used: command.is_safe_to_repeat.clone() };
-        caught(|| run(command.text.clone(), &self.user, key, self.flock.clone()))
-            .unwrap_or_else(|panic| Err(panicked(&panic)))
+        let is_resent = command.age > FIRST_AGE;
+        if is_resent && !run.is_bird_durable {
+            return Err(not_repeatable());
+        }
+        let is_repeat = is_resent || command.is_retried;
+        let guard = Arc::new(RepeatGuard::new(&command.id, self.user.clone(), is_repeat));
+        let key = CommandKey { key: guard.key("").into(), guard: guard.clone() };
+        let begin = || (run.begin)(command.text.clone(), &self.user, key, self.flock.clone());
+        Ok(Attempt { answer: guarded(&guard, begin)??, guard })
     }
 
     fn acknowledge(&mut self, outcome: HttpResult<Bytes>) -> Poll<Bytes> {
@@ -223,13 +249,15 @@ impl Commands {
     }
 }
 
-/// A panic is the command's error. If it closed the socket, the client would send the command again for ever.
-fn poll_attempt(attempt: &mut Attempt, cx: &mut Context<'_>) -> Poll<HttpResult<Bytes>> {
-    caught(|| attempt.as_mut().poll(cx)).unwrap_or_else(|panic| Poll::Ready(Err(panicked(&panic))))
+/// Runs the user's code. A panic is the command's error. If it closed the socket, the client would send the command
+/// again for ever.
+fn guarded<R>(guard: &Arc<RepeatGuard>, code: impl FnOnce() -> R) -> HttpResult<R> {
+    caught(|| interception::within(Some(guard.clone()), code))
+        .map_err(|panic| anyhow::anyhow!("a socket's command has {}", Shown(&panic)).into())
 }
 
-fn panicked(panic: &str) -> HttpError {
-    anyhow::anyhow!("a socket's command has {}", Shown(panic)).into()
+fn not_repeatable() -> HttpError {
+    HttpError::new(504, "the command can't be repeated, and may have taken effect")
 }
 
 fn is_in_doubt(outcome: &HttpResult<Bytes>) -> bool {

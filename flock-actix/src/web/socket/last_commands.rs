@@ -17,7 +17,7 @@ use crate::web::socket::protocol::Close;
 pub(super) const FINISH_WITHIN: Duration = Duration::from_secs(60);
 
 /// How long commands may still begin if the client hasn't left for good, as after a lost connection. It may
-/// reconnect soon, to any nest. An old command without a key could then undo a newer one.
+/// reconnect soon, to any nest. An old command could then undo a newer one.
 const BEGIN_AFTER_LOSS_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(mut feed: Downstream, mut commands: Commands, has_left_for_good: bool) {

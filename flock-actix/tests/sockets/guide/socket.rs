@@ -29,10 +29,10 @@ pub enum Edit {
     Rename(String),
 }
 
-async fn edit(Command { bird: room, user, body, key, .. }: Command<Room, Edit>) -> HttpResult<()> {
+async fn edit(Command { bird: room, user, body, .. }: Command<Room, Edit>) -> HttpResult<()> {
     let outcome = match body {
-        Edit::Say { to, text } => room.say(Line { from: user, to, text }).once(key).await?,
-        Edit::Rename(title) => room.rename(user, title).once(key).await?,
+        Edit::Say { to, text } => room.say(Line { from: user, to, text }).await?,
+        Edit::Rename(title) => room.rename(user, title).await?,
     };
     outcome.map_err(|why| HttpError::new(403, why))
 }

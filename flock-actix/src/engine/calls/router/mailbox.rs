@@ -26,6 +26,7 @@ use crate::base::runtime::panics::caught;
 use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::base::runtime::threads::{self, Executors, Threads};
 use crate::base::runtime::{lock, persistent_actor, tasks};
+use crate::engine::calls::interception;
 use crate::engine::calls::router::spare_context::SpareContext;
 use crate::engine::calls::{deferred_casts, restriction};
 use crate::engine::flock::router::{CAPACITY, Router};
@@ -122,12 +123,13 @@ impl Wake for MailboxWaker {
 impl Mailbox {
     fn may_handle_here(&self) -> bool {
         let is_actix = || Handle::try_current().is_ok() && Arbiter::try_current().is_some();
-        // The rules of a transaction must not apply to the messages of other senders.
+        // The rules of a transaction or of a socket's command must not apply to the messages of other senders.
         let is_in_transaction = || restriction::applies() || deferred_casts::applies();
         HAS_MADE_MESSAGE.replace(false)
             && !self.needs_data_thread.load(SeqCst)
             && is_actix()
             && !is_in_transaction()
+            && interception::current().is_none()
     }
 
     /// Handles messages for as long as `handle` returns `true`. Returns whether the mailbox is empty. If so, this
