@@ -7,6 +7,8 @@ const MAX_MESSAGE_BYTES = 64 * 1024;
 const MAX_IN_FLIGHT = 32;
 const MAX_WAITING = 1000;
 const SIGNAL_EVERY_MS = 33;
+// From this age on, the server knows that a command was sent before.
+const MIN_REPEAT_AGE_MS = 2;
 // The server sends something every 15 s. After this long a silence, the connection is dead.
 const SILENCE_MS = 40_000;
 // The longest pause before the next connection doubles from the first to the last of these.
@@ -138,7 +140,6 @@ export class Socket {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #absentTimer;
   #listeners = new AbortController();
-  #hasWarnedOfRounding = false;
 
   /**
    * @param {Address} url
@@ -181,11 +182,10 @@ export class Socket {
    */
   send(command) {
     return new Promise((resolve, reject) => {
-      const body = JSON.stringify(command) ?? "null";
+      const body = stringify(command);
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
-      this.#checkIntegers(body);
       this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
@@ -197,9 +197,8 @@ export class Socket {
    * @param {T["signal"]} signal
    */
   signal(signal) {
-    const message = JSON.stringify({ signal: signal ?? null });
+    const message = stringify({ signal: signal ?? null });
     if (isTooLarge(message)) throw new SocketError(413, "the signal is too large");
-    this.#checkIntegers(message);
     this.#signal = message;
     this.#flush();
   }
@@ -343,9 +342,8 @@ export class Socket {
   #flush() {
     if (!this.#isWelcome || this.#socket?.readyState !== WebSocket.OPEN) return;
     for (const command of this.#pending.slice(this.#inFlight, MAX_IN_FLIGHT)) {
-      const { wall, steady } = (command.sent ??= { wall: Date.now(), steady: performance.now() });
-      // The first clock can be set back, and the second may stand still while the computer sleeps.
-      const age = Math.ceil(Math.max(Date.now() - wall, performance.now() - steady));
+      const age = command.sent ? ageOfRepeat(command.sent) : 0;
+      command.sent ??= { wall: Date.now(), steady: performance.now() };
       this.#socket.send(`{"command":{"id":"${command.id}","age":${age},"body":${command.body}}}`);
       this.#inFlight++;
     }
@@ -366,8 +364,7 @@ export class Socket {
    * @returns {void}
    */
   #receive(json) {
-    const [[kind, content]] = Object.entries(JSON.parse(json));
-    this.#checkIntegers(json);
+    const [[kind, content]] = Object.entries(parse(json));
     const options = this.#options;
     switch (kind) {
       case "owner":
@@ -408,14 +405,6 @@ export class Socket {
       case "problem":
         return console.warn(`flock: ${content}`);
     }
-  }
-
-  /** @param {string} json */
-  #checkIntegers(json) {
-    const integer = !this.#hasWarnedOfRounding && largeInteger(json);
-    if (!integer) return;
-    this.#hasWarnedOfRounding = true;
-    console.error(`flock: JavaScript rounds integers as large as ${integer}, and can take one id for another; send such ids as texts`);
   }
 
   /** @param {{ id: string, ok?: any, error?: { status: number, text: string } }} ack */
@@ -477,6 +466,12 @@ function whenPageIsCached(action, signal) {
   for (const type of ["pagehide", "pageshow", "visibilitychange"]) addEventListener(type, listener, { signal });
 }
 
+/** @param {{ wall: number, steady: number }} sent */
+function ageOfRepeat({ wall, steady }) {
+  // The first clock can be set back, and the second may stand still while the computer sleeps.
+  return Math.ceil(Math.max(Date.now() - wall, performance.now() - steady, MIN_REPEAT_AGE_MS));
+}
+
 /** @param {URL} url */
 async function fetchRefusal(url) {
   const signal = AbortSignal.timeout(SILENCE_MS);
@@ -501,14 +496,39 @@ function randomId() {
 }
 
 /**
- * Returns the digits of the first integer that a number can't tell from its neighbours.
+ * Like `JSON.parse`, but an integer that a number can't tell from its neighbours becomes a `BigInt`. It passes through
+ * `JSON.parse` as a text with a random prefix, because older browsers don't show a reviver the digits.
  * @param {string} json
+ * @returns {any}
  */
-function largeInteger(json) {
-  if (!/\d{16}/.test(json)) return undefined;
-  const withoutTexts = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  const numbers = withoutTexts.match(/[\d.e+-]{16,}/g);
-  return numbers?.find((number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)));
+function parse(json) {
+  if (!/\d{16}/.test(json)) return JSON.parse(json);
+  const prefix = randomId();
+  let isInText = false;
+  const quoted = json.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') isInText = !isInText;
+    const isLarge = !isInText && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    return isLarge ? `"${prefix}${token}"` : token;
+  });
+  return JSON.parse(quoted, (_, value) =>
+    typeof value === "string" && value.startsWith(prefix) ? BigInt(value.slice(prefix.length)) : value,
+  );
+}
+
+/**
+ * Like `JSON.stringify`, but writes a `BigInt` as an integer. A number that may have been rounded is written as a
+ * float, so that the server doesn't take it for an id.
+ * @param {unknown} message
+ */
+function stringify(message) {
+  let prefix = "";
+  const json = JSON.stringify(message, (_, value) => {
+    const mayBeRounded = Number.isInteger(value) && !Number.isSafeInteger(value);
+    if (!mayBeRounded && typeof value !== "bigint") return value;
+    prefix ||= randomId();
+    return prefix + (mayBeRounded ? value.toExponential() : value);
+  });
+  return prefix ? json.replace(new RegExp(`"${prefix}([^"]+)"`, "g"), "$1") : (json ?? "null");
 }
 
 /**

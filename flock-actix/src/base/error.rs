@@ -86,6 +86,10 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
+    /// The nest has neither a key nor certificates, and can't make sure that its peers run as the same user. The
+    /// source says why.
+    #[error("can't keep the other users of this machine out of the flock; give the nest a key")]
+    OpenToOtherUsers(#[source] io::Error),
     /// The list of keys is empty, or contains more than eight keys.
     #[cfg(feature = "noise")]
     #[error("`.keys(…)` takes one to eight keys, not {0}")]
@@ -136,6 +140,13 @@ pub enum StartError {
         /// incomplete.
         missing: Vec<NestName>,
     },
+    /// This environment variable names another store, other seeds or other credentials than the nest would use, and
+    /// the program never calls [`settings`](crate::Builder::settings).
+    #[error(
+        "{0} is set, but this nest wouldn't use its value; call `.settings(Settings::from_env()?)` after the \
+         builder's other methods, or remove the variable"
+    )]
+    UnusedVariable(String),
     /// One of the seeds isn't a valid `host:port`.
     #[error("the seed {seed:?} is invalid: {why}")]
     BadSeed {

@@ -1,11 +1,10 @@
 //! Tests of WebSockets. Most run in virtual time, with axum and a client that talk through memory.
 //!
 //! - `desk`: their bird. `bench`: their servers. `client`: speaks the protocol.
-//! - `commands`: order, keys and acknowledgements. `history`: logs.
+//! - `commands`: order, keys and acknowledgements. `repeats`: commands that don't pass their key on. `history`: logs.
 //! - `owners`: a client stays with its user. `leaving`: its last commands. `purchases`: transactions and their errors.
 //! - `privacy`: private events and revocations. `signals`: cursors and transient events.
 //! - `limits`: clients that are too slow, too fast or wrong.
-//! - `large_integers`: warnings of those that JavaScript rounds, also for server-sent events.
 //! - `released`: the frames of version 1 of the protocol.
 //! - `scenarios`: all of that together, under random faults.
 //! - `servers`: actix-web and axum as processes. `adapters`: what each of them must do itself.
@@ -24,7 +23,6 @@ mod desk;
 mod figures;
 mod guide;
 mod history;
-mod large_integers;
 mod leaving;
 mod limits;
 #[path = "../common/log.rs"]
@@ -39,6 +37,7 @@ mod privacy;
 mod proxy;
 mod purchases;
 mod released;
+mod repeats;
 mod scenarios;
 #[cfg(unix)]
 mod servers;

@@ -9,6 +9,7 @@ use flock_proto::BirdName;
 
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
+use crate::engine::calls::interception;
 
 tokio::task_local! {
     static CURRENT: Restriction;
@@ -45,7 +46,7 @@ impl SenderScope {
         }
         let restriction = Restriction { allows_all: !self.is_in_body, ..Restriction::default() };
         CURRENT.sync_scope(restriction, || {
-            Deferral::within(self.deferred, send);
+            interception::within(None, || Deferral::within(self.deferred, send));
             CURRENT.with(|current| current.first_mistake.get().cloned()).map_or(Ok(()), Err)
         })
     }

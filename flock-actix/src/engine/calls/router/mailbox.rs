@@ -27,6 +27,7 @@ use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::base::runtime::threads::{self, Executors, Threads};
 use crate::base::runtime::{lock, persistent_actor, tasks};
 use crate::engine::calls::deferred_casts::send_now;
+use crate::engine::calls::interception;
 use crate::engine::calls::restriction;
 use crate::engine::calls::router::spare_context::SpareContext;
 use crate::engine::flock::router::{CAPACITY, Router};
@@ -123,11 +124,12 @@ impl Wake for MailboxWaker {
 impl Mailbox {
     fn may_handle_here(&self) -> bool {
         let is_actix = || Handle::try_current().is_ok() && Arbiter::try_current().is_some();
-        // The rules of a transaction must not apply to the messages of other senders.
+        // The rules of a transaction or of a socket's command must not apply to the messages of other senders.
         HAS_MADE_MESSAGE.replace(false)
             && !self.needs_data_thread.load(SeqCst)
             && is_actix()
             && !restriction::applies()
+            && interception::current().is_none()
     }
 
     /// Handles messages for as long as `handle` returns `true`. Returns whether the mailbox is empty. If so, this
