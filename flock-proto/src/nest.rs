@@ -123,7 +123,7 @@ impl Nest {
             self.seeds.discount_pause(self.io.now(), self.deadline(), now);
         }
         self.io.advance_to(now);
-        self.io.budget = self.io.config.names_per_step.max(1);
+        self.io.begin_step();
         if self.io.peers().has_left {
             return;
         }

@@ -168,6 +168,19 @@ fn no_step_of_a_join_a_leave_or_a_failover_grows_with_the_number_of_birds() {
 }
 
 #[test]
+fn the_inputs_of_one_step_share_its_budget_for_passes() {
+    let walked = [1, 100].map(|inputs| {
+        let mut flock = two_builds_with(MANY);
+        let req = flock.req();
+        let ticks = std::iter::repeat_with(|| Input::Tick).take(inputs);
+        flock.longest_step = 0;
+        flock.feed(1, Input::Many([Input::Leave { req }].into_iter().chain(ticks).collect()));
+        flock.longest_step
+    });
+    assert!(walked[1] <= 2 * walked[0], "entries in a step with one and many inputs: {walked:?}");
+}
+
+#[test]
 fn the_work_to_send_a_bird_to_another_build_does_not_grow_with_the_number_of_birds() {
     compare(|birds| {
         let mut flock = two_builds_with(birds);

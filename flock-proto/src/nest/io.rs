@@ -49,6 +49,8 @@ pub(crate) struct Io {
     /// How many more names the passes over whole tables may visit in this step. A step is one call
     /// of `Nest::handle`, and begins with [`Config::names_per_step`].
     pub(crate) budget: usize,
+    /// A further part of this step's budget, which only a seal can claim.
+    pub(crate) seal_reserve: usize,
     /// When this nest was asked to leave.
     pub(crate) leave_began: Option<Time>,
     /// The arguments of `Nest::set_test_calendar`.
@@ -73,6 +75,7 @@ impl Io {
             timers: Timers::new(now, &config),
             counters: Counters::default(),
             budget: config.names_per_step,
+            seal_reserve: 0,
             leave_began: None,
             #[cfg(feature = "testing")]
             test_calendar: (0, None),
@@ -92,6 +95,11 @@ impl Io {
 
     pub(super) fn advance_to(&mut self, now: Time) {
         self.now = self.now.max(now);
+    }
+
+    pub(super) fn begin_step(&mut self) {
+        self.budget = self.config.names_per_step.max(1);
+        self.seal_reserve = self.budget.div_ceil(4);
     }
 
     pub(super) const fn id(&self) -> NestId {

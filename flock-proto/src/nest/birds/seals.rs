@@ -121,10 +121,10 @@ impl Birds {
     /// Continues the seals that have begun, and begins those that are due.
     #[inline]
     pub(super) fn send_due_seals(&mut self, io: &mut Io) {
-        // On a slow machine, the passes of each second may never end. Their birds may be waiting for
-        // these seals, so the seals always get a share of the step.
-        io.budget = io.budget.max(io.config.names_per_step.div_ceil(4));
         for to in self.agreement.outgoing.due(io.now()) {
+            // On a slow machine, the passes of each second may never end. Their birds may be waiting for
+            // these seals, so the seals always get a share of the step.
+            io.budget = io.budget.max(std::mem::take(&mut io.seal_reserve));
             self.write_seal(io, to);
         }
     }
@@ -166,6 +166,7 @@ mod tests {
         }
         birds.agreement.outgoing.request(owner, false);
         for _ in 0..3 {
+            io.begin_step();
             io.budget = 0;
             birds.send_due_seals(&mut io);
         }
