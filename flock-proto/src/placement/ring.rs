@@ -91,7 +91,11 @@ impl Ring {
         if accepts(owner) {
             return Some(owner);
         }
-        self.weights.keys().find(|&&nest| accepts(nest))?;
+        let mut accepted = self.weights.keys().copied().filter(|&nest| accepts(nest));
+        let any = accepted.next()?;
+        if accepted.next().is_none() {
+            return Some(any);
+        }
         let (mut best, mut distance) = (None, u64::MAX);
         for probe in probes(hash) {
             let mut closer = self
