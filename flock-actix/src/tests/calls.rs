@@ -44,6 +44,20 @@ async fn calls_to_an_unknown_bird_ask_the_core_only_once() {
 }
 
 #[actix::test]
+async fn an_unanswered_lookup_is_retried_unless_the_core_has_a_backlog() {
+    let nests = [true, false].map(|is_behind| {
+        let nest = alone();
+        nest.answer_wanted(|_| None);
+        nest.core.is_behind.store(is_behind, std::sync::atomic::Ordering::Relaxed);
+        nest.bird::<Probe>("ghost").do_send(Add(1));
+        nest
+    });
+    let lookups = |nest: &Plane| nest.count(|input| matches!(input, Input::Wanted { .. }));
+    until("the idle core is asked a third time", || lookups(&nests[1]) >= 3).await;
+    assert_eq!(lookups(&nests[0]), 1);
+}
+
+#[actix::test]
 async fn a_reference_reaches_the_bird_that_has_the_name_now() {
     let nest = alone();
     nest.start::<Probe>("phoenix", Plan::default()).await;

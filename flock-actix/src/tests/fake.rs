@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::future::Future;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -58,6 +58,7 @@ pub(super) struct FakeCore {
     changed: Notify,
     plane: OnceLock<Weak<DataPlane>>,
     answers: Mutex<Answers>,
+    pub(super) is_behind: AtomicBool,
 }
 
 impl NestHandle for FakeCore {
@@ -75,6 +76,10 @@ impl NestHandle for FakeCore {
     fn submit_all(&self, inputs: Vec<Input>) {
         lock(&self.batch_sizes).push(inputs.len());
         inputs.into_iter().for_each(|input| self.submit(input));
+    }
+
+    fn is_behind(&self) -> bool {
+        self.is_behind.load(Ordering::Relaxed)
     }
 
     fn event(&self, event: Event) {
@@ -157,6 +162,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         changed: Notify::new(),
         plane: OnceLock::new(),
         answers: Mutex::new(Box::new(|_| Some(Route::NoSuchBird))),
+        is_behind: AtomicBool::new(false),
     });
     let (mut species, mut launchers) = birds::all_species();
     let never_begins = Species { name: NEVER_BEGINS, ..bird_supervisor::species::<birds::Shy>() };

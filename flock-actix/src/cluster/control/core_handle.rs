@@ -68,6 +68,12 @@ struct Inbox {
     closed: bool,
 }
 
+impl Inbox {
+    fn is_behind(&self, now: Time) -> bool {
+        self.messages.front().is_some_and(|(sent, _)| now.since(*sent) > BEHIND)
+    }
+}
+
 /// Anything that can be sent to the core.
 pub(crate) enum CoreMessage {
     Input(Input),
@@ -184,7 +190,7 @@ impl Core {
             return drop(messages);
         }
         let (first, now) = (inbox.messages.is_empty(), self.clock.now());
-        let is_behind = inbox.messages.front().is_some_and(|(sent, _)| now.since(*sent) > BEHIND);
+        let is_behind = inbox.is_behind(now);
         for message in messages {
             inbox.bytes += message.bytes();
             if is_behind && matches!(&message, CoreMessage::Input(input) if input.is_urgent()) {
@@ -279,6 +285,10 @@ impl NestHandle for Core {
 
     fn submit_all(&self, inputs: Vec<Input>) {
         self.send(inputs.into_iter().map(CoreMessage::Input));
+    }
+
+    fn is_behind(&self) -> bool {
+        lock(&self.inbox).is_behind(self.clock.now())
     }
 
     fn event(&self, event: Event) {

@@ -24,6 +24,9 @@ const TIME_FOR_ENTRIES: Duration = Duration::from_micros(500);
 /// How often to retry a bird lookup while calls are waiting for its result.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+/// How many lookups are retried in that time, at most. Each costs the core a step, and perhaps the store a read.
+const ASKED_AGAIN_AT_ONCE: usize = 2048;
+
 /// The longest pause before a bird is started again for its casts. Up to that, the pause is half of their age.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
@@ -74,7 +77,7 @@ impl DataPlane {
         for link in self.forwarded.take_overdue(now) {
             self.pending.fail_sent_over(link);
         }
-        self.queues.sweep();
+        self.queues.sweep(self.has_room_for_look_up());
         self.flushes.sweep(now);
         self.agreements.sweep();
         self.check_inactive_entries(round);
@@ -126,7 +129,7 @@ impl DataPlane {
             _ if phase.awaits_bird() && self.is_for_other_nest(entry) => {
                 self.table.remove(entry, |state| state.phase == phase && !state.is_gated());
             }
-            BirdPhase::Waiting(asked) if now.since(*asked) >= ASK_EVERY => {
+            BirdPhase::Waiting(asked) if self.may_ask_again(now.since(*asked)) => {
                 self.look_up_again(entry)
             }
             BirdPhase::BackingOff(until) if now >= *until => self.look_up_again(entry),
@@ -136,6 +139,13 @@ impl DataPlane {
             _ => {}
         }
         true
+    }
+
+    /// Whether to retry a lookup that has had no answer for this long. Retries must not add to an overload that delays
+    /// the answers.
+    fn may_ask_again(&self, waited: Duration) -> bool {
+        let rounds = 1 + self.waiting.load(Ordering::Relaxed) / ASKED_AGAIN_AT_ONCE;
+        waited >= ASK_EVERY * rounds as u32 && !self.nest.is_behind()
     }
 
     fn is_for_other_nest(&self, entry: &BirdEntry) -> bool {

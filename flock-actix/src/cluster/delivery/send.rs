@@ -474,7 +474,7 @@ impl DataPlane {
             Step::Want if self.shutdown.is_ending_birds() && is_outsider() => {
                 self.fail(name, envelope, CallError::Leaving)
             }
-            Step::Want if self.waiting.load(Ordering::Relaxed) < MAX_WAITING => {
+            Step::Want if self.has_room_for_look_up() => {
                 return self.ask_core(&valid_name, source, envelope);
             }
             // This nest is leaving, and no other can take over the birds.
@@ -483,6 +483,10 @@ impl DataPlane {
             }
             Step::Want | Step::Deliver | Step::Wait => Routed::NoRoute(envelope),
         })
+    }
+
+    pub(super) fn has_room_for_look_up(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) < MAX_WAITING
     }
 
     /// Queues a message until the nest's core says where its bird is.

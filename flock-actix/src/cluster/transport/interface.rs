@@ -215,6 +215,11 @@ pub(crate) trait NestHandle: Send + Sync {
     /// Queues several inputs for the protocol core. No other input comes between them.
     fn submit_all(&self, inputs: Vec<Input>);
 
+    /// Whether the core has a backlog of inputs. An answer that is missing may then still come.
+    fn is_behind(&self) -> bool {
+        false
+    }
+
     /// Reports an event to users and the log, bypassing the protocol core. Used for events such as
     /// a bird's crash.
     fn event(&self, event: Event);

@@ -322,9 +322,10 @@ impl RouteQueues {
         lock(&self.state).queues.contains_key(name)
     }
 
-    pub(crate) fn sweep(&self) {
+    /// Without room for a lookup, most queues would only be put back.
+    pub(crate) fn sweep(&self, has_room_for_look_up: bool) {
         if self.is_active() {
-            self.try_again(QUEUES_AT_ONCE);
+            self.try_again(if has_room_for_look_up { QUEUES_AT_ONCE } else { QUEUES_AT_ONCE / 16 });
         }
     }
 

@@ -152,7 +152,8 @@ impl DataPlane {
             Routed::Behind(envelope) | Routed::NoRoute(envelope) => {
                 let mut since = now;
                 update(&mut |queue| since = *queue.stuck_since.get_or_insert(now));
-                if now < since + ROUTE_WITHIN {
+                // A message that waits for its turn to be looked up may well find a nest.
+                if now < since + ROUTE_WITHIN || !self.has_room_for_look_up() {
                     self.put_back(name, vec![Queued { envelope, source, size }]);
                     return Turn::Later;
                 }
