@@ -71,3 +71,19 @@ fn a_frame_that_has_overtaken_a_long_backlog_says_nothing_about_clocks() {
     flock.feed(0, Input::Frame { from: author, frame });
     assert_eq!(flock.skews.len(), 1);
 }
+
+#[test]
+fn a_suspect_whose_other_frames_keep_arriving_lives_for_another_minute() {
+    let mut flock = Direct::of(2);
+    let mut pass_without_pings = |seconds: u32| {
+        for _ in 0..seconds * 10 {
+            flock.now += 10 * MOMENT;
+            (0..2).for_each(|at| flock.feed(at, Input::Tick));
+            while flock.bring_one_but(|frame| matches!(frame, Frame::Swim(_) | Frame::Suspected(_)))
+            {
+            }
+        }
+        is_alone(&flock)
+    };
+    assert_eq!([pass_without_pings(50), pass_without_pings(30)], [false, true]);
+}

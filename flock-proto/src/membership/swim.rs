@@ -4,7 +4,8 @@
 //! Protocol", 2002; <https://docs.rs/foca>.
 //!
 //! Each nest pings another every 500 ms. Without an answer in 200 ms, it asks others to ping that
-//! nest. One that answers nobody is suspected for 4.7 s, and then declared dead.
+//! nest. One that answers nobody is suspected for 4.7 s, and then declared dead, unless its other
+//! frames still arrive.
 //!
 //! Peers are pinged in random order, so the first ping can be late. The chance that it takes
 //! another 500 ms falls by a factor of e each time. In up to 60 nests, about one detection in a
@@ -30,6 +31,9 @@ use crate::{NestId, NestName, SwimConfig, Time};
 /// Maximum bytes of a packet. Large enough to send all members of a large flock to a joining nest.
 /// Packets travel over TCP, so they needn't fit into a datagram.
 const MAX_PACKET: usize = 60 * 1024;
+
+/// For how long the verdict on a suspect is postponed at most, while its other frames keep arriving.
+const LONGEST_REPRIEVE: Duration = Duration::from_secs(60);
 
 type Foca = foca::Foca<SwimId, Codec, Xoshiro256PlusPlus, NoCustomBroadcast>;
 type Run = AccumulatingRuntime<SwimId>;
@@ -62,6 +66,8 @@ pub(crate) struct Swim {
     /// The peers that this nest suspects because they missed one of its pings. A peer is removed
     /// from the set when its suspicion timer fires.
     suspected: BTreeSet<NestId>,
+    /// Since when the verdict on each suspect has been postponed.
+    reprieves: NestMap<Time>,
     out: SwimOut,
 }
 
@@ -75,6 +81,7 @@ impl Swim {
             alive: BTreeSet::new(),
             introduced: NestMap::new(),
             suspected: BTreeSet::new(),
+            reprieves: NestMap::new(),
             out: SwimOut::default(),
         }
     }
@@ -103,10 +110,14 @@ impl Swim {
         }
     }
 
-    /// Runs foca's timers that are due.
-    pub(crate) fn on_time(&mut self, now: Time) {
+    /// Runs foca's timers that are due. `heard` are the peers whose frames have just arrived.
+    pub(crate) fn on_time(&mut self, now: Time, heard: &[NestId]) {
         while let Some(due) = self.timers.first_entry().filter(|due| *due.key() <= now) {
             for timer in due.remove() {
+                if self.grants_reprieve(now, &timer, heard) {
+                    self.timers.entry(now + self.config.ping_every).or_default().push(timer);
+                    continue;
+                }
                 let suspect = suspect_of(&timer).filter(|id| self.suspected.remove(id));
                 // Errors can be ignored. They only mean that the timer fired late or that the
                 // member is gone, and foca handles both cases itself.
@@ -115,6 +126,28 @@ impl Swim {
                     u64::from(suspect.is_some_and(|id| self.alive.contains(&id)));
             }
         }
+    }
+
+    /// Whether this timer would declare a peer dead that still sends frames. Such a peer is only overloaded, and its
+    /// refutation may wait behind megabytes of other frames.
+    fn grants_reprieve(
+        &mut self,
+        now: Time,
+        timer: &foca::Timer<SwimId>,
+        heard: &[NestId],
+    ) -> bool {
+        let foca::Timer::ChangeSuspectToDown { member_id, incarnation, .. } = timer else {
+            return false;
+        };
+        let id = member_id.id;
+        let since = self.reprieves.remove(&id).unwrap_or(now);
+        let is_granted = now < since + LONGEST_REPRIEVE
+            && heard.contains(&id)
+            && self.suspects().contains(&(id, *incarnation));
+        if is_granted {
+            self.reprieves.insert(id, since);
+        }
+        is_granted
     }
 
     /// Passes a received packet to foca. Returns `false` if foca rejects it.

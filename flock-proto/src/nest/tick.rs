@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use crate::Time;
-use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
 use crate::nest::membership::card_gossip::Gossip;
@@ -75,7 +74,10 @@ impl Nest {
 
     pub(super) fn fire(&mut self, timer: Timer) {
         match timer {
-            Timer::Swim => self.with_swim(Swim::on_time),
+            Timer::Swim => {
+                let heard = self.io.lately_heard();
+                self.with_swim(|swim, now| swim.on_time(now, &heard));
+            }
             Timer::Redial => self.redial(),
             Timer::Heartbeat => self.heartbeat(),
             Timer::Gossip => Gossip::pass_news_on(&mut self.io),

@@ -130,6 +130,12 @@ impl Io {
         }
     }
 
+    /// The peers from which a frame has arrived within the shortest time after which a link counts as silent.
+    pub(crate) fn lately_heard(&self) -> Vec<NestId> {
+        let is_recent = |link: &Link| self.now < link.last_received + self.config.link_silence;
+        self.peers.links.iter().filter(|(_, link)| is_recent(link)).map(|(id, _)| *id).collect()
+    }
+
     /// The peers from which no frame has arrived for this long.
     pub(crate) fn silent_links(&self, silence: Duration) -> Vec<NestId> {
         let silent =

@@ -25,7 +25,9 @@ impl DataPlane {
         loop {
             sleep(LOOK_AGAIN).await;
             let view = self.view();
-            if view.my_state() != Some(NestState::Leaving) || self.holds_birds_or_messages() {
+            if view.my_state() != Some(NestState::Leaving)
+                || self.paced(|| self.holds_birds_or_messages()).await
+            {
                 continue;
             }
             let peers = || view.members().iter().filter(|member| member.id != view.me());
