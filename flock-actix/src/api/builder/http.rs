@@ -11,6 +11,7 @@ use crate::api::settings::Settings;
 use crate::api::settings::secrets::Token;
 use crate::base::error::StartError;
 use crate::base::runtime::sockets::address::without_lookup;
+use crate::base::runtime::sockets::owners;
 use crate::engine::flock::Flock;
 use crate::ops::http::access::Access;
 use crate::ops::http::hosts::Hosts;
@@ -30,7 +31,8 @@ impl Builder {
     /// Needs the feature `http`.
     ///
     /// Without a [token](Self::http_token), the page is read-only, and is served only if the address
-    /// is a loopback address. To use your own server instead, see [`Flock::http_scope`].
+    /// is a loopback address. On Linux, its API then answers only this process's user and root. To use your own
+    /// server instead, see [`Flock::http_scope`].
     pub fn http(mut self, address: impl Into<String>) -> Self {
         self.chosen.page = Some(address.into());
         self
@@ -57,16 +59,16 @@ impl Builder {
     pub(super) fn prepare_http(&mut self) -> Result<PreparedHttp, StartError> {
         let config = self.describe();
         let hosts = Hosts::new(self.chosen.page_hosts.iter().flatten().cloned());
-        let (address, access) =
-            (self.chosen.page.clone(), Access { token: self.chosen.token.clone(), hosts });
-        if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
+        let token = self.chosen.token.clone();
+        if token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
         self.hosting.answers_queries = !self.host.is_in_simulator();
-        let listener = address
+        let listener = self.chosen.page.clone()
             .map(|address| bind(&address).map_err(|source| StartError::Bind { address, source }))
             .transpose()?;
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
+        let access = Access { token, hosts, knows_users: address.is_some_and(owners::are_known) };
         let inspector = inspector::State::new(self.readers());
         let scrape = Default::default();
         let site = Site { access, address, config, scrape, streams: Arc::default(), inspector };

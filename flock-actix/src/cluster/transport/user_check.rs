@@ -50,7 +50,7 @@ impl UserCheck {
         };
         match socket.peer_user(dialled)? {
             PeerUser::Same => Ok(()),
-            PeerUser::Other => Err(HandshakeError::Mismatch(Mismatch::OTHER_USER)),
+            PeerUser::Root | PeerUser::Other => Err(HandshakeError::Mismatch(Mismatch::OTHER_USER)),
             PeerUser::Gone => Err(HandshakeError::Silent),
         }
     }

@@ -1,6 +1,7 @@
 //! Decides who may use the live page and its API, and adds security headers to the responses.
 
 use std::fmt;
+use std::net::SocketAddr;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
@@ -11,6 +12,7 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use subtle::ConstantTimeEq;
 
+use crate::base::runtime::sockets::owners::{self, PeerUser};
 use crate::ops::http::hosts::{Hosts, has_other_referrer};
 use crate::ops::http::{Context, error};
 
@@ -25,6 +27,8 @@ const POLICY: &str = "default-src 'none'; \
 pub(crate) struct Access {
     pub(crate) token: Option<String>,
     pub(crate) hosts: Hosts,
+    /// Whether the kernel tells which user has connected to the nest's own server.
+    pub(crate) knows_users: bool,
 }
 
 /// What a request asks for.
@@ -73,16 +77,8 @@ fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option
         return Some(error(StatusCode::FORBIDDEN, why));
     }
     let Some(token) = &access.token else {
-        let is_loopback = context.site.address.is_some_and(|address| address.ip().is_loopback());
-        let sign_of_proxy = ["Forwarded", "X-Forwarded-For", "X-Real-IP"]
-            .into_iter()
-            .find(|name| request.headers().contains_key(*name))
-            .or((is_api && has_other_referrer(request)).then_some("Referer"));
-        let sign = sign_of_proxy.map(|name| format!(", but the header `{name}` suggests one"));
-        let why = "set a token with `Builder::http_token`; without one, only `Builder::http` serves \
-                   the page, on a loopback address and without a proxy";
-        return (context.is_mounted || !is_loopback || sign.is_some())
-            .then(|| error(StatusCode::FORBIDDEN, why.to_owned() + &sign.unwrap_or_default()));
+        let why = refusal_without_token(content, context, request)?;
+        return Some(error(StatusCode::FORBIDDEN, why));
     };
     if credentials(request)
         .is_some_and(|(_, given)| given.as_bytes().ct_eq(token.as_bytes()).into())
@@ -95,6 +91,31 @@ fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option
     let challenge = HeaderValue::from_static("Basic realm=\"Flock\", charset=\"UTF-8\"");
     response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
     Some(response)
+}
+
+fn refusal_without_token(content: Content, context: &Context, request: &HttpRequest) -> Option<String> {
+    const WHY: &str = "set a token with `Builder::http_token`; without one, only `Builder::http` serves \
+                       the page, on a loopback address and without a proxy";
+    let is_api = content == Content::Api;
+    let sign_of_proxy = ["Forwarded", "X-Forwarded-For", "X-Real-IP"]
+        .into_iter()
+        .find(|name| request.headers().contains_key(*name))
+        .or((is_api && has_other_referrer(request)).then_some("Referer"));
+    if let Some(name) = sign_of_proxy {
+        return Some(format!("{WHY}, but the header `{name}` suggests one"));
+    }
+    let own = context.site.address.filter(|own| own.ip().is_loopback() && !context.is_mounted);
+    let Some(own) = own else { return Some(WHY.into()) };
+    (is_api && context.site.access.knows_users && !is_from_own_user_or_root(own, request)).then(|| {
+        "set a token with `Builder::http_token`; without one, only the nest's own user and root may use the API"
+            .into()
+    })
+}
+
+/// Root can read the nest's memory anyway.
+fn is_from_own_user_or_root(own: SocketAddr, request: &HttpRequest) -> bool {
+    let user = request.peer_addr().map(|peer| owners::peer_user(own, peer, false));
+    matches!(user, Some(Ok(PeerUser::Same | PeerUser::Root)))
 }
 
 /// The user name and the token of a request. A bearer token has no user name.

@@ -10,6 +10,8 @@ const UNMAPPED: u32 = 65534;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerUser {
     Same,
+    /// The superuser, if this process runs as somebody else.
+    Root,
     Other,
     /// No process has that end any more.
     Gone,
@@ -31,7 +33,7 @@ pub(crate) fn are_known(address: SocketAddr) -> bool {
 }
 
 /// Compares the owners of both ends of a connection. `dialled` says whether this process has opened it.
-pub(super) fn peer_user(own: SocketAddr, peer: SocketAddr, dialled: bool) -> io::Result<PeerUser> {
+pub(crate) fn peer_user(own: SocketAddr, peer: SocketAddr, dialled: bool) -> io::Result<PeerUser> {
     let theirs = match connection(peer, own)? {
         // The connection has no owner until the listener has accepted it.
         None if dialled => listener_at(peer)?,
@@ -39,6 +41,7 @@ pub(super) fn peer_user(own: SocketAddr, peer: SocketAddr, dialled: bool) -> io:
     };
     Ok(match connection(own, peer)?.zip(theirs) {
         Some((ours, theirs)) if ours.user == theirs.user => PeerUser::Same,
+        Some((_, OpenSocket { user: 0, .. })) => PeerUser::Root,
         Some(_) => PeerUser::Other,
         None => PeerUser::Gone,
     })
