@@ -65,7 +65,7 @@ pub(crate) async fn notes(
     let db = Db::default();
     let shared = db.clone();
     let describe = move |nest: Builder| {
-        more(nest.species::<Note>().species::<FreshNote>().data(shared.clone()))
+        more(nest.species::<Note>().species::<FreshNote>().species::<FencedNote>().data(shared.clone()))
     };
     (TestFlock::with(nests, describe).await, db)
 }
@@ -78,11 +78,16 @@ pub(crate) fn fresh_note(nest: &Flock, id: u32) -> BirdRef<FreshNote> {
     nest.by_id::<FreshNote>(id).expect("a name")
 }
 
-pub(crate) type Note = AnyNote<false>;
+pub(crate) type Note = AnyNote<PLAIN>;
 /// A note that rehatches.
-pub(crate) type FreshNote = AnyNote<true>;
+pub(crate) type FreshNote = AnyNote<FRESH>;
+pub(crate) type FencedNote = AnyNote<FENCED>;
 
-pub(crate) struct AnyNote<const FRESH: bool> {
+const PLAIN: u8 = 0;
+const FRESH: u8 = 1;
+const FENCED: u8 = 2;
+
+pub(crate) struct AnyNote<const KIND: u8> {
     name: String,
     total: u64,
     db: Db,
@@ -111,6 +116,7 @@ pub(crate) struct Befriend(pub(crate) BirdRef<Note>);
 
 bird!(Note as "note" { Add, Feed, Befriend });
 bird!(FreshNote as "fresh-note", rehatches { Add });
+bird!(FencedNote as "fenced-note", fenced { Add });
 
 macro_rules! species {
     ($species:ty, $prefix:literal) => {
@@ -137,8 +143,9 @@ macro_rules! species {
 }
 species!(Note, "note-");
 species!(FreshNote, "fresh-");
+species!(FencedNote, "fenced-");
 
-impl<const FRESH: bool> AnyNote<FRESH> {
+impl<const KIND: u8> AnyNote<KIND> {
     fn load(bird: &Hatching) -> anyhow::Result<Self> {
         let (db, name, fence) = (bird.data::<Db>()?.clone(), bird.name().to_string(), bird.fence());
         db.journal.note(format!("hatch {:?} {name}", bird.why()));
@@ -162,27 +169,25 @@ impl<const FRESH: bool> AnyNote<FRESH> {
     fn save(&self, why: Ending) -> ResponseFuture<anyhow::Result<()>> {
         let (db, name, total) = (self.db.clone(), self.name.clone(), self.total);
         db.journal.note(format!("end {why:?} {name}"));
-        db.journal.note(format!("last fence {name} {:?}", self.fence.now()));
-        Box::pin(async move {
-            if why == Ending::Superseded { Ok(()) } else { db.save(&name, total).await }
-        })
+        Box::pin(async move { db.save(&name, total).await })
     }
 }
 
-impl<const FRESH: bool> Actor for AnyNote<FRESH> {
+impl<const KIND: u8> Actor for AnyNote<KIND> {
     type Context = Context<Self>;
 
     fn stopped(&mut self, _: &mut Context<Self>) {
+        self.db.journal.note(format!("last fence {} {:?}", self.name, self.fence.now()));
         self.db.journal.note(format!("stopped {} {}", self.name, self.total));
     }
 }
 
-impl<const FRESH: bool> Handler<Add> for AnyNote<FRESH> {
+impl<const KIND: u8> Handler<Add> for AnyNote<KIND> {
     type Result = u64;
 
     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 {
         self.total += n;
-        if FRESH && n > 0 {
+        if KIND == FRESH && n > 0 {
             self.db.get().totals.insert(self.name.clone(), self.total);
         }
         self.total

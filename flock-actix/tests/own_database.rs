@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use flock_actix::Bird;
+use flock_actix::birds::{ById, Hears};
 use flock_actix::nests::Policy;
 use flock_actix::watching::Event;
 
@@ -123,6 +125,34 @@ async fn a_bird_that_rehatches_sees_the_changes_of_its_rival_after_a_partition()
     }
 }
 
+/// Gives a bird two instances in a partition, and returns the saves that the heal causes.
+async fn saves_at_a_heal<B>() -> Vec<String>
+where
+    B: Bird<Args = u32> + ById + Hears<Add>,
+{
+    let (flock, db) = notes(2, |nest| nest).await;
+    let add = async |nest: usize| {
+        let bird = flock.nest(nest).by_id::<B>(1).expect("a name");
+        bird.send(Add(1)).deadline(PATIENCE).await.expect("it answers")
+    };
+    add(0).await;
+    flock.partition(&[0], &[1]);
+    for nest in 0..2 {
+        flock.eventually(PATIENCE, || async { flock.nest(nest).nests().await.len() == 1 }).await;
+        add(nest).await;
+    }
+    flock.heal();
+    db.journal.has("hatch Superseded", 1).await;
+    db.journal.has("stopped", 2).await;
+    db.journal.lines("end Superseded")
+}
+
+#[simulated::test]
+async fn a_superseded_instance_saves_only_if_its_species_is_fenced() {
+    assert_eq!(saves_at_a_heal::<Note>().await, [""; 0]);
+    assert_eq!(saves_at_a_heal::<FencedNote>().await, ["end Superseded fenced-1"; 2]);
+}
+
 #[simulated::test]
 async fn joins_and_leaves_supersede_no_bird() {
     let (mut flock, db) = notes(2, |nest| nest).await;
@@ -136,7 +166,7 @@ async fn joins_and_leaves_supersede_no_bird() {
     for id in 0..50 {
         assert_eq!(fresh_note(flock.nest(2), id).send(Add(1)).await, Ok(2));
     }
-    assert_eq!(db.journal.lines("end Superseded"), [""; 0]);
+    assert_eq!(db.journal.lines("hatch Superseded"), [""; 0]);
 }
 
 #[simulated::test]

@@ -322,7 +322,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
         let _ = (why, ctx);
     }
 
-    /// Saves the bird's state before Flock ends this instance, for whatever [reason](Ending).
+    /// Saves the bird's state before Flock ends this instance. [`Ending`] gives the reason.
     ///
     /// It is called after the calls in progress have finished, and before a [`Migrate`] snapshot is
     /// taken. The next instance hatches, and [`Flock::stop`](crate::Flock::stop) and
@@ -332,6 +332,10 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// It isn't called after a panic, if the nest is killed, or if the bird calls
     /// `ctx.stop()`: actix gives nobody access to an actor that has stopped itself. Save before you
     /// call `ctx.stop()`, or let the bird stop itself with `Flock::stop`.
+    ///
+    /// A [superseded](Ending::Superseded) instance doesn't save either, because it could overwrite a newer state. It
+    /// does if its species is durable or `fenced`, or if the remaining instance gets its snapshot to
+    /// [merge](Migrate::merge).
     ///
     /// The futures that `started` has spawned no longer run, and may have been dropped.
     ///

@@ -26,7 +26,7 @@ pub enum Ending {
     /// take the bird over.
     NoQuorum,
     /// Another instance of this name runs or may have run, for example during a partition. This
-    /// instance's state may be out of date, so saving it could overwrite a newer one.
+    /// instance's state may be out of date, so it usually ends without [`before_end`](crate::Bird::before_end).
     Superseded,
 }
 
