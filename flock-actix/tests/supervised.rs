@@ -1,4 +1,4 @@
-//! A `supervised` actor restarts when it stops itself, and ends when Flock ends it.
+//! A supervised actor restarts when it stops itself, and ends when Flock ends it.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -288,21 +288,23 @@ async fn a_durable_bird_commits_across_restarts_and_can_be_moved_and_deleted() {
 }
 
 #[derive(Hatch)]
-struct Unattended;
+struct Quitter(u8);
 
-#[species("unattended", id = u8, in_memory)]
-impl Unattended {
-    pub(crate) fn quit(&mut self, ctx: &mut Context<Self>) {
+#[species("quitter", id = u8, in_memory)]
+impl Quitter {
+    pub(crate) fn quit(&mut self, ctx: &mut Context<Self>) -> u8 {
         ctx.stop();
+        self.0 += 1;
+        self.0
     }
 }
 
-impl Supervised for Unattended {}
+impl Supervised for Quitter {}
 
 #[simulated::test]
-async fn without_the_word_the_end_of_such_an_actor_is_a_warning() {
-    let log = Warnings::install();
-    let flock = TestFlock::with(1, |nest| nest.species::<Unattended>()).await;
-    flock.nest(0).by_id::<Unattended>(1).unwrap().quit().await.unwrap();
-    log.wait_for(r#"bird!(… as "unattended", supervised { … })"#).await;
+async fn the_trait_alone_makes_an_actor_restart() {
+    let flock = TestFlock::with(1, |nest| nest.species::<Quitter>()).await;
+    for count in 1..=3 {
+        assert_eq!(flock.nest(0).by_id::<Quitter>(1).unwrap().quit().await, Ok(count));
+    }
 }

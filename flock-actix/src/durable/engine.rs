@@ -505,10 +505,6 @@ impl Engine {
             && self.own_work.borrow().as_ref().is_some_and(waits)
     }
 
-    pub(crate) fn is_deleted(&self) -> bool {
-        matches!(self.turns.machine().why_halted(), Some(Halt::Deleted))
-    }
-
     pub(crate) fn was_reminded(&self) -> bool {
         self.turns.parts().reminders.interrupted().is_some()
     }

@@ -172,7 +172,7 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 /// # The end of a bird
 ///
 /// `ctx.stop()` ends the bird for good, and its name becomes free. So does the end of a stream from
-/// `ctx.add_stream`, by default. A [`supervised`](crate::bird!#supervised-actors) bird restarts instead.
+/// `ctx.add_stream`, by default. A [supervised](crate::bird!#supervised-actors) bird restarts instead.
 ///
 /// **Don't call another bird within an `AtomicResponse` if that bird may call back.** While such a
 /// response is pending, the bird handles no other message. If bird A calls bird B within an
@@ -568,8 +568,8 @@ pub enum Never {}
 ///
 /// # Supervised actors
 ///
-/// `bird!(Subscriber as "subscriber", supervised {});` restarts an actor that has stopped itself, as actix's
-/// `Supervisor` does. It needs `impl Supervised`, and goes with all other words. The actor keeps its value, its
+/// An actor that implements actix's `Supervised` restarts when it has stopped itself, as under a `Supervisor`. The
+/// word `supervised` only checks that the trait is there. The actor keeps its value, its
 /// `Addr` and its waiting messages. Its futures are dropped, and their calls fail with `Interrupted`. Then
 /// `restarting` runs, and `started` after a pause.
 ///
@@ -617,8 +617,7 @@ macro_rules! bird {
         const KEEPS_INSTANCE: bool = true;
     };
     (@option supervised) => {
-        const RESTART: ::core::option::Option<$crate::__private::Restart<Self>> =
-            Some($crate::__private::actix::dev::ContextFut::restart);
+        const DEMANDS_SUPERVISED: bool = <$crate::__private::Probe<Self>>::IS_SUPERVISED;
     };
     (@option scoped) => {
         const SCOPED: bool = true;
@@ -655,7 +654,8 @@ macro_rules! bird {
             $($crate::bird!(@option $option);)*
             const MIGRATION: ::core::option::Option<$crate::__private::Migration<Self>> =
                 $crate::bird!(@probe $b, MIGRATION);
-            const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
+            const RESTART: ::core::option::Option<$crate::__private::Restart> =
+                $crate::bird!(@probe $b, RESTART);
             const CHIRP_RECIPIENT: ::core::option::Option<
                 fn($crate::__private::actix::Addr<Self>) -> $crate::__private::actix::Recipient<$crate::calls::Chirp>,
             > = ::core::option::Option::Some($crate::__private::actix::Addr::recipient);

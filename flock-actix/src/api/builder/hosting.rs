@@ -22,7 +22,7 @@ impl Builder {
     ///
     /// The next call or [reminder](crate::reminders::Reminders) hatches the bird again. Its state is lost,
     /// unless it is durable or [`Bird::before_end`] saves it. So a bird with [`Migrate`](crate::in_memory::Migrate)
-    /// stays awake unless it has `before_end` or [`Bird::before_idle_end`]. If such a bird is `supervised` and keeps
+    /// stays awake unless it has `before_end` or [`Bird::before_idle_end`]. If such a bird is supervised and keeps
     /// restarting, it also stays awake until its nest has seen another idle end of the species.
     ///
     /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the

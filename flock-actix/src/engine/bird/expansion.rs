@@ -18,7 +18,8 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use actix::Message;
+use actix::dev::ContextFut;
+use actix::{Context, Message, Supervised};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +29,7 @@ pub use crate::engine::bird::expansion::error_text::{ByDebug, ByDisplay, ByName,
 pub use crate::engine::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::engine::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::engine::bird::fields::{FromHatching, Hatch, Part};
+use crate::engine::bird::message_handler::Restart;
 use crate::engine::bird::migrate::{Migrate, Migration};
 use crate::engine::bird::on_demand::{Demand, OnDemand};
 use crate::engine::durability::{JobType, StoredField, StoredPart};
@@ -92,9 +94,14 @@ impl<T: Migrate> Probe<T> {
         if T::DURABLE { None } else { Some(Migration::new()) };
 }
 
-impl<T: actix::Supervised> Probe<T> {
-    /// The actor expects to be restarted.
-    pub const IMPLEMENTS_SUPERVISED: bool = true;
+impl<T: Supervised<Context = Context<T>>> Probe<T> {
+    /// Has no fallback, so it compiles only for a supervised actor.
+    pub const IS_SUPERVISED: bool = true;
+    /// How the actor restarts when it has stopped itself.
+    pub const RESTART: Option<Restart> = Some(|future| {
+        let future = future.downcast_mut::<ContextFut<T, Context<T>>>();
+        future.expect("a species restarts only its own actors").restart();
+    });
 }
 
 impl<T: ById> Probe<T> {
@@ -142,7 +149,7 @@ pub trait Otherwise<T> {
     /// Without `Migrate`.
     const MIGRATION: Option<Migration<T>> = None;
     /// Without `Supervised`.
-    const IMPLEMENTS_SUPERVISED: bool = false;
+    const RESTART: Option<Restart> = None;
     /// Without `ById`.
     const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.

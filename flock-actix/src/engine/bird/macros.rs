@@ -44,7 +44,7 @@
 /// | `args = Type` | the arguments of a bird without an id |
 /// | `in_memory` | the species isn't durable, and needs no store |
 /// | `migrates`, `rehatches`, `keeps_instance`, `fenced` | as in [`bird!`](crate::bird!) |
-/// | `supervised` | as in [`bird!`](crate::bird!#supervised-actors); `restarting` belongs in your `impl Supervised` |
+/// | `supervised` | checks that the actor is [supervised](crate::bird!#supervised-actors); `restarting` belongs in your `impl Supervised` |
 /// | `scoped` | as in [`bird!`](crate::bird!#scoped-actors) |
 /// | `handlers(A, B as "b" alias "c")` | further messages, with hand-written handlers |
 ///

@@ -74,10 +74,10 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const KEEPS_INSTANCE: bool = false;
     /// True if an instance owns its futures, tasks and children.
     const SCOPED: bool = false;
-    /// Set if the species is `supervised`.
-    const RESTART: Option<Restart<Self>> = None;
-    /// Whether it implements actix's `Supervised`, which has no effect without that word.
-    const IMPLEMENTS_SUPERVISED: bool = false;
+    /// Set if the actor implements actix's `Supervised`.
+    const RESTART: Option<Restart> = None;
+    /// Whether `bird!` has the word `supervised`.
+    const DEMANDS_SUPERVISED: bool = false;
     /// Lets generic code send a chirp to an `Addr`.
     const CHIRP_RECIPIENT: Option<ChirpRecipient<Self>> = None;
     /// True if a store keeps the birds of this species.
@@ -98,8 +98,9 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
 
 type ChirpRecipient<B> = fn(actix::Addr<B>) -> actix::Recipient<crate::engine::bird::Chirp>;
 
-/// What actix's `Supervisor` calls when its actor has stopped.
-pub type Restart<B> = fn(&mut actix::dev::ContextFut<B, Context<B>>) -> bool;
+/// What actix's `Supervisor` calls when its actor has stopped. It takes the actor's `ContextFut`, which only the
+/// probe of an actor could name.
+pub type Restart = fn(&mut dyn Any);
 
 /// One message that a species accepts, with the function that decodes and handles it.
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {

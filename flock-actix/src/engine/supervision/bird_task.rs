@@ -513,7 +513,7 @@ impl Restarter {
                 hatch_reports::flush();
             }
         }
-        if ended { Err(self.on_own_end(&instance)) } else { Ok(instance) }
+        if ended { Err(InstanceEnd::Itself) } else { Ok(instance) }
     }
 
     /// Polls a running instance. Ready when the instance has ended, or when the nest's core wants
@@ -541,7 +541,7 @@ impl Restarter {
             return Poll::Ready(InstanceEnd::Outdated);
         }
         polled.map(|ended| match ended {
-            Ok(()) => self.on_own_end(instance),
+            Ok(()) => InstanceEnd::Itself,
             Err(fault) => fault.into(),
         })
     }

@@ -33,8 +33,6 @@ pub(super) struct Blueprint {
     pub(super) is_supervised: bool,
     pub(super) is_scoped: bool,
     pub(super) discards_unreadable_snapshots: bool,
-    /// Whether the actor implements `Supervised`, but its species isn't `supervised`.
-    pub(super) lacks_supervisor: bool,
     /// Set if the species migrates.
     pub(super) standby: Option<Standby>,
     /// Set if a move carries all of the actor's state.
@@ -68,7 +66,6 @@ impl Blueprint {
             is_supervised: B::RESTART.is_some(),
             is_scoped: B::SCOPED,
             discards_unreadable_snapshots: B::DISCARDS_UNREADABLE_SNAPSHOTS,
-            lacks_supervisor: B::IMPLEMENTS_SUPERVISED && B::RESTART.is_none(),
             standby: match &B::MIGRATION {
                 Some(migration) => Some(migration.standby),
                 None => None,

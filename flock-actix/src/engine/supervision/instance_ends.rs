@@ -35,7 +35,7 @@ use crate::cluster::delivery::orders::InstanceEnd;
 use crate::cluster::delivery::recipients::groups::handover;
 use crate::cluster::delivery::species::Restart;
 use crate::cluster::memory::NOT_WORTH_A_MOVE;
-use crate::engine::durability::{Engine, StoredBird};
+use crate::engine::durability::StoredBird;
 use crate::engine::feeds::Feeds;
 use crate::engine::supervision::backlog;
 use crate::engine::supervision::bird_task::Restarter;
@@ -139,20 +139,6 @@ impl Restarter {
         if matches!(end, InstanceEnd::Departed(Suspension::Move | Suspension::Heal, _)) {
             handover::begin(self.plane(), self.name());
         }
-    }
-
-    /// Warns if the actor that has stopped itself expects a `Supervisor`.
-    #[cold]
-    pub(super) fn on_own_end(&self, instance: &Instance) -> InstanceEnd {
-        if self.blueprint.lacks_supervisor && !instance.engine().is_some_and(Engine::is_deleted) {
-            tracing::warn!(
-                "{} stopped itself and is gone, although it implements `Supervised`; to restart it, add \
-                 `supervised` to `#[species]`, or declare it with `bird!(… as \"{}\", supervised {{ … }})`",
-                self.name(),
-                self.blueprint.handlers.shown_as
-            );
-        }
-        InstanceEnd::Itself
     }
 
     /// Whether this instance runs only because its nest keeps birds awake, and its name may leave the registry.
@@ -265,7 +251,7 @@ impl Restarter {
             // move.
             // The stop of a stored bird counts only once it is committed, so its next nest decides.
             Some(Ok(())) if would_go_on && !is_stored && !self.blueprint.is_supervised => {
-                return self.on_own_end(&instance);
+                return InstanceEnd::Itself;
             }
             Some(ended) => ended.err(),
             None => {

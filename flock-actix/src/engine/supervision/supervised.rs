@@ -6,7 +6,8 @@
 use std::rc::Rc;
 use std::task::{Context as TaskContext, Poll, ready};
 
-use actix::{AsyncContext, SpawnHandle};
+use actix::dev::ContextFut;
+use actix::{AsyncContext, Context, SpawnHandle};
 use flock_proto::Event;
 
 use crate::engine::bird::Bird;
@@ -53,7 +54,8 @@ impl<B: Bird> Supervised<B> {
     fn reset(&mut self) {
         self.actor.pump.iter().for_each(|pump| pump.0.borrow().shared.set_up.begin_again());
         if let Some(restart) = B::RESTART {
-            restart(&mut self.actor.future);
+            let future: &mut ContextFut<B, Context<B>> = &mut self.actor.future;
+            restart(future);
         }
     }
 
