@@ -54,11 +54,9 @@ async fn each_spelling_of_a_schema_is_honoured() {
         "options[search_path]=app",
         "options=-cjit%3Doff&options%5Bsearch_path%5D=app,%20public",
         "options=-c+search_path%3Dapp+-c+TimeZone%3DUTC+3",
-        "options=-csearch_path%3Dpublic&options=-csearch_path%3Dapp",
     ] {
         assert_eq!(stamp(&open(&url(options)).await, "a").await, Ok(Some(1)), "{options}");
     }
-    until_logged(&["repeats `options`"]).await;
     assert_eq!(stamp(&open(&url(r#"schema=My "a\pp", too"#)).await, "a").await, Ok(None));
     assert_refused(&url("schema=missing"), "the schema \"missing\". Create it").await;
 }
@@ -91,9 +89,8 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
     let url = format!("postgres://ada@127.0.0.1:{port}/postgres?sslmode=prefer");
     let told = export(&url, &variables).unwrap();
     assert!(told.contains("robin") && told.contains("PGOPTIONS is ignored"), "{told}");
-    let url = format!("{}?sslrootcert=", server.url());
-    let told = export(&url, &[("PGSSLROOTCERT", "system")]).unwrap();
-    assert!(told.contains("PGSSLROOTCERT is ignored, because the URL has an empty"), "{told}");
+    let told = export(&format!("{}?options=", server.url()), &[("PGOPTIONS", "-cjit=off")]).unwrap();
+    assert!(told.contains("PGOPTIONS is ignored, because the URL has an empty"), "{told}");
 }
 
 #[tokio::test]
@@ -114,8 +111,30 @@ async fn a_url_that_would_ignore_a_demand_for_protection_is_refused() {
         ("PGREQUIRESSL", "1"),
         ("PGCHANNELBINDING", "require"),
         ("PGREQUIREAUTH", "scram-sha-256"),
+        ("PGREQUIREPEER", "postgres"),
+        ("PGSSLROOTCERT", "root.pem"),
+        ("PGSSLCRL", "revoked.pem"),
+        ("PGSSLCRLDIR", "revoked"),
     ] {
         let told = export(&server.url(), &[variable]).unwrap_err();
         assert!(told.contains(&format!("{name} wouldn't protect")), "{told}");
+    }
+    let with_roots = |options| export(&format!("{}?{options}", server.url()), &[("PGSSLROOTCERT", "root.pem")]);
+    assert!(with_roots("sslrootcert=").unwrap_err().contains("PGSSLROOTCERT wouldn't protect"));
+    with_roots("sslmode=disable").unwrap();
+}
+
+#[tokio::test]
+async fn a_url_with_two_values_for_its_protection_or_its_schema_is_refused() {
+    let Some(server) = postgres("") else { return };
+    let url = |options: &str| format!("{}?{options}", server.url());
+    open(&url("sslmode=disable&sslmode=disable")).await;
+    for options in [
+        "sslmode=verify-full&sslmode=disable",
+        "sslrootcert=root.pem&sslrootcert=",
+        "channel_binding=require&channel_binding=prefer",
+        "options=-csearch_path%3Dapp&options=-cjit%3Doff",
+    ] {
+        assert!(export(&url(options), &[]).unwrap_err().contains("with different values"), "{options}");
     }
 }

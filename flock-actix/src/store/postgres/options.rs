@@ -80,11 +80,15 @@ const VARIABLES: [(&str, &str); 28] = [
 ];
 
 /// The variables that can ask for a safer connection, each with the values that don't.
-const PROTECTIONS: [(&str, &[&str]); 4] = [
+const PROTECTIONS: [(&str, &[&str]); 8] = [
     ("PGCHANNELBINDING", &["disable", "prefer"]),
     ("PGREQUIREAUTH", &[]),
+    ("PGREQUIREPEER", &[]),
     ("PGREQUIRESSL", &["0"]),
+    ("PGSSLCRL", &[]),
+    ("PGSSLCRLDIR", &[]),
     ("PGSSLMODE", &["disable", "allow", "prefer"]),
+    ("PGSSLROOTCERT", &[]),
 ];
 
 fn asks_for_protection(variable: &str) -> bool {
@@ -114,9 +118,9 @@ impl Options {
             Some((other, _)) if other != name => {
                 return Err(format!("has both `{other}` and `{name}`. Remove one"));
             }
-            // sqlx joins `options`. That could lead a URL that is in use to another schema.
+            // Either value could be the one that protects the connection, or that names the schema.
             Some(_) if matches!(key, "options" | "sslmode" | "sslrootcert" | "channel_binding") => {
-                self.warnings.push(format!("the URL repeats `{name}`, and only the last counts"));
+                return Err(format!("repeats `{name}` with different values. Write it once"));
             }
             _ => {}
         }
@@ -125,7 +129,7 @@ impl Options {
 
     /// A URL without a host takes all that it lacks from the variables, as in libpq. Any other takes
     /// only the password, so that variables for another database can't lead it to other tables.
-    pub(super) fn add_variables(&mut self) {
+    pub(super) fn add_variables(&mut self) -> Result<(), UrlError> {
         let has = |key: &str| self.given.get(key).is_some_and(|(_, value)| !value.is_empty());
         let has_host = has("host") || has("hostaddr");
         for (variable, key) in VARIABLES {
@@ -139,12 +143,18 @@ impl Options {
                         self.add_variable(key);
                     }
                 }
+                Some((name, value)) if value.is_empty() && asks_for_protection(variable) => {
+                    return Err(format!(
+                        "has an empty `{name}`, so {variable} wouldn't protect its connections. Fill that in"
+                    ));
+                }
                 Some((name, value)) if value.is_empty() => self.warnings.push(format!(
                     "{variable} is ignored, because the URL has an empty `{name}`. Fill that in"
                 )),
                 Some(_) => {}
             }
         }
+        Ok(())
     }
 
     /// Takes this option from its variable, if the URL lacks it.
@@ -153,6 +163,11 @@ impl Options {
             let value = env::var_os(variable).unwrap_or_default().to_string_lossy().into_owned();
             self.given.insert(key.into(), (variable.into(), value));
         }
+    }
+
+    /// Forgets the variables of options that can't matter for this URL.
+    pub(super) fn forget_variables(&mut self, keys: &[&str]) {
+        keys.iter().for_each(|key| _ = self.ignored.remove(*key));
     }
 
     pub(super) fn take(&mut self, key: &str) -> Option<String> {
@@ -224,9 +239,11 @@ impl Options {
         if let Some((key, variable)) =
             self.ignored.iter().find(|(_, name)| asks_for_protection(name))
         {
-            return Err(format!(
-                "names a host, so {variable} wouldn't protect its connections. Put `{key}` in the URL"
-            ));
+            let remedy = match UNSUPPORTED.iter().find(|(unsupported, _)| unsupported == key) {
+                Some((_, remedy)) => format!("{remedy}, and unset the variable"),
+                None => format!("Put `{key}` in the URL"),
+            };
+            return Err(format!("names a host, so {variable} wouldn't protect its connections. {remedy}"));
         }
         self.warnings.extend(self.ignored.iter().map(|(key, variable)| {
             format!("{variable} is ignored, because the URL names a host. Put `{key}` in the URL")

@@ -80,7 +80,7 @@ impl Settings {
     }
 
     fn of(mut options: Options) -> Result<Self, UrlError> {
-        options.add_variables();
+        options.add_variables()?;
         let mut config = Config::new();
         set_session(&mut config, &mut options);
         set_socket(&mut config, &mut options)?;

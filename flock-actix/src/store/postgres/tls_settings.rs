@@ -72,6 +72,9 @@ impl TlsSettings {
         if roots.is_none() && mode >= Some(Mode::VerifyCa) {
             roots = Some(default_roots(options));
         }
+        if mode == Some(Mode::Disable) {
+            options.forget_variables(&["sslrootcert", "sslcrl", "sslcrldir"]);
+        }
         let is_public = roots == Some(Roots::System);
         if is_public && mode.is_none() {
             options.warn(
