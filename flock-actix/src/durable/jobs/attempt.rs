@@ -251,9 +251,13 @@ impl AttemptError {
     /// An error that passes after this time. It counts as an attempt, which may have had its effect. For a
     /// request that was refused, use [`not_now`](Self::not_now).
     ///
-    /// The nest logs a warning if the pause is longer than a year, as when `time` is a Unix time.
+    /// A `time` of a billion seconds (31 years) or more counts as a Unix time, as some services send in their headers.
     pub fn retry_after(time: Duration, why: impl Display) -> Self {
-        Self::new(why, AfterFailure::Retry(Some(time.into())))
+        const EARLIEST_UNIX_TIME: Duration = Duration::from_secs(1_000_000_000);
+        match SystemTime::UNIX_EPOCH.checked_add(time) {
+            Some(at) if time >= EARLIEST_UNIX_TIME => Self::retry_at(at, why),
+            _ => Self::new(why, AfterFailure::Retry(Some(time.into()))),
+        }
     }
 
     /// Like [`retry_after`](Self::retry_after), for a point in time.

@@ -25,9 +25,6 @@ const LAST_PAUSE: Duration = Duration::from_secs(600);
 /// The lower bound keeps a job that asks for no pause from running in a busy loop.
 const SHORTEST_PUT_OFF: Duration = Duration::from_millis(100);
 
-/// A pause beyond this is probably a Unix time that was taken for a duration.
-const LONGEST_LIKELY_PAUSE: Duration = Duration::from_hours(366 * 24);
-
 /// After a job has waited this many microseconds for its bird's move, its record says so, and health can show it.
 const NOTE_MOVE_AFTER: i64 = 5_000_000;
 
@@ -202,11 +199,7 @@ impl StepContext<'_> {
                 return Step::Update(not_runnable(&job, why, self.now).into());
             }
             AfterFailure::PutOff { after, .. } => return self.put_off(job, why, after),
-            AfterFailure::Retry(Some(time)) => {
-                let until = time.first_time(self.now);
-                warn_of_long_pause(job, until.saturating_sub(self.now));
-                Stage::Pausing { until }
-            }
+            AfterFailure::Retry(Some(time)) => Stage::Pausing { until: time.first_time(self.now) },
             AfterFailure::Retry(None) => Stage::Pausing { until: self.end_of_pause(job) },
         };
         let job = failed(job, why, stage, self.now);
@@ -333,16 +326,4 @@ fn without_isolation(job: &StoredJob) -> StoredJob {
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
     let error = Some(Cause::Error(shortened(why).into()));
     StoredJob { error, failed_at: now, stage, ..job.clone() }
-}
-
-/// `pause` is in microseconds.
-fn warn_of_long_pause(job: &StoredJob, pause: i64) {
-    if pause > micros(LONGEST_LIKELY_PAUSE) {
-        let days = pause / micros(Duration::from_hours(24));
-        tracing::warn!(
-            job = %job.name, r#type = %job.message,
-            "a job asks for a pause of {days} days. `retry_after` takes a duration; give a point in \
-             time to `retry_at`. `flockctl failing` lists the job, which you can retry now"
-        );
-    }
 }

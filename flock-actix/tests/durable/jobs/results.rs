@@ -1,14 +1,12 @@
 //! Jobs: when they run, what their policies do, and how their results arrive.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use flock_actix::calls::CallError;
 use flock_actix::jobs::{FailureKind, JobFailure};
 
 use crate::bench::{Bench, Commits, HOUR, eventually, is_held, until_told};
 use crate::buyer::{Act, BuyerCalls, Kind, Op, Taken, job};
-use crate::log::Log;
-use crate::own_process::is_own_process;
 
 async fn bench() -> Bench {
     Bench::with_buyers(1, |nest| nest).await
@@ -107,21 +105,14 @@ async fn an_error_can_be_final_or_name_its_time() {
 }
 
 #[actix::test]
-#[ignore = "starts a process"]
-async fn a_unix_time_as_the_pause_is_logged() {
-    if !is_own_process(&[]) {
-        return;
-    }
-    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+async fn a_unix_time_as_the_pause_counts_as_that_time() {
     let bench = bench().await;
-    let pause = |label, time| job(Kind::Usual, label, [Act::RetryAfter(time)]);
-    bench.tell(1, [pause("monthly", 31 * 24 * HOUR)]).await;
-    eventually(async || bench.runs("monthly") == 1).await;
-    bench.tell(1, [pause("parked", Duration::from_secs(1_800_000_000))]).await;
-    log.wait_for("a pause of 20833 days").await;
-    let lines: Vec<_> =
-        log.lines().into_iter().filter(|line| line.contains("a pause of")).collect();
-    assert!(lines.len() == 1 && lines[0].contains("job=parked"), "{lines:?}");
+    let in_two_days = SystemTime::UNIX_EPOCH.elapsed().unwrap() + 48 * HOUR;
+    bench.tell(1, [job(Kind::Usual, "a", [Act::RetryAfter(in_two_days), Act::Refuse])]).await;
+    bench.flock.advance(47 * HOUR).await;
+    assert_eq!(bench.runs("a"), 1);
+    bench.flock.advance(2 * HOUR).await;
+    assert_eq!(bench.runs("a"), 2);
 }
 
 #[actix::test]
