@@ -140,7 +140,7 @@ pub enum StartError {
         /// incomplete.
         missing: Vec<NestName>,
     },
-    /// This environment variable names another store, other seeds or other credentials than the nest would use, and
+    /// This environment variable protects the flock's data, the nest would use another value, and
     /// the program never calls [`settings`](crate::Builder::settings).
     #[error(
         "{0} is set, but this nest wouldn't use its value; call `.settings(Settings::from_env()?)` after the \

@@ -1,7 +1,9 @@
 //! Variables that a program doesn't apply.
 
+use std::time::Duration;
+
 use flock_actix::Builder;
-use flock_actix::nests::{ClusterKey, Settings};
+use flock_actix::nests::{ClusterKey, Policy, Settings};
 use flock_actix::store::StoreSource;
 use flock_actix::testing::TestFlock;
 use harness::TempDir;
@@ -98,4 +100,16 @@ async fn a_nest_that_ignores_its_store_its_key_or_its_seeds_does_not_start() {
 
     let same_file = StoreSource::sqlite(variable("FLOCK_STORE").strip_prefix("sqlite:").unwrap());
     assert_eq!(unused_by(by_hand().store(same_file).keys([key(), new_key()])).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_nest_that_ignores_its_policy_or_how_long_keys_last_does_not_start() {
+    if !is_own_process(&["FLOCK_POLICY=quorum:1", "FLOCK_KEEP_KEYS_FOR=48h"]) {
+        return;
+    }
+    let with_policy = || lone("unused").policy(Policy::Quorum(1));
+    let two_days = Duration::from_hours(48);
+    assert_eq!(refusal_of(lone("unused").keep_keys_for(two_days)).await, "FLOCK_POLICY");
+    assert_eq!(refusal_of(with_policy()).await, "FLOCK_KEEP_KEYS_FOR");
+    assert_eq!(unused_by(with_policy().keep_keys_for(two_days)).await, [""; 0]);
 }

@@ -35,8 +35,8 @@ impl Builder {
     /// # }
     /// ```
     ///
-    /// A program that never calls this can't [`join`](Self::join) while it ignores the variable for its store, its
-    /// seeds, its key or its certificates. To ignore them on purpose, pass `Settings::default()`.
+    /// A program that never calls this can't [`join`](Self::join) while it ignores a variable that protects its
+    /// data, such as that for its store, its key or its policy. To ignore them on purpose, pass `Settings::default()`.
     pub fn settings(mut self, settings: Settings) -> Self {
         self.has_taken_settings = true;
         self.chosen.overlay(settings);

@@ -9,8 +9,9 @@ use crate::api::settings::names::{FILE, Reader};
 use crate::api::settings::variables::variable;
 use crate::api::settings::{FIELDS, Settings, names, text};
 
-/// These settings decide where a nest keeps its data, which flock it joins, and who may join it.
-const ESSENTIAL: [&str; 4] = ["store", "seeds", "key", "tls"];
+/// These settings decide where and how long a nest keeps its data, which flock it joins, who may join it, and which
+/// instance of a bird may write.
+const ESSENTIAL: [&str; 11] = ["store", "keep_keys_for", "keep_copies_for", "deliver_within", "seeds", "join_only", "key", "tls", "policy", "expect", "clock_skew"];
 
 /// A `FLOCK_*` variable whose value the nest doesn't use. The value isn't kept, because it may be a secret.
 pub(crate) struct UnusedVariable {
