@@ -147,6 +147,12 @@ pub enum StartError {
          builder's other methods, or remove the variable"
     )]
     UnusedVariable(String),
+    /// The policy is `Majority`, and the nest may found a flock, but [`expect`](crate::Builder::expect) isn't set.
+    #[error(
+        "the policy `Majority` needs the flock's least size, or nests that start apart would each form a majority; \
+         set it with `.expect(3)` or FLOCK_EXPECT"
+    )]
+    MajorityWithoutSize,
     /// One of the seeds isn't a valid `host:port`.
     #[error("the seed {seed:?} is invalid: {why}")]
     BadSeed {

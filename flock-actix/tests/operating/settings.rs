@@ -230,6 +230,7 @@ async fn what_is_set_later_wins_and_reaches_the_nest() {
         ("FLOCK_LABELS", "b"),
         ("FLOCK_WEIGHT", "3"),
         ("FLOCK_POLICY", "majority"),
+        ("FLOCK_EXPECT", "1"),
         ("FLOCK_LEAVE_TIMEOUT", "1m"),
         ("FLOCK_RESTART_WINDOW", "2s"),
         ("FLOCK_INBOX_BYTES", "1 KiB"),
@@ -248,6 +249,16 @@ async fn what_is_set_later_wins_and_reaches_the_nest() {
     let used = ["policy", "leave_timeout_seconds", "restart_window_seconds", "inbox_bytes"];
     assert_eq!(json!(used.map(|key| &config[key])), json!(["Majority", 60.0, 2.0, 1024]));
     assert_eq!(config["settings"]["inbox_bytes"], "1 KiB");
+}
+
+#[tokio::test]
+async fn only_a_nest_that_knows_the_size_of_its_flock_may_found_one_with_a_majority() {
+    let majority = || Settings::from_vars([("FLOCK_POLICY", "majority")]).unwrap();
+    let unsized_flock = lone("sizes").settings(majority()).join().await;
+    assert!(matches!(unsized_flock, Err(StartError::MajorityWithoutSize)), "{unsized_flock:?}");
+    let first = lone("sizes").settings(majority()).expect(1).join().await.unwrap();
+    let second = Flock::builder("sizes").settings(majority()).seeds([seed(&first)]).join_only();
+    second.join().await.unwrap();
 }
 
 #[tokio::test]

@@ -53,10 +53,10 @@ impl Builder {
 
     /// Sets the expected number of nests for [`Policy::Majority`]. To run birds, a side of a
     /// partition needs more than half of this number, even if it has only ever seen fewer nests.
-    /// Default: 0.
     ///
-    /// This matters if nests start during a partition. They have never seen the other side, so
-    /// without this setting each side considers itself the majority.
+    /// Nests that start during a partition have never seen the other side, so each side would consider itself the
+    /// majority. Therefore [`join`](Self::join) needs this setting with that policy, unless the nest is
+    /// [`join_only`](Self::join_only) or belongs to a test flock.
     ///
     /// Neither [`Flock::forget`](crate::Flock::forget) nor a leave lowers this number, so lower it if the flock
     /// shrinks for good.

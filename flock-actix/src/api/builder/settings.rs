@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use flock_proto::Policy;
+
 use crate::api::builder::Builder;
 use crate::api::settings::unused::UnusedVariable;
 use crate::api::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
@@ -54,8 +56,7 @@ impl Builder {
     /// Refuses a nest that would overlook an essential variable, and warns of the others that it doesn't use.
     pub(super) fn check_variables(&self, networked: bool) -> Result<(), StartError> {
         // A test should ignore the variables of a developer's shell.
-        #[cfg(feature = "testing")]
-        if self.settings.system_clock.test.is_some() || self.host.is_in_simulator() {
+        if self.is_in_test() {
             return Ok(());
         }
         for UnusedVariable { name, is_essential } in self.chosen.unused_variables() {
@@ -69,6 +70,21 @@ impl Builder {
             );
         }
         Ok(())
+    }
+
+    /// Refuses a nest that could found a flock and take itself for its majority. A test decides itself which of its
+    /// nests meet.
+    pub(super) fn check_policy(&self) -> Result<(), StartError> {
+        let Settings { policy, expect, join_only, .. } = self.chosen;
+        let lacks_size = policy == Some(Policy::Majority) && expect.is_none();
+        if lacks_size && join_only != Some(true) && !self.is_in_test() {
+            return Err(StartError::MajorityWithoutSize);
+        }
+        Ok(())
+    }
+
+    fn is_in_test(&self) -> bool {
+        self.settings.system_clock.is_of_test_flock() || self.host.is_in_simulator()
     }
 
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the

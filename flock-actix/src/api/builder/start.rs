@@ -98,6 +98,7 @@ impl Builder {
     /// [`StartError`]. A failed join leaves no threads or sockets behind.
     pub async fn join(self) -> Result<Flock, StartError> {
         self.check_variables(true)?;
+        self.check_policy()?;
         let span = spans::join(&self.flock, self.chosen.nest.as_deref());
         let joined = self.start(true).instrument(span.clone()).await;
         spans::finish(&span, joined.is_err().then_some("failed"));
