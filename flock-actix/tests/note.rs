@@ -65,7 +65,12 @@ pub(crate) async fn notes(
     let db = Db::default();
     let shared = db.clone();
     let describe = move |nest: Builder| {
-        more(nest.species::<Note>().species::<FreshNote>().species::<FencedNote>().data(shared.clone()))
+        more(
+            nest.species::<Note>()
+                .species::<FreshNote>()
+                .species::<FencedNote>()
+                .data(shared.clone()),
+        )
     };
     (TestFlock::with(nests, describe).await, db)
 }

@@ -89,7 +89,8 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
     let url = format!("postgres://ada@127.0.0.1:{port}/postgres?sslmode=prefer");
     let told = export(&url, &variables).unwrap();
     assert!(told.contains("robin") && told.contains("PGOPTIONS is ignored"), "{told}");
-    let told = export(&format!("{}?options=", server.url()), &[("PGOPTIONS", "-cjit=off")]).unwrap();
+    let told =
+        export(&format!("{}?options=", server.url()), &[("PGOPTIONS", "-cjit=off")]).unwrap();
     assert!(told.contains("PGOPTIONS is ignored, because the URL has an empty"), "{told}");
 }
 
@@ -119,7 +120,8 @@ async fn a_url_that_would_ignore_a_demand_for_protection_is_refused() {
         let told = export(&server.url(), &[variable]).unwrap_err();
         assert!(told.contains(&format!("{name} wouldn't protect")), "{told}");
     }
-    let with_roots = |options| export(&format!("{}?{options}", server.url()), &[("PGSSLROOTCERT", "root.pem")]);
+    let with_roots =
+        |options| export(&format!("{}?{options}", server.url()), &[("PGSSLROOTCERT", "root.pem")]);
     assert!(with_roots("sslrootcert=").unwrap_err().contains("PGSSLROOTCERT wouldn't protect"));
     with_roots("sslmode=disable").unwrap();
 }
@@ -135,6 +137,9 @@ async fn a_url_with_two_values_for_its_protection_or_its_schema_is_refused() {
         "channel_binding=require&channel_binding=prefer",
         "options=-csearch_path%3Dapp&options=-cjit%3Doff",
     ] {
-        assert!(export(&url(options), &[]).unwrap_err().contains("with different values"), "{options}");
+        assert!(
+            export(&url(options), &[]).unwrap_err().contains("with different values"),
+            "{options}"
+        );
     }
 }

@@ -64,7 +64,10 @@ impl Builder {
             return Err(StartError::BadToken);
         }
         self.hosting.answers_queries = !self.host.is_in_simulator();
-        let listener = self.chosen.page.clone()
+        let listener = self
+            .chosen
+            .page
+            .clone()
             .map(|address| bind(&address).map_err(|source| StartError::Bind { address, source }))
             .transpose()?;
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());

@@ -11,7 +11,19 @@ use crate::api::settings::{FIELDS, Settings, names, text};
 
 /// These settings decide where and how long a nest keeps its data, which flock it joins, who may join it, and which
 /// instance of a bird may write.
-const ESSENTIAL: [&str; 11] = ["store", "keep_keys_for", "keep_copies_for", "deliver_within", "seeds", "join_only", "key", "tls", "policy", "expect", "clock_skew"];
+const ESSENTIAL: [&str; 11] = [
+    "store",
+    "keep_keys_for",
+    "keep_copies_for",
+    "deliver_within",
+    "seeds",
+    "join_only",
+    "key",
+    "tls",
+    "policy",
+    "expect",
+    "clock_skew",
+];
 
 /// A `FLOCK_*` variable whose value the nest doesn't use. The value isn't kept, because it may be a secret.
 pub(crate) struct UnusedVariable {

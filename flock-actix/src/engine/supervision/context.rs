@@ -295,7 +295,8 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
 
     fn before_end(&mut self, why: Ending) -> ResponseFuture<anyhow::Result<()>> {
         // A store or a fencing token rejects a stale write. After a merge, the remaining instance saves both states.
-        let may_save_stale_state = const { B::DURABLE || B::FENCED || (B::MIGRATION.is_some() && !B::REHATCHES) };
+        let may_save_stale_state =
+            const { B::DURABLE || B::FENCED || (B::MIGRATION.is_some() && !B::REHATCHES) };
         if why == Ending::Superseded && !may_save_stale_state {
             return Box::pin(async { Ok(()) });
         }

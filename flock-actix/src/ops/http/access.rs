@@ -93,7 +93,11 @@ fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option
     Some(response)
 }
 
-fn refusal_without_token(content: Content, context: &Context, request: &HttpRequest) -> Option<String> {
+fn refusal_without_token(
+    content: Content,
+    context: &Context,
+    request: &HttpRequest,
+) -> Option<String> {
     const WHY: &str = "set a token with `Builder::http_token`; without one, only `Builder::http` serves \
                        the page, on a loopback address and without a proxy";
     let is_api = content == Content::Api;

@@ -243,7 +243,9 @@ impl Options {
                 Some((_, remedy)) => format!("{remedy}, and unset the variable"),
                 None => format!("Put `{key}` in the URL"),
             };
-            return Err(format!("names a host, so {variable} wouldn't protect its connections. {remedy}"));
+            return Err(format!(
+                "names a host, so {variable} wouldn't protect its connections. {remedy}"
+            ));
         }
         self.warnings.extend(self.ignored.iter().map(|(key, variable)| {
             format!("{variable} is ignored, because the URL names a host. Put `{key}` in the URL")

@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn two_builds_differ_although_their_files_cannot_be_read() {
         // Not even root can read a folder as a file.
-        let folder = harness::TempDir::new().unwrap();
+        let folder = crate::tests::TempDir::new();
         let hash_if_built_at = |seconds| {
             let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
             File::open(folder.path()).unwrap().set_modified(time).unwrap();
