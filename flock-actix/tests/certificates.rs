@@ -15,6 +15,7 @@ use crate::common::*;
 use flock_actix::Builder;
 use flock_actix::nests::{StartError, Tls, TlsError};
 use flock_actix::testing::TestFlock;
+use flock_actix::watching::Event;
 
 /// Starts nests that each have a certificate of their own.
 async fn certified(nests: usize) -> TestFlock {
@@ -274,6 +275,28 @@ async fn a_nest_whose_certificate_is_revoked_is_refused() {
     let without = comes(Duration::ZERO).await.expect("it forms its own flock");
     assert!(until(&mut told, why).await.contains("revoked"));
     assert_eq!(without.nests().await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_revocation_ends_the_open_links_of_its_nest_and_no_others() {
+    let authority = Authority::new();
+    let traitor = authority.papers(&["traitor"]);
+    let list = authority.revoke(&[]);
+    let revocable = |name| authority.tls(&[name]).revoked(&list).expect("an empty list");
+    let insiders = [revocable("one"), revocable("two")];
+    let one = lone("papers").tls(insiders[0].clone()).join().await.expect("up");
+    let join = |tls| lone("papers").tls(tls).seeds([seed(&one)]).form_after(PATIENCE).join();
+    let _two = join(insiders[1].clone()).await.expect("up");
+    let _traitor = join(authority.tls_with(&traitor)).await.expect("up");
+    let mut events = one.events();
+    authority.revoke(&[&traitor]);
+    insiders.iter().for_each(|tls| tls.reload().expect("a valid revocation list"));
+    let dead = |event: &Event| match event {
+        Event::NestDown(nest) => Some(nest.to_string()),
+        _ => None,
+    };
+    assert_eq!(until(&mut events, dead).await, "traitor");
+    assert_eq!(one.nests().await.len(), 2);
 }
 
 #[tokio::test]

@@ -1,8 +1,9 @@
 //! Certificates for mutual TLS. A nest may join if the flock's certificate authority signed its
 //! certificate, and the certificate contains the nest's name.
 //!
-//! `verifier` decides which certificates of other nests are accepted.
+//! `verifier` decides which certificates of other nests are accepted. `revocation` checks open links again.
 
+pub(super) mod revocation;
 pub(crate) mod verifier;
 
 use std::fmt;
@@ -17,6 +18,7 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
@@ -74,6 +76,7 @@ struct Files {
 struct LoadedConfigs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    verifier: Arc<dyn ClientCertVerifier>,
     names: Vec<String>,
 }
 
@@ -110,8 +113,8 @@ impl Tls {
     /// Adds a certificate revocation list (CRL) issued by the authority, in PEM format. Nests with
     /// a revoked certificate are refused.
     ///
-    /// Flock ignores the list's own date of expiry. Open connections aren't checked again, so also stop
-    /// the revoked nest.
+    /// Flock ignores the list's own date of expiry. After a [`reload`](Self::reload), the open links to a
+    /// revoked nest carry no more data.
     ///
     /// # Errors
     /// The file can't be read or isn't a revocation list, or this nest's own certificate is
@@ -128,7 +131,8 @@ impl Tls {
         [authority, certificate, key].into_iter().chain(revoked)
     }
 
-    /// Reads all files again. New links use the new certificates, and open links stay open.
+    /// Reads all files again. New links use the new certificates, and open links stay open unless their
+    /// peer is revoked.
     ///
     /// To replace the CA, take these steps, and reload all nests after each:
     ///
@@ -163,14 +167,14 @@ impl Tls {
         self.configs.load().names.clone()
     }
 
-    pub(crate) fn dialler(&self) -> Result<ClientConnection, rustls::Error> {
+    pub(super) fn dialler(&self) -> Result<ClientConnection, rustls::Error> {
         // A placeholder for the peer's name. It is neither sent nor checked: the dialler learns the
         // peer's name from the peer's certificate.
         let placeholder = ServerName::IpAddress(Ipv4Addr::LOCALHOST.into());
         ClientConnection::new(self.configs.load().client.clone(), placeholder)
     }
 
-    pub(crate) fn dialled(&self) -> Result<ServerConnection, rustls::Error> {
+    pub(super) fn dialled(&self) -> Result<ServerConnection, rustls::Error> {
         ServerConnection::new(self.configs.load().server.clone())
     }
 }
@@ -210,9 +214,10 @@ impl LoadedConfigs {
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, rustls::Error> {
         let own = Arc::new(SingleCertAndKey::from(certified));
+        let of_diallers = verifier.of_diallers.clone();
         let server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])?
-            .with_client_cert_verifier(verifier.of_diallers.clone());
+            .with_client_cert_verifier(of_diallers.clone());
         let mut server = server.with_cert_resolver(own.clone());
         server.alpn_protocols = vec![ALPN.to_vec()];
         // Disable session resumption, so that each connection is checked against the current
@@ -227,7 +232,12 @@ impl LoadedConfigs {
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.enable_sni = false;
         client.resumption = rustls::client::Resumption::disabled();
-        Ok(Self { client: Arc::new(client), server: Arc::new(server), names })
+        Ok(Self {
+            client: Arc::new(client),
+            server: Arc::new(server),
+            verifier: of_diallers,
+            names,
+        })
     }
 }
 

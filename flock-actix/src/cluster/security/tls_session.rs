@@ -6,7 +6,8 @@ use bytes::{Buf, BytesMut};
 use flock_proto::NestName;
 use rustls::{Connection, Error};
 
-use crate::cluster::security::certificates::{ALPN, names};
+use crate::cluster::security::certificates::revocation::RevocationCheck;
+use crate::cluster::security::certificates::{ALPN, Tls, names};
 use crate::cluster::security::handshake_error::HandshakeError;
 use crate::cluster::security::noise_messages::{Mismatch, SecurityFrame};
 use crate::cluster::security::secure_stream::{Cipher, Incoming, Outgoing, Session};
@@ -25,12 +26,17 @@ const LARGE: usize = 64 * 1024;
 /// frames twice.
 const MAX_PLAIN: usize = 16 * 1024;
 
-/// Performs the TLS handshake. Both nests must show a valid certificate.
+/// Performs the TLS handshake. Both nests must show a valid certificate. `dialled` says whether this nest has
+/// opened the connection.
 pub(crate) async fn handshake(
-    mut tls: Connection,
+    certificates: &Tls,
+    dialled: bool,
     incoming: &mut Incoming,
     outgoing: &Outgoing,
 ) -> Result<Session, HandshakeError> {
+    let revocation = RevocationCheck::new(certificates);
+    let mut tls: Connection =
+        if dialled { certificates.dialler()?.into() } else { certificates.dialled()?.into() };
     let (mut received, mut total) = (BytesMut::new(), 0);
     loop {
         send(&mut tls, outgoing).await?;
@@ -62,7 +68,7 @@ pub(crate) async fn handshake(
     }
     let certificate = tls.peer_certificates().and_then(<[_]>::first);
     let names = names(certificate.ok_or(Error::NoCertificatesPresented)?)?;
-    Ok(Session::new(TlsCipher { tls, names }, received))
+    Ok(Session::new(TlsCipher { tls, names, revocation }, received))
 }
 
 /// Returns `true` if the peer's first bytes belong to TLS, and `false` if there are too few bytes
@@ -111,10 +117,19 @@ struct TlsCipher {
     tls: Connection,
     /// The nest names in the peer's certificate. The peer may only use one of these names.
     names: Vec<String>,
+    revocation: RevocationCheck,
+}
+
+impl TlsCipher {
+    fn check_revocation(&mut self) -> io::Result<()> {
+        let chain = self.tls.peer_certificates().unwrap_or_default();
+        self.revocation.check(chain).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
+    }
 }
 
 impl Cipher for TlsCipher {
     fn encrypt(&mut self, plain: &[u8], sealed: &mut Vec<u8>) -> io::Result<usize> {
+        self.check_revocation()?;
         sealed.clear();
         let plain = plain.get(..MAX_PLAIN).unwrap_or(plain);
         let encrypted = io::Write::write(&mut self.tls.writer(), plain)?;
@@ -128,6 +143,7 @@ impl Cipher for TlsCipher {
 
     /// If the peer sent an alert, the alert is the inner error of `InvalidData`.
     fn decrypt(&mut self, sealed: &mut BytesMut, into: &mut BytesMut) -> io::Result<Option<usize>> {
+        self.check_revocation()?;
         let before = into.len();
         let mut has_ended = drain(&mut self.tls, into)?;
         while !has_ended && !sealed.is_empty() {

@@ -63,10 +63,10 @@ impl Links {
         }
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.config.tls {
-            let tls = if dialled { tls.dialler()?.into() } else { tls.dialled()?.into() };
             let NewConnection { incoming, outgoing, .. } = connection;
             let session =
-                crate::cluster::security::tls_session::handshake(tls, incoming, outgoing).await?;
+                crate::cluster::security::tls_session::handshake(tls, dialled, incoming, outgoing)
+                    .await?;
             connection.encrypt(session);
         }
         Ok(())
