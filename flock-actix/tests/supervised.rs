@@ -288,7 +288,7 @@ async fn a_durable_bird_commits_across_restarts_and_can_be_moved_and_deleted() {
 }
 
 #[derive(Hatch)]
-struct Quitter(u8);
+struct Quitter(#[hatch(default)] u8);
 
 #[species("quitter", id = u8, in_memory)]
 impl Quitter {
