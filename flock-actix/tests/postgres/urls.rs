@@ -106,7 +106,7 @@ async fn an_ignored_pgsslmode_is_logged() {
 #[tokio::test]
 async fn a_url_that_would_ignore_a_demand_for_protection_is_refused() {
     let Some(server) = postgres("") else { return };
-    open(&server.url()).await;
+    put(&open(&server.url()).await, "robin", None, 1).await.unwrap();
     for variable @ (name, _) in [
         ("PGSSLMODE", "verify-full"),
         ("PGREQUIRESSL", "1"),
