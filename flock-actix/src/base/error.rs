@@ -140,13 +140,19 @@ pub enum StartError {
         /// incomplete.
         missing: Vec<NestName>,
     },
-    /// This environment variable names another store, other seeds or other credentials than the nest would use, and
+    /// This environment variable protects the flock's data, the nest would use another value, and
     /// the program never calls [`settings`](crate::Builder::settings).
     #[error(
         "{0} is set, but this nest wouldn't use its value; call `.settings(Settings::from_env()?)` after the \
          builder's other methods, or remove the variable"
     )]
     UnusedVariable(String),
+    /// The policy is `Majority`, and the nest may found a flock, but [`expect`](crate::Builder::expect) isn't set.
+    #[error(
+        "the policy `Majority` needs the flock's least size, or nests that start apart would each form a majority; \
+         set it with `.expect(3)` or FLOCK_EXPECT"
+    )]
+    MajorityWithoutSize,
     /// One of the seeds isn't a valid `host:port`.
     #[error("the seed {seed:?} is invalid: {why}")]
     BadSeed {
