@@ -13,4 +13,6 @@ pub(super) struct Credentials {
     /// Reads the file from which the URL came.
     pub(super) url: Option<Arc<ReadUrl>>,
     pub(super) password: Option<Arc<dyn Fn() -> PasswordFuture + Send + Sync>>,
+    /// Whether a tool logs in, whose user may not be that of the nests.
+    pub(super) is_administrator: bool,
 }

@@ -71,6 +71,16 @@ impl StoreSource {
         self
     }
 
+    /// Says that no nest opens this store, so its user may not be that of the nests. Not part of the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn for_administrator(mut self) -> Self {
+        if let Source::Url(_, credentials) = &mut self.0 {
+            credentials.is_administrator = true;
+        }
+        self
+    }
+
     /// Takes the login for each new connection from the URL that `read` returns.
     pub(crate) fn renew_with(
         &mut self,

@@ -1,5 +1,7 @@
 //! A store in `public`, where default privileges give every new table to the role of an API.
 
+use std::process::Command;
+
 use flock_actix::watching::Problem;
 use flock_actix::{Builder, Flock};
 
@@ -29,9 +31,38 @@ const OTHER_OBJECTS: &str = "flock_members shop_members";
 const CLERK: &str = "CREATE ROLE nests; CREATE USER clerk IN ROLE nests;
     ALTER DEFAULT PRIVILEGES FOR ROLE keeper GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO nests";
 
+fn url_of(site: &Site, user: &str) -> String {
+    url(site).replace("//postgres@", &format!("//{user}@"))
+}
+
 fn builder(site: &Site, user: &str) -> Builder {
-    let store = url(site).replace("//postgres@", &format!("//{user}@"));
-    everything(Flock::builder("shop").store(store).species::<Order>())
+    everything(Flock::builder("shop").store(url_of(site, user)).species::<Order>())
+}
+
+/// A store from an earlier release, whose nests have their rights from default privileges.
+fn install_for_clerk(site: &Site) {
+    site.sql(&format!("{HOSTED}; {CLERK}")).unwrap();
+    as_owner(site, &released_schema("0.1.6"));
+    as_owner(site, include_str!("../../src/store/postgres/migrations/15-versions.sql"));
+}
+
+fn clerk(site: &Site) -> Builder {
+    Flock::builder("shop").store(url_of(site, "clerk")).species::<Order>()
+}
+
+async fn place_as_clerk(site: &Site, id: u32) {
+    let nest = clerk(site).local().await.unwrap();
+    place(&nest, id, "ada", 700).await;
+    nest.leave().await.unwrap();
+}
+
+/// Runs `flockctl store`, and returns its output.
+fn flockctl(site: &Site, user: &str, arguments: &[&str]) -> String {
+    let mut flockctl = Command::new(env!("CARGO_BIN_EXE_flockctl"));
+    flockctl.env_clear().arg("store").args(arguments).args(["--store", &url_of(site, user)]);
+    let output = flockctl.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 async fn run_as_owner(site: &Site) {
@@ -129,27 +160,41 @@ async fn printed_ddl_leaves_only_the_rights_of_the_nests_role(site: &Site) {
 
 on!(postgres: a_nest_that_may_not_revoke_starts_and_its_health_has_the_sql);
 async fn a_nest_that_may_not_revoke_starts_and_its_health_has_the_sql(site: &Site) {
-    site.sql(&format!("{HOSTED}; {CLERK}")).unwrap();
-    as_owner(site, &released_schema("0.1.6"));
-    as_owner(site, include_str!("../../src/store/postgres/migrations/15-versions.sql"));
-    let clerk = || {
-        Flock::builder("shop")
-            .store(url(site).replace("//postgres@", "//clerk@"))
-            .species::<Order>()
-    };
-    let nest = clerk().local().await.unwrap();
+    install_for_clerk(site);
+    let nest = clerk(site).local().await.unwrap();
     until_reported(&nest, &["default privileges", "REVOKE", "flock_birds", "FROM api"]).await;
-    let script = clerk().pending_ddl().await.unwrap();
+    let script = clerk(site).pending_ddl().await.unwrap();
     assert!(script.contains("-- Pending: the revocation of default privileges"), "{script}");
 
     let Problem::StoreNeedsAttention { advice, .. } = nest.health().problems.remove(0) else {
         panic!("{:?}", nest.health())
     };
-    as_owner(site, advice.split_once("which is: ").unwrap().1);
+    as_owner(site, advice.split_once("run: ").unwrap().1);
     assert_eq!([open_to(site, "api"), open_to(site, "reports")], [OTHER_OBJECTS; 2]);
     eventually(async || nest.health().problems.is_empty()).await;
     place(&nest, 1, "ada", 700).await;
-    assert!(clerk().pending_ddl().await.unwrap().contains("Nothing is pending"));
+    assert!(clerk(site).pending_ddl().await.unwrap().contains("Nothing is pending"));
+}
+
+on!(postgres: an_administrators_command_leaves_the_nests_their_rights);
+async fn an_administrators_command_leaves_the_nests_their_rights(site: &Site) {
+    install_for_clerk(site);
+    place_as_clerk(site, 1).await;
+    flockctl(site, "keeper", &["pause", "--yes"]);
+    flockctl(site, "postgres", &["resume", "--yes"]);
+    place_as_clerk(site, 2).await;
+}
+
+on!(postgres: a_script_that_another_role_has_printed_leaves_the_nests_their_rights);
+async fn a_script_that_another_role_has_printed_leaves_the_nests_their_rights(site: &Site) {
+    site.sql(&format!("{HOSTED}; {CLERK}; CREATE USER analyst IN ROLE reports")).unwrap();
+    apply(site, &flockctl(site, "keeper", &["schema"]));
+    place_as_clerk(site, 1).await;
+    for (id, user) in (2..).zip(["analyst", "keeper", "postgres"]) {
+        apply(site, &flockctl(site, user, &["schema"]));
+        apply(site, &builder(site, user).pending_ddl().await.unwrap());
+        place_as_clerk(site, id).await;
+    }
 }
 
 fn apply(site: &Site, script: &str) {

@@ -44,6 +44,7 @@ pub(super) enum Purpose {
 pub(super) struct Dialer {
     settings: Settings,
     purpose: Purpose,
+    is_administrator: bool,
     /// The index of the server to try first.
     first: AtomicUsize,
     logins: Logins,
@@ -65,6 +66,7 @@ impl Dialer {
         let first = if is_random { RandomState::new().hash_one(0) as usize } else { 0 };
         Ok(Self {
             first: AtomicUsize::new(first % settings.servers.len()),
+            is_administrator: credentials.is_administrator,
             logins: Logins::new(&settings, credentials),
             prepare_policy: PreparePolicy::new(settings.prepare),
             opened: OnceLock::new(),
@@ -191,7 +193,8 @@ impl Dialer {
                 () = async { _ = dropped.await; sleep(CLOSE_LIMIT).await } => {}
             }
         });
-        let session = Session::new(client, self.prepare_policy.clone()).await?;
+        let session =
+            Session::new(client, self.prepare_policy.clone(), self.is_administrator).await?;
         Ok(Connection {
             free_connections: FreeConnections::find(&session).await?,
             client: Arc::new(session),

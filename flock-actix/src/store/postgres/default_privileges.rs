@@ -7,6 +7,8 @@
 //! same owner would give it. The nests' role keeps its grants. If that role has none of its own, the roles from which
 //! it inherits keep theirs.
 //!
+//! Only a nest knows the nests' role. So `flockctl` neither runs nor prints a revocation.
+//!
 //! Each object is treated once, so that an administrator can grant the same rights again on purpose. The mark for that
 //! is an explicit grant option of the owner. It gives the owner nothing new.
 //!
@@ -23,13 +25,17 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::read_rows;
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::object_names;
+use crate::store::postgres::session::Session;
 
 /// The role whose grants stay.
 #[derive(Clone, Copy)]
-pub(super) enum NestsRole<'a> {
+enum NestsRole<'a> {
     /// The one that runs the statements.
     Current,
-    Named(&'a str),
+    /// The one with which a program has printed a script. An administrator may have run the program with another URL.
+    /// So nothing is revoked if this role can't write birds, or belongs to their owner. The nests of an owner revoke the
+    /// grants themselves.
+    Presumed(&'a str),
 }
 
 /// The revocations that a nest has found, but may not run.
@@ -43,8 +49,11 @@ struct Statement {
 
 impl PendingRevocations {
     /// Runs and logs the statements that this user may run, and remembers the others.
-    pub(super) async fn revoke(&self, db: &Client) -> Result<(), Failure> {
-        let found = find(db).await?;
+    pub(super) async fn revoke(&self, db: &Session) -> Result<(), Failure> {
+        if db.is_administrator {
+            return Ok(());
+        }
+        let found = find(db, NestsRole::Current).await?;
         let (allowed, others): (Vec<_>, _) = found.into_iter().partition(|found| found.may_run);
         if !allowed.is_empty() {
             let block = revoking_block(NestsRole::Current);
@@ -60,7 +69,7 @@ impl PendingRevocations {
     }
 
     /// Notices that an administrator has run the statements.
-    pub(super) async fn check(&self, db: &Client) -> Result<(), Failure> {
+    pub(super) async fn check(&self, db: &Session) -> Result<(), Failure> {
         if lock(&self.0).is_empty() { Ok(()) } else { self.revoke(db).await }
     }
 
@@ -69,7 +78,7 @@ impl PendingRevocations {
         (!statements.is_empty()).then(|| {
             format!(
                 "default privileges have opened Flock's objects in `public` to other roles. As their owner, \
-                 apply what `flockctl store schema` prints, which is: {};",
+                 run: {};",
                 statements.join("; ")
             )
         })
@@ -77,7 +86,16 @@ impl PendingRevocations {
 }
 
 /// SQL that ends each transaction which may have created an object, so that no other session sees it with the grants.
-pub(super) fn revoking_block(nests_role: NestsRole<'_>) -> String {
+pub(super) fn after_ddl(db: &Session) -> String {
+    if db.is_administrator { String::new() } else { revoking_block(NestsRole::Current) }
+}
+
+/// Like [`after_ddl`], for a script that a program prints as this user.
+pub(super) fn after_printed_ddl(user: &str) -> String {
+    revoking_block(NestsRole::Presumed(user))
+}
+
+fn revoking_block(nests_role: NestsRole<'_>) -> String {
     // The lock is that of `DdlStep::guarded`. Two sessions can't change the rights on an object at the same time.
     format!(
         "
@@ -100,15 +118,16 @@ END $revoke$;
     )
 }
 
-/// The statements for the objects that exist. Empty if none has such a grant.
-pub(super) async fn pending(db: &Client) -> Result<String, Failure> {
-    Ok(find(db).await?.into_iter().map(|statement| statement.sql + ";\n").collect())
+/// The statements for the objects that exist, for a script that a program prints as this user. Empty if none has such a grant.
+pub(super) async fn pending(db: &Client, user: &str) -> Result<String, Failure> {
+    let found = find(db, NestsRole::Presumed(user)).await?;
+    Ok(found.into_iter().map(|statement| statement.sql + ";\n").collect())
 }
 
-async fn find(db: &Client) -> Result<Vec<Statement>, Failure> {
+async fn find(db: &Client, nests_role: NestsRole<'_>) -> Result<Vec<Statement>, Failure> {
     let sql = format!(
         "SELECT statement, pg_has_role(owner, 'USAGE') FROM (\n{}) AS found",
-        query(NestsRole::Current)
+        query(nests_role)
     );
     match db.query_typed(&sql, &[]).await {
         // A server may close its catalog to this user.
@@ -120,11 +139,15 @@ async fn find(db: &Client) -> Result<Vec<Statement>, Failure> {
 }
 
 fn query(nests_role: NestsRole<'_>) -> String {
-    let role = match nests_role {
-        NestsRole::Current => "current_user".into(),
-        NestsRole::Named(name) => literal(name),
+    let is_nest = match nests_role {
+        NestsRole::Current => "nest.rolname = current_user".into(),
+        NestsRole::Presumed(name) => format!(
+            "nest.rolname = {} AND NOT pg_has_role(nest.oid, owner, 'MEMBER')
+        AND has_table_privilege(nest.oid, to_regclass('flock_birds'), 'UPDATE')",
+            literal(name)
+        ),
     };
     include_str!("default_privileges.sql")
         .replace("{names}", &Vec::from_iter(object_names()).join(","))
-        .replace("{nests_role}", &role)
+        .replace("{is_nest}", &is_nest)
 }

@@ -36,7 +36,7 @@ WITH store AS (
     FROM grants, pg_roles AS nest, LATERAL (
         SELECT NOT pg_has_role(nest.oid, owner, 'USAGE') AND nest.oid <> ALL (all_grantees)
     ) AS access (needs_other_role)
-    WHERE nest.rolname = {nests_role} AND grantee <> nest.oid
+    WHERE {is_nest} AND grantee <> nest.oid
         AND (grantee = 0 OR NOT (needs_other_role AND pg_has_role(nest.oid, grantee, 'USAGE')))
         AND rights = (
             SELECT array_agg(DISTINCT privilege_type || is_grantable) FROM (

@@ -35,6 +35,7 @@ use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::{self, DdlStep, OR_BY_HAND};
+use crate::store::postgres::session::Session;
 use crate::store::postgres::session::{Db, Values};
 use crate::store::sql::integer;
 use crate::store::views::QUERY_LIMIT;
@@ -201,7 +202,7 @@ INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOT
 }
 
 /// Applies only the first step, which is all that an import needs.
-pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
+pub(super) async fn create(db: &Session, flock: &str) -> Result<(), Failure> {
     let view = Names::of(flock)?.inbox;
     schema::add_part(db, SchemaPart::Inbox).await?;
     first_step(flock)?.apply(db).await?;
@@ -220,7 +221,7 @@ pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
 }
 
 /// Applies the steps after the first.
-async fn complete(db: &Client, flock: &str) -> Result<(), Failure> {
+async fn complete(db: &Session, flock: &str) -> Result<(), Failure> {
     let view = Names::of(flock)?.inbox;
     for step in calls::steps(flock)? {
         let Err(failure) = step.apply(db).await else { continue };

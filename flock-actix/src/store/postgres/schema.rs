@@ -23,6 +23,7 @@ pub(super) use crate::store::postgres::schema::applied::{AppliedMigrations, obje
 pub(super) use crate::store::postgres::schema::content::SchemaContent;
 pub(super) use crate::store::postgres::schema::migrator::{explain_wait, migrate};
 pub(super) use crate::store::postgres::schema::step::DdlStep;
+use crate::store::postgres::session::Session;
 use crate::store::postgres::settings::Settings;
 use crate::store::postgres::{access, functions};
 use crate::store::sql::{log_opening, only_tables};
@@ -84,7 +85,7 @@ pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Fa
 }
 
 /// Applies the migrations that every nest needs, and logs where the tables are.
-pub(super) async fn open(db: &Client, settings: &Settings) -> Result<StoreLocation, Failure> {
+pub(super) async fn open(db: &Session, settings: &Settings) -> Result<StoreLocation, Failure> {
     let url_names_schema = is_named(db, settings).await?;
     check_has_functions(db).await?;
     let content = SchemaContent::find(db).await?;
@@ -117,7 +118,7 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<StoreLocati
 }
 
 /// Applies all migrations of a part in one transaction, unless the store has the first.
-pub(super) async fn add_part(db: &Client, part: SchemaPart) -> Result<(), Failure> {
+pub(super) async fn add_part(db: &Session, part: SchemaPart) -> Result<(), Failure> {
     let applied = AppliedMigrations::find(db).await?;
     let Some(first) = part.migrations().next().filter(|first| !applied.has(*first)) else {
         return Ok(());
@@ -150,7 +151,7 @@ pub(super) async fn check_has_functions(db: &Client) -> Result<(), Failure> {
 }
 
 /// Applies a migration that creates the first tables. Returns whether the store had nothing of it.
-async fn require(db: &Client, migration: Migration, guard: &str) -> Result<bool, Failure> {
+async fn require(db: &Session, migration: Migration, guard: &str) -> Result<bool, Failure> {
     let applied = AppliedMigrations::find(db).await?;
     if applied.has(migration) {
         return Ok(false);

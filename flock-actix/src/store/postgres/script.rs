@@ -8,7 +8,7 @@ use crate::store::StoreError;
 use crate::store::credentials::Credentials;
 use crate::store::ddl::{Script, Wanted};
 use crate::store::postgres::connection::{Dialer, Purpose};
-use crate::store::postgres::default_privileges::{self, NestsRole, revoking_block};
+use crate::store::postgres::default_privileges;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::location::StoreLocation;
 use crate::store::postgres::migrations::SchemaPart;
@@ -51,13 +51,14 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
     }
     let begin = format!("SET LOCAL search_path = {};", search_path(db, &location).await?);
     let mut script = Script::new(location.to_string());
-    let revocations = default_privileges::pending(db).await?;
-    if !revocations.is_empty() {
-        script.add("the revocation of default privileges", &format!("{begin}\n{revocations}"));
+    let mut end = String::new();
+    if location.schema()? == "public" && matches!(wanted, Wanted::Program { .. }) {
+        let revocations = default_privileges::pending(db, &location.user).await?;
+        if !revocations.is_empty() {
+            script.add("the revocation of default privileges", &format!("{begin}\n{revocations}"));
+        }
+        end = default_privileges::after_printed_ddl(&location.user);
     }
-    let is_public = location.schema()? == "public";
-    let end =
-        if is_public { revoking_block(NestsRole::Named(&location.user)) } else { String::new() };
     let mut add =
         |step: DdlStep| script.add(&step.title, &format!("{begin}\n{}{end}", step.guarded()));
 

@@ -37,6 +37,8 @@ pub(super) struct Session {
     client: Client,
     prepare_policy: Arc<PreparePolicy>,
     seems_direct: bool,
+    /// Whether a tool uses it, and no nest.
+    pub(super) is_administrator: bool,
     /// By their SQL.
     prepared: Mutex<HashMap<String, CheckedStatement>>,
 }
@@ -67,9 +69,16 @@ impl Session {
     pub(super) async fn new(
         client: Client,
         prepare_policy: Arc<PreparePolicy>,
+        is_administrator: bool,
     ) -> Result<Self, Failure> {
         let seems_direct = directness::seems_direct(&client).await?;
-        Ok(Self { client, prepare_policy, seems_direct, prepared: Mutex::default() })
+        Ok(Self {
+            client,
+            prepare_policy,
+            seems_direct,
+            is_administrator,
+            prepared: Mutex::default(),
+        })
     }
 
     /// Whether the server's session belongs to this connection alone, as far as the nest knows.

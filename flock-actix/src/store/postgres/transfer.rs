@@ -92,10 +92,11 @@ impl Transaction {
 
     /// Of several servers, an export prefers the one that accepts writes, because the others may lag.
     async fn connect(url: &str, writes: bool) -> Result<Self, StoreError> {
-        let mut dialer = Dialer::new(url, Credentials::default(), Purpose::Writing)?;
+        let credentials = Credentials { is_administrator: true, ..Credentials::default() };
+        let mut dialer = Dialer::new(url, credentials.clone(), Purpose::Writing)?;
         let mut connected = dialer.connect().await;
         if !writes && connected.as_ref().is_err_and(StoreError::is_transient) {
-            dialer = Dialer::new(url, Credentials::default(), Purpose::Reading)?;
+            dialer = Dialer::new(url, credentials, Purpose::Reading)?;
             connected = dialer.connect().await;
         }
         let connection = connected.map_err(|error| error.of(dialer.settings()))?;

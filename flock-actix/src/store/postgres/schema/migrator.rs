@@ -8,13 +8,14 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::migrations::{Migration, SchemaPart};
 use crate::store::postgres::schema::applied::AppliedMigrations;
+use crate::store::postgres::session::Session;
 
 const MAY_CREATE: &str = "
     SELECT has_schema_privilege(relnamespace, 'CREATE') FROM pg_class WHERE oid = 'flock_format'::regclass";
 
 /// Completes the migrations of a part, whose first one the store must have. Runs no DDL if none is pending.
 pub(in crate::store::postgres) async fn migrate(
-    db: &Client,
+    db: &Session,
     part: SchemaPart,
 ) -> Result<(), Failure> {
     let mut applied = AppliedMigrations::find(db).await?;
@@ -77,7 +78,7 @@ fn forbidden(applied: &AppliedMigrations, needed: &[Migration], why: &str) -> Fa
     });
     StoreError::misconfigured(format!(
         "the store lacks the migrations {}, and the URL's user may not apply them: {why}. As the \
-         tables' owner, apply what `flockctl store schema` prints, or start one nest as that owner",
+         tables' owner, apply what `flockctl store schema` prints",
         names.collect::<Vec<_>>().join(", ")
     ))
     .into()

@@ -2,9 +2,10 @@
 
 use tokio_postgres::Client;
 
-use crate::store::postgres::default_privileges::{NestsRole, revoking_block};
+use crate::store::postgres::default_privileges;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::quoting::literal;
+use crate::store::postgres::session::Session;
 
 /// Puts the schema of Flock's first tables at the front of `search_path`. Without this, later tables would go to the
 /// first schema that the user searches. Version 0.1.2 has stored some there, so the other schemas stay in the path.
@@ -30,17 +31,17 @@ impl DdlStep {
     }
 
     /// Runs the SQL unless it is done. Returns whether it has.
-    pub(in crate::store::postgres) async fn apply(&self, db: &Client) -> Result<bool, Failure> {
+    pub(in crate::store::postgres) async fn apply(&self, db: &Session) -> Result<bool, Failure> {
         self.apply_after(db, "").await
     }
 
     /// Like [`Self::apply`], but runs the statements `first` before the step, in the same transaction.
-    pub(super) async fn apply_after(&self, db: &Client, first: &str) -> Result<bool, Failure> {
+    pub(super) async fn apply_after(&self, db: &Session, first: &str) -> Result<bool, Failure> {
         if self.is_done(db).await? {
             return Ok(false);
         }
         // The statements of one message are one transaction, which needs nothing more from us.
-        let last = revoking_block(NestsRole::Current);
+        let last = default_privileges::after_ddl(db);
         let sql = format!("{first}{PREFER_STORE_SCHEMA}{}{last}", self.guarded());
         match db.batch_execute(&sql).await {
             Ok(()) => Ok(true),

@@ -9,6 +9,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::migrations::SchemaPart;
 use crate::store::postgres::queries::read_rows;
 use crate::store::postgres::schema::{self, OR_BY_HAND};
+use crate::store::postgres::session::Session;
 use crate::store::sql::age;
 use crate::store::views::sql::{FORMAT, unknown_format};
 use crate::store::views::{ListedView, ViewId};
@@ -60,7 +61,7 @@ pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), 
     }
 }
 
-pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
+pub(in crate::store::postgres) async fn create_tables(db: &Session) -> Result<(), Failure> {
     match schema::add_part(db, SchemaPart::Views).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Err(StoreError::views_forbidden(format!(

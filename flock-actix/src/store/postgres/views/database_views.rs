@@ -7,7 +7,7 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use crate::store::postgres::default_privileges::{NestsRole, revoking_block};
+use crate::store::postgres::default_privileges;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Blocker};
 use crate::store::postgres::quoting::literal;
@@ -52,7 +52,7 @@ pub(super) async fn show(db: Db, flock: &str, view: &Declaration) -> Result<(), 
     let database_views = DIALECT.views(flock, view)?;
     // One message is one transaction, but can have no parameters.
     let mut sql = BEGIN.to_owned() + &create_or_change(flock, view, &database_views);
-    sql += &revoking_block(NestsRole::Current);
+    sql += &default_privileges::after_ddl(&db);
     let _ = write!(
         sql,
         "UPDATE flock_views SET is_shown = id = {id} AND is_active WHERE flock = {} AND name = {}",

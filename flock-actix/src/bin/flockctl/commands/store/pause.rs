@@ -65,7 +65,7 @@ pub(super) async fn resume(output: &Output, wanted: Pause) -> Result {
 impl Target {
     /// Only reads, so that a wrong URL leaves no tables behind.
     async fn open(url: String) -> Result<Self> {
-        let source = StoreSource::from(url);
+        let source = StoreSource::from(url).for_administrator();
         let flocks = Session::for_reading(&source).await?.flocks().await?;
         if flocks.is_empty() {
             let hint = "restore the copy first, and check the URL and its schema";
