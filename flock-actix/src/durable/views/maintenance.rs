@@ -62,7 +62,7 @@ struct Maintenance {
     fillers: SortedMap<ViewId, FillerTasks>,
     /// The end of the pause after a failed attempt to add each view.
     add_at: SortedMap<ViewId, Instant>,
-    removal: JoinSet<Result<(), StoreError>>,
+    removals: SortedMap<ViewId, JoinSet<Result<(), StoreError>>>,
     build_lock: BuildLock,
 }
 
@@ -133,7 +133,7 @@ impl OwnViews {
             return;
         }
         let throttle = Throttle::new(storage.client.clone());
-        let (fillers, add_at, removal, build_lock) = Default::default();
+        let (fillers, add_at, removals, build_lock) = Default::default();
         let mut maintenance = Maintenance {
             plane: plane.clone(),
             storage: storage.clone(),
@@ -141,7 +141,7 @@ impl OwnViews {
             throttle,
             fillers,
             add_at,
-            removal,
+            removals,
             build_lock,
         };
         tasks.spawn(async move {
@@ -165,6 +165,7 @@ impl Maintenance {
         let views = views_of(&*storage.store)?;
         let flock = &storage.flock;
         let all = views.list(flock).await?;
+        self.removals.retain(|_, removal| removal.try_join_next().is_none());
         let mut pause = LEASE;
         for view in own.iter().filter(|view| !backfill::is_needless(view, &all)) {
             let declaration @ Declaration { id, name, .. } = &view.maintained.declaration;
@@ -182,11 +183,11 @@ impl Maintenance {
                 self.drive_filler(view, &all).await?;
             }
             if is_filler {
-                let obsolete = all.iter().find(|version| {
+                let obsolete = all.iter().filter(|version| {
                     version.name == *name && (!version.is_active || is_obsolete(version, view))
                         || backfill::is_abandoned(version, view)
                 });
-                obsolete.into_iter().for_each(|version| self.remove(version));
+                obsolete.for_each(|version| self.remove(version));
             }
         }
         Ok(pause.max(POLL_EVERY))
@@ -278,15 +279,16 @@ impl Maintenance {
         Ok(())
     }
 
-    /// Removes one version at a time, in the background. After an error, a later poll begins again.
+    /// Removes a version in the background. Several removals take turns in the throttle. After an error, a later poll
+    /// begins again.
     fn remove(&mut self, view: &ListedView) {
-        self.removal.try_join_next();
-        if self.removal.is_empty() {
+        let removal = self.removals.entry(view.id).or_default();
+        if removal.is_empty() {
             let storage = self.storage.clone();
             let throttle = self.throttle.clone();
             let id = view.id;
             let mut has_begun = !view.is_active;
-            self.removal.spawn(async move {
+            removal.spawn(async move {
                 while !throttle
                     .step(views_of(&*storage.store)?.remove(&storage.flock, id, has_begun))
                     .await?

@@ -148,6 +148,21 @@ async fn a_deploy_rewrites_the_rows_of_a_rollback(site: &Site) {
     }
 }
 
+on!(memory: the_backfills_of_an_old_build_go_together);
+async fn the_backfills_of_an_old_build_go_together(site: &Site) {
+    let store = site.source().into_store().unwrap();
+    let backfills = async || {
+        let all = store.views().unwrap().list("shop").await.unwrap();
+        Vec::from_iter(all.iter().filter(|view| view.name.ends_with(".build")).map(|view| view.id))
+    };
+    let nest = tracked::host(site.builder()).local().await.unwrap();
+    let old = backfills().await;
+    assert!(old.len() >= 3, "{old:?}");
+    let _nest = deploy(site, nest, rebuilt::host).await;
+    tokio::time::sleep(Duration::from_millis(900)).await;
+    assert!(backfills().await.iter().all(|id| !old.contains(id)));
+}
+
 on!(sqlite: two_executables_that_stay_fill_a_new_column);
 async fn two_executables_that_stay_fill_a_new_column(site: &Site) {
     let nest = old::host(site.builder()).local().await.unwrap();
