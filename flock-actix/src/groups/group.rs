@@ -78,7 +78,7 @@ impl<M: Wire> Group<M> {
             let members = group.any.members(until).await?.into_iter();
             Ok(members.map(|(nest, listed)| group.member(nest, listed)).collect())
         });
-        request.deadline(LIST_WITHIN)
+        request.without_call().deadline(LIST_WITHIN)
     }
 
     /// Sends a message to all members, without waiting for answers. It crosses the network once for each nest.

@@ -25,6 +25,7 @@ use crate::cluster::delivery::recipients::wire::{
     Failure, GroupName, Id, Outcome, Question, Target,
 };
 use crate::engine::calls::deferred_casts::{Deferral, IN_DOUBT};
+use crate::engine::calls::interception;
 use crate::engine::calls::send_queue::TurnOutcome;
 
 /// How often a call looks whether a group is still empty.
@@ -68,7 +69,12 @@ impl AnyGroup {
 
     /// Sends a message that needs no answer, or lets it wait for the commit of its sender.
     fn send_or_defer(&self, message: Bytes, send: impl FnOnce(&Self, Bytes) + Send + 'static) {
-        let Some(deferral) = Deferral::of_cast(self.receiver()) else { return send(self, message) };
+        if interception::refuses_cast() {
+            return;
+        }
+        let Some(deferral) = Deferral::of_cast(self.receiver()) else {
+            return interception::within(None, || send(self, message));
+        };
         let group = self.clone();
         deferral.keep_with(self.receiver(), message.len(), move |outcome| match outcome {
             TurnOutcome::Committed => send(&group, message),

@@ -13,6 +13,7 @@ use crate::base::error::{CallError, GroupError};
 use crate::base::runtime::tasks::BoxFuture;
 use crate::cluster::delivery::DataPlane;
 use crate::engine::calls::deferred_casts::Deferral;
+use crate::engine::calls::interception;
 use crate::groups::operations::AnyGroup;
 
 /// Stands for any longer deadline, which an `Instant` might not hold.
@@ -28,6 +29,8 @@ pub struct GroupRequest<T> {
     /// The request waits behind the deferred messages to this receiver.
     receiver: u64,
     within: Duration,
+    /// Whether it reaches the members' handlers.
+    is_call: bool,
     unsent: Option<(Operation<T>, oneshot::Sender<Outcome<T>>)>,
     outcome: oneshot::Receiver<Outcome<T>>,
 }
@@ -46,9 +49,15 @@ impl<T> GroupRequest<T> {
             plane,
             receiver: group.receiver(),
             within,
+            is_call: true,
             unsent: Some((operation, caller)),
             outcome,
         }
+    }
+
+    /// Marks a request that only asks the nests.
+    pub(super) fn without_call(self) -> Self {
+        Self { is_call: false, ..self }
     }
 
     /// Sets how long to wait. The default for calls is 5 s, as for those to birds.
@@ -65,6 +74,9 @@ impl<T: Send + 'static> Future for GroupRequest<T> {
         if let Some((operation, mut caller)) = self.unsent.take()
             && !self.plane.is_closed()
         {
+            if self.is_call {
+                interception::admit_without_key()?;
+            }
             let within = self.within.min(LONGEST);
             let earlier =
                 Deferral::of_call(self.receiver, false)?.map(|deferral| deferral.flushed());

@@ -16,6 +16,7 @@ use futures_core::Stream;
 use crate::base::runtime::lock;
 use crate::base::runtime::pending_wakes::PendingWakes;
 use crate::engine::bird::Wire;
+use crate::engine::calls::interception;
 use crate::recipient::thread_order::{self, Unforwarded};
 
 /// Where a proxy sends its messages.
@@ -146,7 +147,7 @@ impl ActorContext for ProxyContext {
 impl<T: Forward<M>, M: Wire> ToEnvelope<ProxyActor<T>, M> for ProxyContext {
     fn pack(message: M, answer: Option<OneshotSender<M::Result>>) -> Envelope<ProxyActor<T>> {
         let _order = thread_order::after_previous();
-        let message = Some((T::sender(), message));
+        let message = (!interception::refuses_cast()).then(|| (T::sender(), message));
         Envelope::with_proxy(Box::new(Outgoing::<T, M> { _order, message, answer }))
     }
 }
@@ -160,7 +161,8 @@ struct Outgoing<T: Forward<M>, M: Wire> {
 impl<T: Forward<M>, M: Wire> EnvelopeProxy<ProxyActor<T>> for Outgoing<T, M> {
     fn handle(&mut self, ProxyActor(target): &mut ProxyActor<T>, _: &mut ProxyContext) {
         if let Some((sender, message)) = self.message.take() {
-            target.forward(sender, message, self.answer.take());
+            // This thread may be running another sender's command.
+            interception::within(None, || target.forward(sender, message, self.answer.take()));
         }
     }
 }

@@ -123,15 +123,19 @@ impl<B: Publishes> Socket<B> {
     /// A client sends a command again if a lost connection has taken its answer. If the followed bird isn't durable, the
     /// command then fails with 504, and doesn't run. Otherwise it runs again, and takes effect at most once:
     ///
-    /// - Each call to a durable bird gets a [key](crate::calls::Outgoing::once), also one that only reads. So the repeat
-    ///   gets the first answers. Such a call has a deadline of 30 s, and dropping it doesn't cancel it.
-    /// - The repeat fails with 504 at a call that differs from the first run's, at a cast, and at a call to a bird that
-    ///   isn't durable. [`CommandKey::not_needed`] lets them through.
-    /// - Flock sees only what `run` itself sends through a `BirdRef`. Other work runs again: a spawned task, a message
-    ///   to the router or to a group, or a request to another service. Move it into a method or a job of the bird.
+    /// - Each call to a durable bird's `BirdRef` gets a [key](crate::calls::Outgoing::once), also one that only reads. So
+    ///   the repeat gets the first answers. Such a call keeps its order and its deadline, but dropping it doesn't cancel it.
+    /// - The repeat fails with 504 at a call that differs from the first run's. Make the calls to one bird in the same
+    ///   order each time: if they overlap, they are all sent before the difference shows.
+    /// - It also fails with 504 at a message that can have no key: a cast, a call to a bird that isn't durable, and any
+    ///   message through the router, a group, an actix `Recipient` or a decoded `BirdRecipient`.
+    ///   [`CommandKey::not_needed`] lets them through.
+    /// - Other work runs again: a spawned task, a message to a local actix actor, or a request to another service. Move
+    ///   it into a method or a job of the bird.
     ///
     /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait. This happens
     /// only if a call to a durable bird has failed, or the command has used its key. Any other error goes to the client.
+    /// Such a run may send messages without keys, unless an earlier one has.
     ///
     /// # Leaving
     /// If the client leaves, the commands that have arrived still run, for up to 60 s in all. Its user stays

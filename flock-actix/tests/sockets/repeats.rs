@@ -4,18 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Message};
+use actix::{Actor, Context, Handler, Message, MessageResult, Recipient, ResponseFuture};
 use flock_actix::birds::ById;
+use flock_actix::calls::BirdRecipient;
 use flock_actix::feeds::{Feed, Publishes};
 use flock_actix::testing::TestFlock;
 use flock_actix::web::{Command, HttpResult, Socket};
-use flock_actix::{Bird, BirdRef, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Call, Cast, Hatch, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use crate::bench::open;
 use crate::client::Client;
-use crate::desk::{Desk, DeskCalls as _, socket};
+use crate::desk::{Desk, DeskAddMessage, DeskCalls as _, socket};
 
 /// Isn't durable.
 struct Tally {
@@ -27,7 +30,12 @@ struct Tally {
 #[rtype(result = "u64")]
 struct Add(u64);
 
-bird!(Tally as "tally" { Add });
+/// The answer has been decoded, so it doesn't know its bird's type.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "BirdRecipient<Add>")]
+struct Echo(BirdRecipient<Add>);
+
+bird!(Tally as "tally" { Add, Echo });
 
 impl Actor for Tally {
     type Context = Context<Self>;
@@ -59,8 +67,45 @@ impl Handler<Add> for Tally {
     }
 }
 
+impl Handler<Echo> for Tally {
+    type Result = MessageResult<Echo>;
+
+    fn handle(&mut self, Echo(recipient): Echo, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(recipient)
+    }
+}
+
+#[derive(Hatch)]
+struct Gate {
+    openings: Stored<u32>,
+    #[hatch(default)]
+    waiting: Vec<oneshot::Sender<()>>,
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Wait;
+
+#[species("gate", id = u64, handlers(Wait))]
+impl Gate {
+    fn open(&mut self) {
+        *self.openings.write() += 1;
+        self.waiting.clear();
+    }
+}
+
+impl Handler<Wait> for Gate {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: Wait, _: &mut Context<Self>) -> Self::Result {
+        let (waiter, opened) = oneshot::channel();
+        self.waiting.push(waiter);
+        Box::pin(async { _ = opened.await })
+    }
+}
+
 async fn flock() -> TestFlock {
-    TestFlock::with(2, |nest| nest.species::<Desk>().species::<Tally>()).await
+    TestFlock::with(2, |nest| nest.species::<Desk>().species::<Tally>().species::<Gate>()).await
 }
 
 fn desk(flock: &TestFlock, nest: usize) -> BirdRef<Desk> {
@@ -132,6 +177,92 @@ async fn a_plain_call_of_a_command_waits_for_the_store_and_takes_effect_once() {
 }
 
 #[simulated::test]
+async fn a_fresh_call_of_a_command_takes_effect_once() {
+    let flock = flock().await;
+    let add =
+        async |Command { bird, .. }: Command<Desk, ()>| Ok(bird.add("tea".into()).fresh().await?);
+    let outcomes = twice(|nest| socket(&desk(&flock, nest), "ada").commands(add), json!(())).await;
+    assert_eq!(outcomes, [Ok(json!(1)), Ok(json!(1))]);
+}
+
+#[simulated::test]
+async fn a_cast_of_a_command_stays_behind_its_calls() {
+    let flock = flock().await;
+    let add = async |Command { bird, .. }: Command<Desk, ()>| {
+        let [tea, cake] = ["tea", "cake"].map(|text| bird.add(text.into()).at_once());
+        bird.do_send(DeskAddMessage { text: "bill".into() });
+        Ok([tea.await?, cake.await?])
+    };
+    let mut ada = send(socket(&desk(&flock, 0), "ada").commands(add), 0, &json!(())).await;
+    assert_eq!(outcome(&mut ada).await, Ok(json!([1, 2])));
+    assert_eq!(added(&flock).await, ["tea", "cake", "bill"]);
+}
+
+#[simulated::test(virtual_only)]
+async fn a_call_of_a_command_does_not_wait_for_the_answers_to_earlier_ones() {
+    let pass = async |Command { flock, body: gives_up, .. }: Command<Desk, bool>| {
+        let gate = flock.by_id::<Gate>(1)?;
+        if gives_up {
+            timeout(Duration::from_millis(100), gate.send(Wait)).await.unwrap_err();
+            return Ok(gate.open().await?);
+        }
+        let (waited, opened) = tokio::join!(biased; gate.send(Wait), gate.open());
+        Ok(waited.and(opened)?)
+    };
+    for gives_up in [true, false] {
+        let flock = flock().await;
+        let began = Instant::now();
+        let mut ada =
+            send(socket(&desk(&flock, 0), "ada").commands(pass), 0, &json!(gives_up)).await;
+        assert_eq!(outcome(&mut ada).await, Ok(json!(())));
+        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    }
+}
+
+#[simulated::test]
+async fn a_command_that_repeats_a_failed_call_itself_takes_effect_once() {
+    let flock = flock().await;
+    flock.store().set_delay(Duration::from_millis(200));
+    let add = async |Command { bird, .. }: Command<Desk, ()>| match bird
+        .add("tea".into())
+        .deadline(Duration::from_millis(50))
+        .await
+    {
+        Ok(count) => Ok(count),
+        Err(_) => Ok(bird.add("tea".into()).await?),
+    };
+    let outcomes = twice(|nest| socket(&desk(&flock, nest), "ada").commands(add), json!(())).await;
+    assert_eq!(outcomes, [Ok(json!(1)), Ok(json!(1))]);
+}
+
+#[simulated::test]
+async fn the_servers_retry_sends_a_cast_unless_an_earlier_attempt_has_sent_one() {
+    let add = async |Command { bird, flock, body: casts_first, key, .. }: Command<Desk, bool>| {
+        let tally = flock.by_id::<Tally>(1)?;
+        if casts_first {
+            tally.do_send(Add(1));
+        }
+        bird.add("tea".into()).once(key).await?;
+        tally.do_send(Add(1));
+        Ok(())
+    };
+    for (casts_first, expected) in [(false, Ok(json!(()))), (true, Err(504))] {
+        let flock = flock().await;
+        let mut ada = open(socket(&desk(&flock, 0), "ada").commands(add)).await;
+        ada.hello().await;
+        ada.next().await;
+        flock.store().set_away(true);
+        ada.command(1, json!(casts_first)).await;
+        ada.gets_nothing_for(Duration::from_secs(if casts_first { 20 } else { 40 })).await;
+        if !casts_first {
+            flock.store().set_away(false);
+        }
+        assert_eq!(outcome(&mut ada).await, expected);
+        assert_eq!(total(&flock, 0).await, 1);
+    }
+}
+
+#[simulated::test]
 async fn a_repeat_that_makes_another_call_stops_there_and_is_reported_as_unknown() {
     let flock = flock().await;
     let socket_on = |nest| {
@@ -148,12 +279,24 @@ async fn a_repeat_that_makes_another_call_stops_there_and_is_reported_as_unknown
     assert_eq!(added(&flock).await, ["by nest 0"]);
 }
 
-async fn count(Command { flock, body, key, .. }: Command<Desk, String>) -> HttpResult<()> {
-    let tally = flock.by_id::<Tally>(1)?;
+async fn count(command: Command<Desk, String>, decoded: BirdRecipient<Add>) -> HttpResult<()> {
+    let Command { flock, body, key, .. } = command;
+    let (tally, group) = (flock.by_id::<Tally>(1)?, flock.group::<Add>("tallies")?);
     match &*body {
         "cast" => tally.do_send(Add(1)),
         "try" => _ = tally.try_send(Add(1)),
         "call" => _ = tally.send(Add(1)).await?,
+        "decoded cast" => decoded.do_send(Add(1)),
+        "decoded call" => _ = decoded.send(Add(1)).await?,
+        "router's cast" => flock.router().do_send(Cast::new(&tally, Add(1))),
+        "router's call" => _ = flock.router().send(Call::new(&tally, Add(1))).await,
+        "recipient's cast" => Recipient::from(tally).do_send(Add(1)),
+        "recipient's call" => _ = Recipient::from(tally).send(Add(1)).await,
+        "broadcast" => group.broadcast(Add(1)),
+        "call to one" => _ = group.call_one(Add(1)).await,
+        "call to all" => _ = group.call_all(Add(1)).await,
+        "member's cast" => group.members().await.unwrap()[0].do_send(Add(1)),
+        "member's call" => _ = group.members().await.unwrap()[0].send(Add(1)).await,
         _ => {
             key.not_needed();
             tally.send(Add(1)).await?;
@@ -164,15 +307,33 @@ async fn count(Command { flock, body, key, .. }: Command<Desk, String>) -> HttpR
 
 #[simulated::test]
 async fn a_message_that_can_have_no_key_is_sent_again_only_if_the_command_allows_it() {
-    for (way, is_repeated) in [("cast", false), ("try", false), ("call", false), ("allowed", true)]
-    {
+    let ways = "cast, try, call, decoded cast, decoded call, router's cast, router's call, recipient's cast, \
+                recipient's call, broadcast, call to one, call to all, member's cast, member's call, allowed";
+    let mut repeated = Vec::new();
+    for way in ways.split(", ") {
         let flock = flock().await;
-        let socket_on = |nest| socket(&desk(&flock, nest), "ada").commands(count);
-        let second = if is_repeated { Ok(json!(())) } else { Err(504) };
-        assert_eq!(twice(socket_on, json!(way)).await, [Ok(json!(())), second], "{way}");
-        total(&flock, 0).await;
-        assert_eq!(total(&flock, 1).await, 1 + u64::from(is_repeated), "{way}");
+        let tally = flock.nest(0).by_id::<Tally>(1).unwrap();
+        flock
+            .nest(0)
+            .group("tallies")
+            .unwrap()
+            .join(Recipient::<Add>::from(tally.clone()))
+            .unwrap();
+        let decoded = tally.send(Echo(tally.recipient())).await.unwrap();
+        let socket_on = |nest| {
+            let decoded = decoded.clone();
+            socket(&desk(&flock, nest), "ada")
+                .commands(move |command| count(command, decoded.clone()))
+        };
+        let outcomes = twice(socket_on, json!(way)).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        match (outcomes, total(&flock, 0).await) {
+            ([Ok(_), Ok(_)], 2) => repeated.push(way),
+            other => assert_eq!(other, ([Ok(json!(())), Err(504)], 1), "{way}"),
+        }
+        assert_eq!(flock.nest(1).counters().await.lost_casts, 0, "{way}");
     }
+    assert_eq!(repeated, ["allowed"]);
 }
 
 #[simulated::test]

@@ -18,7 +18,7 @@ use crate::base::runtime::bugs::{Bug, planted};
 use crate::base::runtime::tasks::BoxFuture;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::call_info::CallInfo;
-use crate::cluster::delivery::pending_calls::DecodeAnswer;
+use crate::cluster::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::cluster::delivery::send::Target;
 use crate::durable::calls::any_answer::{self, AnyAnswer};
 use crate::durable::calls::outcomes;
@@ -33,8 +33,7 @@ use crate::engine::bird::{Durable, Hears, Wire, message_handler};
 use crate::engine::calls::ATTEMPTS_THAT_CRASH;
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::calls::callee::Callee;
-#[cfg(feature = "ws")]
-use crate::engine::calls::interception::PlainCall;
+use crate::engine::calls::interception::{self, PlainCall};
 use crate::engine::calls::request::{Deferred, Outgoing, Reply, Unsent};
 use crate::engine::calls::underway::Attempt;
 
@@ -132,6 +131,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             handlers: message_handler::of::<B>(),
             key,
             is_compared: true,
+            is_retried: true,
             must_exist: false,
             deadline,
             wait,
@@ -161,6 +161,8 @@ struct Call {
     key: Option<Box<[u8]>>,
     /// Whether the key may have been used for another message.
     is_compared: bool,
+    /// Whether a keyed call makes further attempts.
+    is_retried: bool,
     must_exist: bool,
     deadline: Option<Duration>,
     wait: bool,
@@ -177,6 +179,7 @@ impl DurableCall<Report> {
             handlers: message_handler::of::<B>(),
             key: Some(key.into()),
             is_compared: true,
+            is_retried: true,
             must_exist: true,
             deadline: None,
             wait: true,
@@ -188,32 +191,25 @@ impl DurableCall<Report> {
 
 #[cfg(feature = "ws")]
 impl DurableCall<Vec<u8>> {
-    /// The call leaves its answer encoded. Give it a key with [`Self::with_key`].
-    pub(crate) fn of_plain_call(call: PlainCall<'_>) -> Self {
-        let PlainCall { to, callee, id, message, handlers, deadline, wait } = call;
-        let call = Call {
+    /// The call leaves its answer encoded. It makes one attempt, because a later one might overtake the caller's next call.
+    pub(crate) fn of_plain_call(call: PlainCall, key: &[u8]) -> Self {
+        let PlainCall { to, callee, message, payload, handlers, must_exist, deadline, wait } = call;
+        let call = Box::new(Call {
             to,
             callee,
-            message: id,
-            payload: Vec::new(),
+            message,
+            payload,
             decode: |_, bytes| Ok(Box::new(bytes.to_vec())),
             handlers,
-            key: None,
+            key: Some(key.into()),
             is_compared: true,
-            must_exist: false,
+            is_retried: false,
+            must_exist,
             deadline,
             wait,
-        };
-        Self(State::Ready(call.with_message(message)), PhantomData)
-    }
-
-    pub(crate) fn with_key(mut self, key: &[u8]) -> Self {
-        match &mut self.0 {
-            State::Ready(Ok(call)) if key.len() <= MAX_KEY => call.key = Some(key.into()),
-            State::Ready(call @ Ok(_)) => *call = Err(CallError::BadKey),
-            _ => {}
-        }
-        self
+        });
+        let is_valid = key.len() <= MAX_KEY;
+        Self(State::Ready(is_valid.then_some(call).ok_or(CallError::BadKey)), PhantomData)
     }
 }
 
@@ -260,7 +256,7 @@ impl State {
                 Self::Running(call) => return call.as_mut().poll(cx),
                 Self::Ready(call) => {
                     let call = std::mem::replace(call, Err(CallError::Interrupted))?;
-                    *self = Self::Running(Box::pin(async move { call.run().await }));
+                    *self = Self::Running(call.begin());
                 }
             }
         }
@@ -277,6 +273,18 @@ impl Call {
     fn with_message(self, message: &dyn Value) -> Result<Box<Self>, CallError> {
         let payload = self.to.encode(self.callee.kind.species, message)?;
         Ok(Box::new(Self { payload: payload.0.clone(), ..self }))
+    }
+
+    fn begin(self: Box<Self>) -> BoxFuture<'static, Result<AnyAnswer, CallError>> {
+        let Some(interceptor) = interception::current().filter(|_| self.key.is_none()) else {
+            return Box::pin(async move { self.run().await });
+        };
+        // The commit of the key's receipt shows that the answer is fresh.
+        let Self {
+            to, callee, message, payload, handlers, must_exist, deadline, wait, decode, ..
+        } = *self;
+        let call = PlainCall { to, callee, message, payload, handlers, must_exist, deadline, wait };
+        Box::pin(Reply::with_key(interceptor, call, Completion::new(None, decode)))
     }
 
     async fn run(&self) -> Result<AnyAnswer, CallError> {
@@ -307,12 +315,14 @@ impl Call {
         // All attempts carry the time of the first. A call never starts a bird that was stopped after the call was
         // made, so no retry can start a bird that is stopped meanwhile.
         let made = plane.hlc();
-        let deadline = plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE);
-        let per_attempt = if self.message == PATCH {
-            plane.settings.restart_deadline()
-        } else {
-            plane.settings.call_deadline
+        let per_attempt = match self.deadline {
+            Some(within) if !self.is_retried => within,
+            _ if self.message == PATCH => plane.settings.restart_deadline(),
+            _ => plane.settings.call_deadline,
         };
+        let in_all =
+            if self.is_retried { self.deadline.unwrap_or(KEYED_DEADLINE) } else { per_attempt };
+        let deadline = plane.now() + in_all;
         let mut backoff = Backoff::CALLS;
         let mut crashes = 0;
         let mut is_in_doubt = false;
@@ -348,6 +358,9 @@ impl Call {
                     return (self.decode)(plane, &outcomes::first_answer(&self.to, key).await?);
                 }
                 _ => return Err(error),
+            }
+            if !self.is_retried {
+                return Err(error);
             }
             let left = deadline.since(plane.now());
             let pause = backoff.advance();

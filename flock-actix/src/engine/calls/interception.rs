@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use flock_proto::MessageId;
 
-use crate::base::codec::Value;
 use crate::base::error::CallError;
 use crate::cluster::delivery::pending_calls::PendingCaller;
 use crate::cluster::delivery::send::Target;
@@ -23,24 +22,25 @@ pub(crate) trait Interceptor: Send + Sync {
     /// If not, messages go out as they do from any other code.
     fn is_active(&self) -> bool;
 
-    /// Makes the call with an idempotency key, and gives `caller` its outcome.
+    /// Sends the call at once, with an idempotency key, and gives `caller` its outcome.
     fn call_with_key(
         self: Arc<Self>,
-        call: PlainCall<'_>,
+        call: PlainCall,
         caller: Arc<dyn PendingCaller>,
     ) -> Result<(), CallError>;
 
-    /// Whether a message that can have no key may go out: a cast, or a call to a bird that isn't durable.
+    /// Whether a message that can have no key may go out: anything but a call to a durable bird through its `BirdRef`.
     fn admit_without_key(&self) -> Result<(), CallError>;
 }
 
 /// A call to a durable bird, for which the caller has named no key.
-pub(crate) struct PlainCall<'a> {
+pub(crate) struct PlainCall {
     pub(crate) to: Target,
     pub(crate) callee: &'static Callee,
-    pub(crate) id: MessageId,
-    pub(crate) message: &'a dyn Value,
+    pub(crate) message: MessageId,
+    pub(crate) payload: Vec<u8>,
     pub(crate) handlers: &'static Handlers,
+    pub(crate) must_exist: bool,
     pub(crate) deadline: Option<Duration>,
     pub(crate) wait: bool,
 }
@@ -52,7 +52,7 @@ pub(crate) fn within<R>(interceptor: Option<Arc<dyn Interceptor>>, code: impl Fn
 
 /// The body of a transaction has none, because it follows rules of its own.
 #[inline]
-pub(super) fn current() -> Option<Arc<dyn Interceptor>> {
+pub(crate) fn current() -> Option<Arc<dyn Interceptor>> {
     if !cfg!(feature = "ws") {
         return None;
     }
@@ -61,6 +61,11 @@ pub(super) fn current() -> Option<Arc<dyn Interceptor>> {
 }
 
 #[inline]
-pub(super) fn refuses_cast() -> bool {
-    current().is_some_and(|interceptor| interceptor.admit_without_key().is_err())
+pub(crate) fn admit_without_key() -> Result<(), CallError> {
+    current().map_or(Ok(()), |interceptor| interceptor.admit_without_key())
+}
+
+#[inline]
+pub(crate) fn refuses_cast() -> bool {
+    admit_without_key().is_err()
 }

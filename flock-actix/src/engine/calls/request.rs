@@ -277,20 +277,22 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         interceptor: Arc<dyn Interceptor>,
         waker: Option<&Waker>,
     ) -> Reply<M::Result> {
-        let completion = Completion::new(waker, decode_answer::<B, M>);
+        let to = self.to.into_target();
+        let payload = match to.encode(B::SPECIES, &self.message) {
+            Ok(payload) => payload.0.clone(),
+            Err(error) => return Reply::failed(error),
+        };
         let call = PlainCall {
-            to: self.to.into_target(),
+            to,
             callee: &const { Callee::of::<B, M>() },
-            id: B::ID,
-            message: &self.message,
+            message: B::ID,
+            payload,
             handlers: message_handler::of::<B>(),
+            must_exist: false,
             deadline: self.deadline,
             wait: self.wait,
         };
-        match interceptor.call_with_key(call, completion.clone()) {
-            Ok(()) => Reply::of_encoded(completion, Underway::new(&Callee::NONE)),
-            Err(error) => Reply::failed(error),
-        }
+        Reply::with_key(interceptor, call, Completion::new(waker, decode_answer::<B, M>))
     }
 }
 
@@ -366,6 +368,17 @@ impl<R> Reply<R> {
 }
 
 impl<R: Send + 'static> Reply<R> {
+    pub(crate) fn with_key(
+        interceptor: Arc<dyn Interceptor>,
+        call: PlainCall,
+        completion: Arc<Completion<R>>,
+    ) -> Self {
+        match interceptor.call_with_key(call, completion.clone()) {
+            Ok(()) => Self::of_encoded(completion, Underway::new(&Callee::NONE)),
+            Err(error) => Self::failed(error),
+        }
+    }
+
     pub(crate) fn of_attempt(
         plane: &Arc<DataPlane>,
         attempt: Attempt<'_>,

@@ -9,7 +9,6 @@ use flock_proto::BirdName;
 
 use crate::base::error::{CallError, TransactionRefusal};
 use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
-use crate::engine::calls::interception;
 
 tokio::task_local! {
     static CURRENT: Restriction;
@@ -40,13 +39,14 @@ impl SenderScope {
 
     /// Runs `send` as its sender would have. The error is a refusal of which the sender's transaction doesn't learn.
     pub(crate) fn resume(self, send: impl FnOnce()) -> Result<(), TransactionRefusal> {
+        let send = || Deferral::within(self.deferred, send);
         if self.thread == thread::current().id() {
-            Deferral::within(self.deferred, send);
+            send();
             return Ok(());
         }
         let restriction = Restriction { allows_all: !self.is_in_body, ..Restriction::default() };
         CURRENT.sync_scope(restriction, || {
-            interception::within(None, || Deferral::within(self.deferred, send));
+            send();
             CURRENT.with(|current| current.first_mistake.get().cloned()).map_or(Ok(()), Err)
         })
     }

@@ -31,7 +31,7 @@ use crate::engine::bird::{Hears, Wire};
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::engine::calls::deferred_casts::{Deferral, MessageKind};
 use crate::engine::calls::request::{Reply, Unsent};
-use crate::engine::calls::restriction;
+use crate::engine::calls::{interception, restriction};
 use crate::engine::flock::router::Router;
 
 impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
@@ -39,9 +39,12 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 
     fn handle(
         &mut self,
-        Call { to, message, span, deferred, origin, deadline }: Call<B, M>,
+        Call { to, message, span, deferred, is_withheld, origin, deadline }: Call<B, M>,
         _: &mut Context<Self>,
     ) -> Self::Result {
+        if is_withheld {
+            return Reply::failed(CallError::OutcomeUnknown);
+        }
         let _entered = span.map(|span| span.entered());
         let Some(message) = message.take() else {
             super::measurement::rejected(&to.to, &CallKind::new(B::SPECIES, B::NAME));
@@ -95,7 +98,8 @@ fn answer<R>(caller: Option<Caller<R>>, outcome: Result<R, CallError>) {
 impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
     type Result = ();
 
-    fn handle(&mut self, Cast { to, message, span, deferred }: Cast<B, M>, _: &mut Context<Self>) {
+    fn handle(&mut self, cast: Cast<B, M>, _: &mut Context<Self>) {
+        let Cast { to, message, span, deferred, is_withheld: false } = cast else { return };
         let _entered = span.map(|span| span.entered());
         let Some(message) = message.take() else {
             let why = "too many messages wait for routers, or a transaction has refused it";
@@ -118,6 +122,7 @@ pub struct Call<B, M> {
     pub(crate) message: Queued<M>,
     span: Option<Span>,
     deferred: Option<Deferral>,
+    is_withheld: bool,
     origin: CallOrigin,
     deadline: Option<Duration>,
 }
@@ -125,8 +130,17 @@ pub struct Call<B, M> {
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        let Cast { to, message, span, deferred } = Cast::of(to, message, MessageKind::Call);
-        Self { to, message, span, deferred, origin: CallOrigin::current(), deadline: None }
+        let Cast { to, message, span, deferred, is_withheld } =
+            Cast::of(to, message, MessageKind::Call);
+        Self {
+            to,
+            message,
+            span,
+            deferred,
+            is_withheld,
+            origin: CallOrigin::current(),
+            deadline: None,
+        }
     }
 
     /// Sets how long the router waits for the answer, as [`Outgoing::deadline`](crate::calls::Outgoing::deadline)
@@ -148,6 +162,8 @@ pub struct Cast<B, M> {
     pub(crate) message: Queued<M>,
     span: Option<Span>,
     deferred: Option<Deferral>,
+    /// Whether the sender is a socket's command that may have sent this before.
+    is_withheld: bool,
 }
 
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
@@ -165,7 +181,8 @@ impl<B: Hears<M>, M: Wire> Cast<B, M> {
         let message =
             if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
         let deferred = Deferral::current(kind);
-        Self { to: to.clone(), message, span: spans::are_on().then(Span::current), deferred }
+        let span = spans::are_on().then(Span::current);
+        Self { to: to.clone(), message, span, deferred, is_withheld: interception::refuses_cast() }
     }
 }
 

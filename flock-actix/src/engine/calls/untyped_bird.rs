@@ -17,8 +17,8 @@ use crate::cluster::delivery::send::Target;
 use crate::engine::calls::callee::Callee;
 use crate::engine::calls::deferred_casts::Deferral;
 use crate::engine::calls::request::Reply;
-use crate::engine::calls::restriction;
 use crate::engine::calls::underway::Attempt;
+use crate::engine::calls::{interception, restriction};
 
 /// How a `BirdRecipient` is sent and stored.
 #[derive(Clone, Serialize, Deserialize)]
@@ -64,6 +64,7 @@ impl UntypedBird {
         deadline: Option<Duration>,
     ) -> Result<Reply<R>, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
+        interception::admit_without_key()?;
         let body = plane.encode(self.to.name().as_str(), message)?;
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         Ok(self.call_encoded(plane, &body.0, within, |plane, answer| {
@@ -90,7 +91,7 @@ impl UntypedBird {
     }
 
     pub(super) fn do_send(&self, message: &dyn Value) {
-        let Some(plane) = self.to.home() else { return };
+        let Some(plane) = self.to.home().filter(|_| !interception::refuses_cast()) else { return };
         let name = self.to.name();
         // The refusal ends the transaction from which this is sent.
         if self.callee.is_durable && restriction::refuse_plain_call(name).is_err() {

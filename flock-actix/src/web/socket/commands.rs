@@ -152,6 +152,8 @@ struct PendingCommand {
     backoff: Backoff,
     /// Whether this server repeats the command, because an attempt has left its outcome in doubt.
     is_retried: bool,
+    /// Whether an attempt on this server has sent a message without a key.
+    has_sent_without_key: bool,
 }
 
 enum Step {
@@ -179,6 +181,7 @@ impl Commands {
             age,
             backoff: BACKOFF,
             is_retried: false,
+            has_sent_without_key: false,
         });
     }
 
@@ -208,6 +211,7 @@ impl Commands {
                         && !guard.has_stopped() =>
                 {
                     first.is_retried = true;
+                    first.has_sent_without_key |= guard.has_sent_without_key();
                     self.step = Some(Step::Pause(Box::pin(sleep(first.backoff.advance()))));
                 }
                 _ => return self.acknowledge(outcome),
@@ -235,8 +239,8 @@ impl Commands {
         if is_resent && !run.is_bird_durable {
             return Err(not_repeatable());
         }
-        let is_repeat = is_resent || command.is_retried;
-        let guard = Arc::new(RepeatGuard::new(&command.id, self.user.clone(), is_repeat));
+        let needs_keys = is_resent || command.has_sent_without_key;
+        let guard = Arc::new(RepeatGuard::new(&command.id, self.user.clone(), needs_keys));
         let key = CommandKey { key: guard.key("").into(), guard: guard.clone() };
         let begin = || (run.begin)(command.text.clone(), &self.user, key, self.flock.clone());
         Ok(Attempt { answer: guarded(&guard, begin)??, guard })

@@ -1,16 +1,18 @@
 //! Keeps a command that runs again from taking effect twice.
 //!
 //! Each of its calls to a durable bird gets a key, so a repeat gets the answers of the first run, and goes the same way.
-//! A repeat stops at a message that can have no key, and at a call that differs from the first run's.
+//! A repeat stops at a call that differs from the first run's. It also stops at a message that can have no key, unless it
+//! is certain that no earlier run has sent one.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
 
 use flock_proto::BirdName;
-use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
+use crate::base::codec;
 use crate::base::collections::SortedMap;
 use crate::base::error::CallError;
 use crate::base::runtime::lock;
@@ -22,28 +24,28 @@ use crate::engine::calls::interception::{Interceptor, PlainCall};
 pub(super) struct RepeatGuard {
     id: String,
     user: Arc<str>,
-    /// Whether the command may have run before, on any nest.
-    is_repeat: bool,
+    /// Whether an earlier run, on any nest, may have sent a message without a key.
+    needs_keys: bool,
+    has_sent_without_key: AtomicBool,
     /// Whether the command has said that it is safe to repeat.
     is_off: AtomicBool,
     has_stopped: AtomicBool,
     /// Whether the server may repeat the command if its outcome is in doubt.
     allows_retry: AtomicBool,
-    /// For each bird, the task of the latest call. It returns the number for the next call's key. That call waits for
-    /// it, because calls with keys aren't ordered.
-    latest_calls: Mutex<SortedMap<BirdName, JoinHandle<u32>>>,
+    numbers: Mutex<SortedMap<BirdName, KeyNumbers>>,
 }
 
 impl RepeatGuard {
-    pub(super) fn new(id: &str, user: Arc<str>, is_repeat: bool) -> Self {
+    pub(super) fn new(id: &str, user: Arc<str>, needs_keys: bool) -> Self {
         Self {
             id: id.into(),
             user,
-            is_repeat,
+            needs_keys,
+            has_sent_without_key: AtomicBool::new(false),
             is_off: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
             allows_retry: AtomicBool::new(false),
-            latest_calls: Mutex::default(),
+            numbers: Mutex::default(),
         }
     }
 
@@ -69,19 +71,38 @@ impl RepeatGuard {
         self.has_stopped.load(Relaxed)
     }
 
-    async fn make_call(
-        &self,
-        call: DurableCall<Vec<u8>>,
-        number: u32,
-    ) -> Result<Vec<u8>, CallError> {
-        if self.has_stopped() {
-            return Err(CallError::OutcomeUnknown);
+    pub(super) fn has_sent_without_key(&self) -> bool {
+        self.has_sent_without_key.load(Relaxed)
+    }
+
+    fn on_failure(&self, error: &CallError, bird: BirdName, number: u32, digest: u64) {
+        match error {
+            CallError::KeyReused => return self.has_stopped.store(true, Relaxed),
+            // The key would only give this error again.
+            CallError::Unfinished => {}
+            _ => lock(&self.numbers).entry(bird).or_default().failed.push((number, digest)),
         }
-        let outcome = call.with_key(self.key(&format!(".{number}")).as_bytes()).await;
-        outcome.inspect_err(|error| match error {
-            CallError::KeyReused => self.has_stopped.store(true, Relaxed),
-            _ => self.allow_retry(),
-        })
+        self.allow_retry();
+    }
+}
+
+/// Numbers the keys of the calls to one bird, in the order of their sending.
+#[derive(Default)]
+struct KeyNumbers {
+    next: u32,
+    /// The number of each call that has failed, with the digest of its message.
+    failed: Vec<(u32, u64)>,
+}
+
+impl KeyNumbers {
+    /// A command that tries a failed call again uses the same key. Otherwise a repeat could find the first key unused,
+    /// although the call has taken effect.
+    fn take(&mut self, digest: u64) -> u32 {
+        if let Some(at) = self.failed.iter().position(|(_, failed)| *failed == digest) {
+            return self.failed.remove(at).0;
+        }
+        self.next += 1;
+        self.next - 1
     }
 }
 
@@ -92,39 +113,37 @@ impl Interceptor for RepeatGuard {
 
     fn call_with_key(
         self: Arc<Self>,
-        call: PlainCall<'_>,
+        call: PlainCall,
         caller: Arc<dyn PendingCaller>,
     ) -> Result<(), CallError> {
+        if self.has_stopped() {
+            return Err(CallError::OutcomeUnknown);
+        }
         let plane = call.to.home().ok_or(CallError::Unbound)?.clone();
         let bird = call.to.name().clone();
-        let call = DurableCall::of_plain_call(call);
-        let mut latest_calls = lock(&self.latest_calls);
-        let previous = latest_calls.remove(&bird);
-        let guard = self.clone();
-        let task = async move {
-            let number = match previous {
-                // That task is cancelled only together with this one.
-                Some(previous) => previous.await.unwrap_or_default(),
-                None => 0,
-            };
-            let outcome = guard.make_call(call, number).await;
-            // A call without effect leaves its key to the next. Otherwise, if the command tries again and succeeds, a
-            // repeat would find the first key unused.
-            let is_key_free = outcome.as_ref().is_err_and(|error| {
-                // A keyed call fails with `Overloaded` only if it was shed.
-                *error == CallError::Overloaded || !error.leaves_doubt()
-            });
+        let digest = codec::digest(&call.payload) ^ call.message.0;
+        let number = lock(&self.numbers).entry(bird.clone()).or_default().take(digest);
+        let call = DurableCall::of_plain_call(call, self.key(&format!(".{number}")).as_bytes());
+        let mut task = Box::pin(async move {
+            let outcome = call.await;
+            if let Err(error) = &outcome {
+                self.on_failure(error, bird, number, digest);
+            }
             caller.end(outcome.as_deref().map(|answer| (&plane, answer)).map_err(Clone::clone));
-            number + u32::from(!is_key_free)
-        };
-        latest_calls.insert(bird, tokio::spawn(task.in_current_span()));
+        });
+        // The first poll sends the call, so that the command's next message can't overtake it.
+        if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            tokio::spawn(task.in_current_span());
+        }
         Ok(())
     }
 
     fn admit_without_key(&self) -> Result<(), CallError> {
-        if self.is_repeat {
+        if self.needs_keys || self.has_stopped() {
             self.has_stopped.store(true, Relaxed);
+            return Err(CallError::OutcomeUnknown);
         }
-        if self.has_stopped() { Err(CallError::OutcomeUnknown) } else { Ok(()) }
+        self.has_sent_without_key.store(true, Relaxed);
+        Ok(())
     }
 }
