@@ -31,6 +31,9 @@ use crate::engine::calls::send_queue::TurnOutcome;
 /// How often a call looks whether a group is still empty.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
+/// About how much memory a message takes beside its bytes, while it waits for a commit.
+const DEFERRED_OVERHEAD: usize = 256;
+
 #[derive(Clone)]
 pub(super) struct AnyGroup {
     pub(super) plane: Arc<DataPlane>,
@@ -75,8 +78,14 @@ impl AnyGroup {
         let Some(deferral) = Deferral::of_cast(self.receiver()) else {
             return interception::within(None, || send(self, message));
         };
+        let bytes = DEFERRED_OVERHEAD + message.len();
+        if !deferral.has_room(&self.plane, self.receiver(), bytes) {
+            let why =
+                "those that wait for a commit have used up their memory (`Builder::inbox_bytes`)";
+            return recipients::lose_cast(&self.plane, &why);
+        }
         let group = self.clone();
-        deferral.keep_with(self.receiver(), message.len(), move |outcome| match outcome {
+        deferral.keep_with(&self.plane, self.receiver(), bytes, move |outcome| match outcome {
             TurnOutcome::Committed => send(&group, message),
             TurnOutcome::Undone => {}
             TurnOutcome::Unknown => recipients::lose_cast(&group.plane, &IN_DOUBT),

@@ -17,6 +17,9 @@ type Outcome = Result<(), MethodError>;
 /// The id of the sender whose `hatch` casts, and then calls.
 const EAGER: u32 = 1000;
 
+/// More casts than fit into a mailbox of [`start_small`].
+const CHATTER: u32 = 3000;
+
 #[derive(Hatch)]
 struct Listener {
     #[hatch(default)]
@@ -28,6 +31,10 @@ impl Listener {
     #[message(type = Hear)]
     fn hear(&mut self, number: u32) {
         self.heard.push(number);
+    }
+
+    fn read(&mut self, text: String) {
+        self.heard.push(text.len() as u32);
     }
 
     fn heard(&self) -> Vec<u32> {
@@ -51,6 +58,11 @@ const DEFERRED: [Way; 4] = [Way::Direct, Way::Router, Way::Recipient, Way::Broad
 #[rtype(result = "Vec<u32>")]
 struct CastAndAsk;
 
+/// Casts more to the listener 0 than its mailbox takes, and then makes a call that waits for room.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "bool")]
+struct ChatterAndAsk;
+
 #[derive(Hatch)]
 struct Speaker {
     turns: Stored<u32>,
@@ -59,7 +71,7 @@ struct Speaker {
     diary: Diary,
 }
 
-#[species("speaker", id = u32, handlers(CastAndAsk))]
+#[species("speaker", id = u32, handlers(CastAndAsk, ChatterAndAsk))]
 impl Speaker {
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
         let speaker = Self::fill(id, bird)?;
@@ -91,11 +103,38 @@ impl Speaker {
     }
 
     /// Returns how many casts `try_send` has taken.
-    fn flood(&self) -> u32 {
+    fn flood(&self, bytes: usize) -> usize {
         let listener = listener(&self.flock);
-        (0..).take_while(|number| listener.try_send(Hear { number: *number }).is_ok()).count()
-            as u32
+        (0..).take_while(|_| listener.try_send(text(bytes)).is_ok()).count()
     }
+
+    fn chatter(&mut self, way: Way) {
+        *self.turns.write() += 1;
+        (0..CHATTER).for_each(|number| send(&self.flock, way, number));
+    }
+
+    /// The speakers 0 and 1 pass this back and forth.
+    fn relay(&mut self, hops: u32) {
+        *self.turns.write() += 1;
+        self.diary.note("relays");
+        if hops > 1 {
+            speaker(&self.flock, hops % 2).do_send(SpeakerRelayMessage { hops: hops - 1 });
+        }
+    }
+}
+
+impl Handler<ChatterAndAsk> for Speaker {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, _: ChatterAndAsk, _: &mut Context<Self>) -> Self::Result {
+        self.chatter(Way::Direct);
+        let call = listener(&self.flock).send(text(100_000)).wait_when_full().at_once();
+        Box::pin(async move { call.await.is_ok() })
+    }
+}
+
+fn text(bytes: usize) -> ListenerReadMessage {
+    ListenerReadMessage { text: "x".repeat(bytes) }
 }
 
 impl Handler<CastAndAsk> for Speaker {
@@ -134,7 +173,14 @@ fn species(nest: Builder) -> Builder {
 }
 
 async fn start(nests: usize) -> Bench {
-    let bench = Bench::with(nests, species).await;
+    with_group(Bench::with(nests, species).await)
+}
+
+async fn start_small() -> Bench {
+    with_group(Bench::with(1, |nest| species(nest).inbox_bytes(200_000)).await)
+}
+
+fn with_group(bench: Bench) -> Bench {
     let group = bench.nest(0).group::<Hear>("listeners").unwrap();
     group.join(Recipient::from(listener(bench.nest(0)))).unwrap();
     bench
@@ -258,10 +304,43 @@ async fn a_bird_that_moves_sends_its_waiting_casts_first() {
 
 #[simulated::test]
 async fn try_send_refuses_casts_that_would_not_fit_after_the_commit() {
-    let bench = Bench::with(1, |nest| species(nest).inbox_bytes(1 << 20)).await;
-    let taken = speaker(bench.nest(0), 1).flood().await.unwrap();
-    assert!(taken > 0);
-    assert_eq!((heard(&bench).await, lost(&bench).await), (Vec::from_iter(0..taken), 0));
+    for bytes in [0, 50_000] {
+        let bench = Bench::with(1, |nest| species(nest).inbox_bytes(1 << 20)).await;
+        let taken = speaker(bench.nest(0), 1).flood(bytes).await.unwrap();
+        assert!(taken > 0);
+        assert_eq!((heard(&bench).await.len(), lost(&bench).await), (taken, 0));
+    }
+}
+
+#[simulated::test]
+async fn casts_that_wait_for_a_commit_are_lost_beyond_their_memory() {
+    for way in [Way::Direct, Way::Broadcast] {
+        let bench = start_small().await;
+        bench.store.set(Commits::Wait);
+        let said = speaker(bench.nest(0), 1).chatter(way).deadline(PATIENCE).at_once();
+        bench.store.holds().await;
+        assert!(lost(&bench).await > 0);
+        bench.store.set(Commits::Pass);
+        said.await.unwrap();
+        let heard = heard(&bench).await;
+        assert!(!heard.is_empty() && heard.is_sorted());
+        assert_eq!(heard.len() as u64 + lost(&bench).await, u64::from(CHATTER));
+    }
+}
+
+#[simulated::test]
+async fn a_call_behind_waiting_casts_can_wait_for_room() {
+    let bench = start_small().await;
+    assert_eq!(speaker(bench.nest(0), 1).send(ChatterAndAsk).await, Ok(true));
+}
+
+#[simulated::test]
+async fn the_last_nest_lets_a_chain_of_casts_finish() {
+    let bench = start(1).await;
+    bench.store.memory.set_delay(Duration::from_millis(10));
+    speaker(bench.nest(0), 1).do_send(SpeakerRelayMessage { hops: 30 });
+    bench.nest(0).leave().await.unwrap();
+    assert_eq!(bench.diary.lines("relays").len(), 30);
 }
 
 #[simulated::test]

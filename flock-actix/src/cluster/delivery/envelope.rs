@@ -174,7 +174,7 @@ impl Envelope {
 
     /// Estimates what a typed message holds on the heap, by its encoded size. Runs user code.
     #[cold]
-    pub(super) fn content(&self, plane: &Arc<DataPlane>) -> usize {
+    pub(crate) fn content(&self, plane: &Arc<DataPlane>) -> usize {
         let Self::Typed(typed) = self else { return 0 };
         let (species, message) = typed.message();
         let encoded =

@@ -4,6 +4,8 @@
 //!
 //! On the last nest, birds may still send to each other in `before_end`. So a bird that has ended *lingers* until all have.
 //! If another bird sends it a message meanwhile, it hatches again as after a move, handles the message, and ends again.
+//!
+//! Each cast of a durable bird waits for a commit, so a chain of them is slow. No further bird ends while one goes on.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -46,6 +48,11 @@ impl State {
         if is_sent_by_bird() {
             self.rare().last_words.is_addressed = true;
         }
+    }
+
+    fn is_about_to_take_casts(&mut self) -> bool {
+        matches!(self.phase, BirdPhase::Running | BirdPhase::Hatching | BirdPhase::Waiting(_))
+            && self.inbox.up_to_last_cast() > 0
     }
 
     /// Whether the last nest must wait for this bird.
@@ -126,7 +133,19 @@ impl DataPlane {
 
     /// Ends all birds, also those that their last messages start. Resolves when all linger.
     pub(crate) async fn end_last_birds(self: Arc<Self>) {
+        let time_for_chains = self.shutdown.time_to_leave(self.now()) / 4;
+        let chains_end = self.now() + time_for_chains.min(self.settings.drain_timeout);
+        let mut has_seen_chain = false;
         loop {
+            let is_any_deferred = self.casts.is_any_deferred();
+            has_seen_chain |= is_any_deferred;
+            if has_seen_chain
+                && self.now() < chains_end
+                && (is_any_deferred || self.table.any(State::is_about_to_take_casts))
+            {
+                sleep(LOOK_AGAIN).await;
+                continue;
+            }
             let mut is_busy = false;
             for entry in self.table.entries() {
                 is_busy |= entry.with(|state| {

@@ -15,9 +15,11 @@ use std::sync::{Arc, Weak};
 use crate::base::error::CallError;
 use crate::base::runtime::threads::SendingThread;
 use crate::base::runtime::{activity, task_set};
+use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::envelope::Envelope;
 use crate::cluster::delivery::send::Target;
 use crate::engine::calls::send_queue::{QueuedMessage, SendQueue, SharedOutcome, TurnOutcome};
+use crate::engine::calls::{interception, underway};
 use crate::engine::durability::Engine;
 
 /// Why a cast counts as lost after [`TurnOutcome::Unknown`].
@@ -163,14 +165,35 @@ impl Deferral {
         self.queue.flushed()
     }
 
-    /// Queues a message to a bird.
-    pub(super) fn keep(self, to: &Target, message: Envelope) {
+    /// Whether a cast of about this size may wait for this receiver.
+    pub(crate) fn has_room(&self, plane: &DataPlane, receiver: u64, bytes: usize) -> bool {
+        self.queue.has_room(&plane.settings.messages, receiver, bytes, true)
+    }
+
+    /// Queues a message to a bird, or returns it if there is no room. A call that may `wait` for room is always queued.
+    pub(super) fn keep(
+        self,
+        plane: &Arc<DataPlane>,
+        to: &Target,
+        message: Envelope,
+        wait: bool,
+    ) -> Result<(), Envelope> {
+        let (bytes, is_cast) = (message.size() + message.content(plane), !message.info().is_call);
+        if !wait && !self.queue.has_room(&plane.settings.messages, to.hash(), bytes, is_cast) {
+            return Err(message);
+        }
         let bird = to.clone();
-        self.keep_with(to.hash(), message.size(), move |outcome| {
+        self.keep_with(plane, to.hash(), bytes, move |outcome| {
             let Some(plane) = bird.home() else { return };
             let name = bird.name().as_str();
             match outcome {
-                TurnOutcome::Committed => plane.dispatch_or_fail(name, message),
+                TurnOutcome::Committed => {
+                    if let Err(no_room) = plane.dispatch(name, bird.hash(), message)
+                        && let Some(room) = underway::wait_or_lose(plane, &bird, no_room, wait)
+                    {
+                        plane.spawn(room);
+                    }
+                }
                 _ if message.info().is_call => {
                     let reason = "its transaction was undone".into();
                     message.fail(CallError::NotStored { reason });
@@ -182,19 +205,25 @@ impl Deferral {
                 }
             }
         });
+        Ok(())
     }
 
     /// Queues a message of about this size. `pass_on` sends or drops it, on any thread.
     pub(crate) fn keep_with(
         self,
+        plane: &DataPlane,
         receiver: u64,
         bytes: usize,
         pass_on: impl FnOnce(TurnOutcome) + Send + 'static,
     ) {
-        let thread = SendingThread::current();
-        let pass_on = Box::new(move |outcome| thread.act_for(|| send_now(|| pass_on(outcome))));
+        let (thread, counted) = (SendingThread::current(), plane.casts.count_deferred());
+        let pass_on = Box::new(move |outcome| {
+            thread.act_for(|| interception::within(None, || send_now(|| pass_on(outcome))));
+            drop(counted);
+        });
         let Self { queue, outcome, .. } = self;
-        queue.push(QueuedMessage { receiver, bytes: bytes.max(1), outcome, pass_on });
+        let message = QueuedMessage { receiver, bytes: bytes.max(1), outcome, pass_on };
+        queue.push(message, Some(&plane.settings.messages));
     }
 }
 

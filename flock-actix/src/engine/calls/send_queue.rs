@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use crate::base::runtime::lock;
 use crate::base::runtime::panics::caught;
+use crate::cluster::memory::messages::{MessageBudget, QueueCharge};
 
 /// What has become of the turn or the transaction that has sent a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,17 @@ struct State {
     messages: VecDeque<QueuedMessage>,
     /// The bytes that wait for each receiver. A message counts until it has been passed on.
     bytes: HashMap<u64, usize>,
+    /// The size of `messages`.
+    total: usize,
+    charge: Option<QueueCharge>,
     is_flushing: bool,
+}
+
+impl State {
+    fn set_total(&mut self, total: usize) {
+        self.total = total;
+        self.charge.iter_mut().for_each(|charge| charge.set(total));
+    }
 }
 
 pub(super) struct QueuedMessage {
@@ -57,8 +68,26 @@ impl SendQueue {
         lock(&self.0).bytes.get(&receiver).copied().unwrap_or(0)
     }
 
-    pub(super) fn push(&self, message: QueuedMessage) {
+    /// The messages to each receiver have the limit of a mailbox, and all together count against the nest's limit.
+    pub(super) fn has_room(
+        &self,
+        budget: &MessageBudget,
+        receiver: u64,
+        bytes: usize,
+        is_cast: bool,
+    ) -> bool {
+        let state = lock(&self.0);
+        let ahead = state.bytes.get(&receiver).copied().unwrap_or(0);
+        budget.admits(ahead, bytes, || is_cast) && budget.admits(0, state.total + bytes, || is_cast)
+    }
+
+    pub(super) fn push(&self, message: QueuedMessage, budget: Option<&Arc<MessageBudget>>) {
         let mut state = lock(&self.0);
+        if state.charge.is_none() {
+            state.charge = budget.map(QueueCharge::new);
+        }
+        let total = state.total + message.bytes;
+        state.set_total(total);
         // If the outcome is set after this look, the thread that sets it finds the message.
         let is_ready = message.outcome().is_some();
         *state.bytes.entry(message.receiver).or_default() += message.bytes;
@@ -73,7 +102,7 @@ impl SendQueue {
     pub(crate) fn flushed(&self) -> impl Future<Output = ()> + Send + use<> {
         let (done, flushed) = oneshot::channel::<()>();
         let pass_on = Box::new(move |_| drop(done));
-        self.push(QueuedMessage { receiver: 0, bytes: 1, outcome: None, pass_on });
+        self.push(QueuedMessage { receiver: 0, bytes: 1, outcome: None, pass_on }, None);
         async { _ = flushed.await }
     }
 
@@ -86,6 +115,8 @@ impl SendQueue {
         while let Some(outcome) = state.messages.front().and_then(QueuedMessage::outcome)
             && let Some(QueuedMessage { receiver, bytes, pass_on, .. }) = state.messages.pop_front()
         {
+            let total = state.total - bytes;
+            state.set_total(total);
             // Encoding or dropping a message runs the user's code.
             drop(state);
             if let Err(panic) = caught(|| pass_on(outcome)) {

@@ -148,7 +148,7 @@ impl Underway {
         let sender = MessageSender { plane, to: &to, path: &path, callee };
         let sent = match sender.over_link(unsent, &info, within) {
             Some(sent) => sent,
-            None => sender.in_envelope(unsent, &info, parent, deferral),
+            None => sender.in_envelope(unsent, &info, parent, deferral, wait),
         };
         drop(path);
         match sent {
@@ -188,13 +188,11 @@ impl Underway {
             .then(|| Measurement::begin(plane, info.weight, span.clone()));
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
         let envelope = span.map(Parent::Local).into_iter().fold(envelope, Envelope::traced);
-        let no_room = if let Some(deferral) = deferral {
-            deferral.keep(to, envelope);
-            None
-        } else {
-            to.dispatch(plane, &DeliveryPath::Unknown, envelope).err()
+        let sent = match deferral {
+            Some(deferral) => deferral.keep(plane, to, envelope, wait),
+            None => to.dispatch(plane, &DeliveryPath::Unknown, envelope),
         };
-        let room = no_room.and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
+        let room = sent.err().and_then(|no_room| wait_or_lose(plane, to, no_room, wait));
         let extras = (room.is_some() || measurement.is_some())
             .then(|| Box::new(Extras { room, _permit: None, measurement }));
         let route = measurement::route_of(plane, to);
@@ -338,7 +336,7 @@ pub(super) fn try_cast<const REFUSES_EARLY: bool>(
     let sender = MessageSender { plane, to, path: &path, callee };
     sender.over_link(unsent, &info, CAST_LIFETIME).unwrap_or_else(|| {
         info.deadline = plane.now() + CAST_LIFETIME;
-        sender.in_envelope(unsent, &info, parent, deferral)
+        sender.in_envelope(unsent, &info, parent, deferral, false)
     })
 }
 
@@ -380,6 +378,7 @@ impl MessageSender<'_> {
         info: &CallInfo,
         parent: Option<Parent>,
         deferral: Option<Deferral>,
+        wait: bool,
     ) -> Sent {
         #[cfg(feature = "testing")]
         if let Err(error) = recode(self.plane, self.callee, unsent.slot()) {
@@ -389,11 +388,11 @@ impl MessageSender<'_> {
             Some(parent) => unsent.make_envelope(info).traced(parent),
             None => unsent.make_envelope(info),
         };
-        if let Some(deferral) = deferral {
-            deferral.keep(self.to, envelope);
-            return Sent::Accepted;
-        }
-        match self.to.dispatch(self.plane, self.path, envelope) {
+        let sent = match deferral {
+            Some(deferral) => deferral.keep(self.plane, self.to, envelope, wait),
+            None => self.to.dispatch(self.plane, self.path, envelope),
+        };
+        match sent {
             Ok(()) => Sent::Accepted,
             Err(no_room) => Sent::NoRoom(no_room),
         }
@@ -419,7 +418,7 @@ fn recode(
 /// Handles a call that a full queue rejected. Returns the future that retries it if the caller wants
 /// to `wait`, and otherwise fails the call.
 #[cold]
-fn wait_or_lose(
+pub(super) fn wait_or_lose(
     plane: &Arc<DataPlane>,
     to: &Target,
     envelope: Envelope,

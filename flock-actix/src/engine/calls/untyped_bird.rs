@@ -108,7 +108,10 @@ impl UntypedBird {
         let envelope = plane.own_envelope(name, &self.info(plane), body, CAST_LIFETIME);
         plane.casts.note_sent();
         match Deferral::of_cast(self.to.hash()) {
-            Some(deferral) => deferral.keep(&self.to, envelope),
+            Some(deferral) => {
+                let kept = deferral.keep(plane, &self.to, envelope, false);
+                kept.unwrap_or_else(|no_room| plane.losses.lose(name, no_room));
+            }
             None => plane.dispatch_or_fail(name, envelope),
         }
     }

@@ -20,6 +20,8 @@ use crate::cluster::delivery::order::{LOOK_AGAIN, PATIENCE};
 pub(crate) struct Casts {
     by_anyone: AtomicBool,
     by_a_bird: AtomicBool,
+    /// Each message that waits for its sender's commit holds a clone.
+    deferred: Arc<()>,
     deliveries: Rounds<()>,
 }
 
@@ -33,6 +35,15 @@ impl Casts {
         if !self.has_anyone_sent() {
             self.by_anyone.store(true, Relaxed);
         }
+    }
+
+    /// Counts a message that waits for a commit, until the result is dropped.
+    pub(crate) fn count_deferred(&self) -> Arc<()> {
+        self.deferred.clone()
+    }
+
+    pub(crate) fn is_any_deferred(&self) -> bool {
+        Arc::strong_count(&self.deferred) > 1
     }
 
     #[inline]
