@@ -253,10 +253,8 @@ async fn the_servers_retry_sends_a_cast_unless_an_earlier_attempt_has_sent_one()
         ada.next().await;
         flock.store().set_away(true);
         ada.command(1, json!(casts_first)).await;
-        ada.gets_nothing_for(Duration::from_secs(if casts_first { 20 } else { 40 })).await;
-        if !casts_first {
-            flock.store().set_away(false);
-        }
+        ada.gets_nothing_for(Duration::from_secs(40)).await;
+        flock.store().set_away(false);
         assert_eq!(outcome(&mut ada).await, expected);
         assert_eq!(total(&flock, 0).await, 1);
     }
