@@ -157,29 +157,43 @@ async fn short_work_may_outlast_the_first_half_of_a_leave() {
     assert_eq!(poll.votes().await, Ok(1));
 }
 
-/// Writes its last line a moment after it has learned of its end.
+/// Takes a second to save, so that many diaries move in turns. A few write a last line just after they learn of their end.
 #[derive(Clone, Hatch, Serialize, Deserialize, Migrate)]
-struct Diary(#[hatch(default)] u32);
+struct Diary {
+    #[hatch(id)]
+    id: u64,
+    #[hatch(default)]
+    lines: u32,
+}
 
 #[species("diary", id = u64, in_memory)]
 impl Diary {
     fn will_end(&mut self, _: Ending, ctx: &mut Context<Self>) {
-        ctx.run_later(TICK / 2, |diary, _| diary.0 += 1);
+        if self.id.is_multiple_of(100) {
+            ctx.run_later(TICK, |diary, _| diary.lines += 1);
+        }
+    }
+
+    fn before_end(&mut self, _: Ending) -> ResponseFuture<anyhow::Result<()>> {
+        Box::pin(async {
+            sleep(WORK).await;
+            Ok(())
+        })
     }
 
     pub(crate) fn lines(&self) -> u32 {
-        self.0
+        self.lines
     }
 }
 
 #[simulated::test(virtual_only)]
 async fn birds_whose_turn_comes_after_the_leave_timeout_still_finish_short_work() {
-    let timeout = 8 * TICK;
+    let timeout = 4 * WORK;
     let describe = move |nest: Builder| nest.species::<Diary>().leave_timeout(timeout);
     let flock = TestFlock::with(2, describe).await;
     flock.nest(1).set_weight(0).await.unwrap();
     flock.agree().await;
-    let diaries: Vec<_> = (0..4_500).map(|id| flock.nest(1).by_id::<Diary>(id).unwrap()).collect();
+    let diaries: Vec<_> = (0..4_000).map(|id| flock.nest(1).by_id::<Diary>(id).unwrap()).collect();
     let lines = async || {
         let mut sum = 0;
         for diaries in diaries.chunks(500) {
@@ -193,7 +207,7 @@ async fn birds_whose_turn_comes_after_the_leave_timeout_still_finish_short_work(
     let begun = Instant::now();
     assert_eq!(flock.nest(0).leave().await.unwrap().left_behind, []);
     assert!(begun.elapsed() > timeout, "{:?}", begun.elapsed());
-    assert_eq!(lines().await, 4_500);
+    assert_eq!(lines().await, 40);
 }
 
 /// Each bird has an endless future, and counts its votes.
