@@ -6,12 +6,21 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::replication::anti_entropy::Difference;
 use crate::registry::{Change, Delta, Ranges};
-use crate::wire::{JoinAck, Ops, Responses};
+use crate::wire::{Acked, Frame, JoinAck, Ops, Responses};
 
 impl Birds {
     pub(super) fn on_ops(&mut self, io: &mut Io, from: NestId, ops: &Ops) {
-        if self.join(io, from, &ops.delta) {
-            self.replication.answer_ops(io, &self.registry, from, ops);
+        let known = self.registry.vector_digest();
+        if !self.join(io, from, &ops.delta) {
+            return;
+        }
+        if ops.ack {
+            io.send(from, &Frame::Acked(Acked { seq: self.registry.vector().seq(from) }));
+        }
+        // A nest with a backlog gets the same operations for several of its requests. If it asked for
+        // the rest after each copy, the copies would keep it behind.
+        if ops.delta.more() && self.registry.vector_digest() != known {
+            self.replication.request_ops(io, &self.registry, from);
         }
     }
 
@@ -98,5 +107,33 @@ impl Birds {
         if lacking {
             self.replication.request_ops(io, &self.registry, from);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::remote_ops::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::registry::Registry;
+    use crate::{Config, RegistryConfig, SpeciesId};
+
+    #[test]
+    fn only_the_first_copy_of_a_partial_delta_asks_for_the_rest() {
+        let mut io = Io::with_peers(1, Config::default());
+        let mut birds = Birds::new(io.registry(), Requests::new(1));
+        let peer = NestId(1);
+        let mut theirs =
+            Registry::new(peer, RegistryConfig { delta_bytes: 256, ..io.config.registry });
+        for number in 0..100 {
+            theirs.start(&bird(&format!("bird-{number}")), SpeciesId(1), &[], number, io.stamp());
+        }
+        let delta = theirs.delta_since(birds.registry.vector()).expect("the log has all");
+        let ops = Ops { delta, ack: false };
+        let requests = [(); 2].map(|()| {
+            birds.on_ops(&mut io, peer, &ops);
+            io.sent().iter().filter(|(_, frame)| matches!(frame, Frame::Status(_))).count()
+        });
+        assert_eq!(requests, [1, 0]);
     }
 }

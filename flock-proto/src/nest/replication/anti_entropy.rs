@@ -17,7 +17,7 @@ use crate::registry::{
     Change, Changes, Compared, Delta, Joined, Ranges, RangesWanted, Registry, Status, SyncState,
     Vector,
 };
-use crate::wire::{Acked, Frame, Ops, OpsWanted};
+use crate::wire::{Frame, Ops, OpsWanted};
 use crate::{Config, Event, NestId, NestState, Time, View};
 
 /// How long the records of two nests with equal version vectors must differ before they are
@@ -232,17 +232,6 @@ impl Replication {
         }
         let delta = registry.delta_after(&wanted.after);
         Self::send_missing(io, registry, from, delta);
-    }
-
-    /// Acknowledges operations that were applied, and asks for the rest if the sender has more.
-    pub(crate) fn answer_ops(&mut self, io: &mut Io, registry: &Registry, from: NestId, ops: &Ops) {
-        if ops.ack {
-            let seq = registry.vector().seq(from);
-            io.send(from, &Frame::Acked(Acked { seq }));
-        }
-        if ops.delta.more() {
-            self.request_ops(io, registry, from);
-        }
     }
 
     /// Applies operations that were received from another nest. Returns `None` if earlier
