@@ -157,7 +157,7 @@ async fn short_work_may_outlast_the_first_half_of_a_leave() {
     assert_eq!(poll.votes().await, Ok(1));
 }
 
-/// Takes a second to save, so that many diaries move in turns. A few write a last line just after they learn of their end.
+/// Takes half a second to save, so that many diaries move in turns. A few write a last line just after they learn of their end.
 #[derive(Clone, Hatch, Serialize, Deserialize, Migrate)]
 struct Diary {
     #[hatch(id)]
@@ -176,7 +176,7 @@ impl Diary {
 
     fn before_end(&mut self, _: Ending) -> ResponseFuture<anyhow::Result<()>> {
         Box::pin(async {
-            sleep(WORK).await;
+            sleep(WORK / 2).await;
             Ok(())
         })
     }
@@ -193,7 +193,7 @@ async fn birds_whose_turn_comes_after_the_leave_timeout_still_finish_short_work(
     let flock = TestFlock::with(2, describe).await;
     flock.nest(1).set_weight(0).await.unwrap();
     flock.agree().await;
-    let diaries: Vec<_> = (0..4_000).map(|id| flock.nest(1).by_id::<Diary>(id).unwrap()).collect();
+    let diaries: Vec<_> = (0..3_000).map(|id| flock.nest(1).by_id::<Diary>(id).unwrap()).collect();
     let lines = async || {
         let mut sum = 0;
         for diaries in diaries.chunks(500) {
@@ -204,10 +204,12 @@ async fn birds_whose_turn_comes_after_the_leave_timeout_still_finish_short_work(
     };
     assert_eq!(lines().await, 0);
     flock.nest(1).set_weight(1).await.unwrap();
+    let have_weights = async || flock.nest(0).nests().await.iter().all(|nest| nest.weight == 1);
+    wait_until("the first nest knows where its birds can go", have_weights).await;
     let begun = Instant::now();
     assert_eq!(flock.nest(0).leave().await.unwrap().left_behind, []);
     assert!(begun.elapsed() > timeout, "{:?}", begun.elapsed());
-    assert_eq!(lines().await, 40);
+    assert_eq!(lines().await, 30);
 }
 
 /// Each bird has an endless future, and counts its votes.
