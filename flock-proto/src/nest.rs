@@ -206,8 +206,10 @@ impl Nest {
             Input::Withhold(species) => self.on_withhold(species),
             Input::Forget { req, nest } => Gossip::declare_gone(&mut self.io, req, &nest),
             Input::Departed { name, fence, crashes, snapshot } => {
-                if self.birds.on_departed(&mut self.io, name.clone(), fence, crashes, snapshot) {
-                    self.leave.iter_mut().for_each(|leave| leave.note_departed(&name));
+                if self.birds.on_departed(&mut self.io, name.clone(), fence, crashes, snapshot)
+                    && let Some(leave) = &mut self.leave
+                {
+                    leave.note_departed(&mut self.io, &self.birds, &name);
                 }
             }
             Input::Observed { stamp } => self.io.observe(stamp),

@@ -216,6 +216,22 @@ fn the_last_moves_of_a_long_leave_may_take_long_too() {
 }
 
 #[test]
+fn a_leave_goes_on_while_many_birds_end_a_few_at_a_time() {
+    let mut flock = flock_with(MANY, 256);
+    let req = flock.req();
+    flock.feed(1, Input::Leave { req });
+    while !flock.answers.contains_key(&(1, req)) {
+        flock.pass(Duration::from_secs(3));
+        let later = flock.departing.split_off(flock.departing.len().min(100));
+        flock.depart();
+        flock.departing.extend(later);
+        flock.bring();
+        flock.hatch();
+    }
+    assert_eq!(flock.answers[&(1, req)], Answer::Left { left_behind: Vec::new() });
+}
+
+#[test]
 fn a_leave_goes_on_beyond_its_time_while_queued_birds_keep_moving() {
     let mut flock = flock_with(FEW, 1);
     let req = flock.req();

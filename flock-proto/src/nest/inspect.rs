@@ -330,7 +330,7 @@ impl Nest {
         self.birds.parts().instances.suspension_of(name)
     }
 
-    /// When this nest's leave runs out of time, if it is leaving. Each queued bird that gets its turn can postpone that.
+    /// When this nest's leave runs out of time, if it is leaving. That is postponed while many birds keep moving in turn.
     pub fn leave_deadline(&self) -> Option<Time> {
         self.leave.as_ref().map(|_| self.io.timers.get(Timer::Leave))
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
+use crate::nest::moves;
 use crate::registry::Vector;
 use crate::{BirdName, Event, NestId, NestState, ReqId, Time};
 
@@ -57,9 +58,12 @@ impl Leave {
 
     /// Notes that a bird has stopped for its hand-over. That can still succeed, even if the time
     /// for hand-overs was up just before.
-    pub(super) fn note_departed(&mut self, name: &BirdName) {
+    pub(super) fn note_departed(&mut self, io: &mut Io, birds: &Birds, name: &BirdName) {
         if let Some(names) = &mut self.cut_short {
             names.remove(name);
+        } else if birds.parts().instances.birds.len() > io.config.depart_window {
+            // So many birds take turns in the driver, too, for example to save their states.
+            moves::prolong_leave(io);
         }
     }
 

@@ -270,7 +270,7 @@ impl Departures {
 }
 
 /// Keeps a leave from giving up while it still works through its queue, which would lose the states
-/// of the remaining birds. Call this when a queued bird gets its turn.
+/// of the remaining birds. Call this when one of many waiting birds gets its turn.
 ///
 /// The last moves and their messages get as much time as the leave has taken so far. If that was
 /// long, the nests are overloaded, and the new owners have a backlog.

@@ -196,6 +196,9 @@ impl NestActor {
             tracing::info!(nest = self.plane.name.as_str(), "this nest is up");
             self.update_status();
         }
+        if let Some(deadline) = self.nest.leave_deadline() {
+            self.plane.shutdown.extend_leave(deadline);
+        }
         let mut effects = std::mem::take(&mut self.effects);
         self.nest.drain_into(&mut effects);
         let mut events = Vec::new();
@@ -330,9 +333,6 @@ impl NestActor {
     fn depart(&self, name: &BirdName, fence: Fence) {
         // Without a reason, the core has ended the bird since, and that effect follows.
         let why = self.nest.suspension_of(name).unwrap_or(Suspension::LastNest);
-        if let Some(deadline) = self.nest.leave_deadline() {
-            self.plane.shutdown.extend_leave(deadline);
-        }
         self.plane.instances().depart(name, fence, why);
     }
 
