@@ -51,6 +51,8 @@ pub(crate) struct Io {
     pub(crate) budget: usize,
     /// A further part of this step's budget, which only a seal can claim.
     pub(crate) seal_reserve: usize,
+    /// The peers that have got a large delta in this step.
+    pub(crate) served: Vec<NestId>,
     /// When this nest was asked to leave.
     pub(crate) leave_began: Option<Time>,
     /// The arguments of `Nest::set_test_calendar`.
@@ -76,6 +78,7 @@ impl Io {
             counters: Counters::default(),
             budget: config.names_per_step,
             seal_reserve: 0,
+            served: Vec::new(),
             leave_began: None,
             #[cfg(feature = "testing")]
             test_calendar: (0, None),
@@ -100,6 +103,7 @@ impl Io {
     pub(super) fn begin_step(&mut self) {
         self.budget = self.config.names_per_step.max(1);
         self.seal_reserve = self.budget.div_ceil(4);
+        self.served.clear();
     }
 
     pub(super) const fn id(&self) -> NestId {

@@ -56,7 +56,7 @@ impl Birds {
         self.elsewhere.buffer_end(from, ended);
         self.finish_early_ends(io);
         if !self.registry.covers(after) {
-            self.replication.request_ops(io, &self.registry, from);
+            self.replication.request_ops_once(io, &self.registry, from);
         }
     }
 

@@ -24,6 +24,9 @@ use crate::{Config, Event, NestId, NestState, Time, View};
 /// repaired. A delta or an unfinished comparison can bring records ahead of their operations.
 const REPAIR_AFTER: Duration = Duration::from_secs(4);
 
+/// A delta of this many bytes takes a millisecond or so to encode.
+const LARGE_DELTA: usize = 32 << 10;
+
 /// Tracks this nest's requests for missing operations, and the peers whose records have diverged.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
@@ -58,6 +61,13 @@ impl Replication {
     /// Requests missing operations from nest `to`, by sending this nest's version vector.
     pub(crate) fn request_ops(&mut self, io: &mut Io, registry: &Registry, to: NestId) {
         self.send_vector(io, registry, to, true, true);
+    }
+
+    /// Like [`Self::request_ops`], for a frame that shows a gap. Thousands of later frames may show the same one.
+    pub(crate) fn request_ops_once(&mut self, io: &mut Io, registry: &Registry, to: NestId) {
+        if !self.is_catching_up(io.now(), &io.config, registry) {
+            self.request_ops(io, registry, to);
+        }
     }
 
     /// Sends digests to nest `to`, to check whether both registries are equal. A short version
@@ -194,8 +204,7 @@ impl Replication {
         status: &Status,
     ) {
         if status.wants && !vector.covers_all(registry.vector()) {
-            let delta = registry.delta_since(vector);
-            Self::send_missing(io, registry, with, delta);
+            Self::send_missing(io, registry, with, || registry.delta_since(vector));
         }
         let after = registry.lacking(vector);
         if status.answer
@@ -213,9 +222,22 @@ impl Replication {
         view.member(from).is_some_and(|m| m.state == NestState::Leaving)
     }
 
-    fn send_missing(io: &mut Io, registry: &Registry, to: NestId, delta: Option<Delta>) {
-        match delta {
-            Some(delta) => io.send(to, &Frame::Ops(Ops { delta, ack: false })),
+    /// A peer gets one large delta in each step. After a backlog, a step may have hundreds of its requests for the same
+    /// operations. If it still lacks any, it asks again.
+    fn send_missing(
+        io: &mut Io,
+        registry: &Registry,
+        to: NestId,
+        delta: impl FnOnce() -> Option<Delta>,
+    ) {
+        if io.served.contains(&to) {
+            return;
+        }
+        match delta() {
+            Some(delta) => {
+                io.served.extend((delta.len() >= LARGE_DELTA).then_some(to));
+                io.send(to, &Frame::Ops(Ops { delta, ack: false }));
+            }
             None => io.send(to, &Frame::Ranges(registry.opening(false, false))),
         }
     }
@@ -230,8 +252,7 @@ impl Replication {
         if let Some(&mine) = wanted.after.get(&io.id()) {
             self.note_acked(from, mine);
         }
-        let delta = registry.delta_after(&wanted.after);
-        Self::send_missing(io, registry, from, delta);
+        Self::send_missing(io, registry, from, || registry.delta_after(&wanted.after));
     }
 
     /// Applies operations that were received from another nest. Returns `None` if earlier
@@ -249,11 +270,7 @@ impl Replication {
                 Some(changes)
             }
             Joined::Gap => {
-                // Every later delta from that nest will hit the same gap. Request the missing
-                // operations only once.
-                if !self.is_catching_up(io.now(), &io.config, registry) {
-                    self.request_ops(io, registry, from);
-                }
+                self.request_ops_once(io, registry, from);
                 None
             }
             Joined::Bad(error) => {
@@ -399,5 +416,29 @@ impl Replication {
         for id in ahead {
             self.request_ops(io, registry, id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::SpeciesId;
+    use crate::nest::io::testing::bird;
+    use crate::nest::replication::anti_entropy::*;
+
+    #[test]
+    fn a_peer_gets_one_large_delta_in_each_step() {
+        let mut io = Io::with_peers(1, Config::default());
+        let mut registry = io.registry();
+        for number in 0..5_000 {
+            registry.start(&bird(&format!("bird-{number}")), SpeciesId(1), &[], number, io.stamp());
+        }
+        let wanted = OpsWanted { after: [(io.id(), 0)].into() };
+        let mut replication = Replication::default();
+        let sent = [(); 2].map(|()| {
+            io.begin_step();
+            (0..3).for_each(|_| replication.on_ops_wanted(&mut io, &registry, NestId(1), &wanted));
+            io.sent().len()
+        });
+        assert_eq!(sent, [1, 1]);
     }
 }
