@@ -219,6 +219,7 @@ impl Nest {
             }
             Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),
             Input::Stalled { until } => self.stalls.postpone_verdicts(&mut self.io, until),
+            Input::Behind => self.io.send_heartbeats_now(),
             Input::Tick => self.on_tick(),
             input => self.birds.on_input(&mut self.io, input),
         }

@@ -87,3 +87,15 @@ fn a_suspect_whose_other_frames_keep_arriving_lives_for_another_minute() {
     };
     assert_eq!([pass_without_pings(50), pass_without_pings(30)], [false, true]);
 }
+
+#[test]
+fn a_nest_whose_timers_wait_behind_a_backlog_keeps_its_links_and_its_place() {
+    let mut flock = Direct::of(2);
+    for _ in 0..100 {
+        flock.now += 25 * MOMENT;
+        flock.feed(0, Input::Tick);
+        flock.feed(1, Input::Behind);
+        while flock.bring_one_but(|frame| !matches!(frame, Frame::Heartbeat(_))) {}
+    }
+    assert!(!is_alone(&flock));
+}

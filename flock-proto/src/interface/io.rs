@@ -351,6 +351,9 @@ pub enum Input {
         /// When the thread ran again. This may be later than the time of the input.
         until: Time,
     },
+    /// The driver has a backlog of inputs, so the nest's time is behind, and its timers are slow. The nest
+    /// then sends heartbeats at once. Otherwise its peers would close their links to it as silent.
+    Behind,
     /// The time returned by [`Nest::deadline`](crate::Nest::deadline) has come.
     Tick,
 }

@@ -61,6 +61,8 @@ pub(crate) struct NestActor {
     timer: Option<(Time, SpawnHandle)>,
     /// The end of a long step, if the core has had no tick since.
     stalled_until: Option<Time>,
+    /// When the core was last told that it is behind.
+    told_behind: Time,
     pub(crate) longest_step: Duration,
     /// Whether anybody receives events, as last reported to the core.
     audience: bool,
@@ -95,6 +97,7 @@ impl NestActor {
             up_since: None,
             timer: None,
             stalled_until: None,
+            told_behind: Time::default(),
             longest_step: Duration::ZERO,
             audience: true,
             lost: ([0; 2], Time::default()),
@@ -120,6 +123,10 @@ impl NestActor {
 
     fn process_queue(&mut self, ctx: &mut Context<Self>) {
         let begun = self.plane.now();
+        if begun.since(self.core.time().max(self.told_behind)) > STALL {
+            self.told_behind = begun;
+            self.on_input(Input::Behind, ctx);
+        }
         let (messages, more) = self.core.take_messages();
         let mut inputs = Vec::with_capacity(messages.len());
         for message in messages {

@@ -99,6 +99,7 @@ impl Birds {
             | Input::SystemClock { .. }
             | Input::Post { .. }
             | Input::Stalled { .. }
+            | Input::Behind
             | Input::Tick => {}
         }
     }

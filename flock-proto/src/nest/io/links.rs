@@ -143,6 +143,11 @@ impl Io {
         silent.map(|(id, _)| *id).collect()
     }
 
+    pub(crate) fn send_heartbeats_now(&mut self) {
+        let peers: Vec<NestId> = self.peers.linked().collect();
+        self.send_to_all(peers, &self.heartbeat_frame());
+    }
+
     /// Sends a heartbeat over each link that has been idle for `every`, and sets the timer for the
     /// next link that becomes idle or silent.
     pub(crate) fn send_heartbeats(&mut self, every: Duration, silence: Duration) {
