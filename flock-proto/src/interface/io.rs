@@ -351,8 +351,8 @@ pub enum Input {
         /// When the thread ran again. This may be later than the time of the input.
         until: Time,
     },
-    /// The driver has a backlog of inputs, so the nest's time is behind, and its timers are slow. The nest
-    /// then sends heartbeats at once. Otherwise its peers would close their links to it as silent.
+    /// Makes the nest send a heartbeat over each link at once. The driver sends this while it has a backlog of
+    /// inputs, because the nest's timers then fire late. Without heartbeats, peers would close their links to the nest.
     Behind,
     /// The time returned by [`Nest::deadline`](crate::Nest::deadline) has come.
     Tick,

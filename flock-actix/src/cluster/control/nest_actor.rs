@@ -61,7 +61,7 @@ pub(crate) struct NestActor {
     timer: Option<(Time, SpawnHandle)>,
     /// The end of a long step, if the core has had no tick since.
     stalled_until: Option<Time>,
-    /// When the core was last told that it is behind.
+    /// When this actor last sent the core `Input::Behind`.
     told_behind: Time,
     pub(crate) longest_step: Duration,
     /// Whether anybody receives events, as last reported to the core.

@@ -24,7 +24,7 @@ use crate::{Config, Event, NestId, NestState, Time, View};
 /// repaired. A delta or an unfinished comparison can bring records ahead of their operations.
 const REPAIR_AFTER: Duration = Duration::from_secs(4);
 
-/// A delta of this many bytes takes a millisecond or so to encode.
+/// A delta of at least this many bytes counts as large, because encoding many of them would stall the nest.
 const LARGE_DELTA: usize = 32 << 10;
 
 /// Tracks this nest's requests for missing operations, and the peers whose records have diverged.
@@ -63,7 +63,8 @@ impl Replication {
         self.send_vector(io, registry, to, true, true);
     }
 
-    /// Like [`Self::request_ops`], for a frame that shows a gap. Thousands of later frames may show the same one.
+    /// Requests missing operations from nest `to`, unless an earlier request is still pending. Call this when a frame
+    /// refers to operations that this nest lacks, because thousands of further frames may refer to them, too.
     pub(crate) fn request_ops_once(&mut self, io: &mut Io, registry: &Registry, to: NestId) {
         if !self.is_catching_up(io.now(), &io.config, registry) {
             self.request_ops(io, registry, to);
@@ -222,8 +223,9 @@ impl Replication {
         view.member(from).is_some_and(|m| m.state == NestState::Leaving)
     }
 
-    /// A peer gets one large delta in each step. After a backlog, a step may have hundreds of its requests for the same
-    /// operations. If it still lacks any, it asks again.
+    /// Sends nest `to` the operations that it lacks, unless it has already got a large delta in this step. While this
+    /// nest works off a backlog, one step can contain hundreds of requests for the same operations. A peer whose request
+    /// is ignored asks again later.
     fn send_missing(
         io: &mut Io,
         registry: &Registry,
