@@ -121,7 +121,7 @@ fn no_page_for_users_links_to_a_source_file_of_the_library() {
 
 #[test]
 fn every_guarantee_names_a_test_that_runs() {
-    let text = read("docs/reference/guarantees.md");
+    let text = read("docs/internals/guarantee-tests.md");
     let mut checked = 0;
     for row in text
         .split("| guarantee | tests |\n")
@@ -132,7 +132,7 @@ fn every_guarantee_names_a_test_that_runs() {
         assert!(!tests.is_empty(), "no test proves: {row}");
         let mut is_in_each_run = false;
         for (name, file) in tests {
-            let code = read(Path::new("docs/reference").join(file));
+            let code = read(Path::new("docs/internals").join(file));
             let (before, _) = code
                 .split_once(&format!("fn {name}("))
                 .unwrap_or_else(|| panic!("there is no test {name}"));
