@@ -4,7 +4,7 @@
 format() {
     local package
     cargo fmt --all --check || return 1
-    for package in tests/exploration/fuzz tests/performance/peers/dbos; do
+    for package in tests/exploration/fuzz tests/performance/peers/{common,dbos,elfo,kameo,ractor-cluster}; do
         cargo fmt --manifest-path "$package/Cargo.toml" --check || return 1
     done
 }

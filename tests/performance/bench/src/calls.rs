@@ -4,10 +4,12 @@
 //! - `raw`: the baselines. In `loop`, frames go back and forth over one connection. In `chan`, many
 //!   callers share one connection, and each waits for its own answer.
 //! - `birds`: the same number of calls to birds.
+//! - `casts`: casts to those birds.
 //! - `echo`: the bird that is called, and its process.
 //! - `meter`: measures rates, latencies, CPU time and memory.
 
 pub(super) mod birds;
+pub(super) mod casts;
 pub(super) mod echo;
 pub(super) mod meter;
 pub(super) mod raw;

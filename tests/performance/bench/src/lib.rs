@@ -24,7 +24,8 @@
 //! - `split`: how real processes recover from a network partition.
 //! - `attack`: unauthenticated connections and malformed frames, sent to real nests.
 //! - `users`: calls from the threads of a web server, and HTTP requests that cause calls.
-//! - `peers`: the same calls, compared with other libraries.
+//! - `peers`: calls and casts, compared with other libraries.
+//! - `width`: each plain feature through each interface, with small and large messages.
 //! - `chat`: one line to thousands of sessions, on three nests and in one process.
 //! - `idle`: memory use of idle birds, and how fast birds start.
 //! - `durable`: durable birds, compared with bare SQL and with other birds.
@@ -62,6 +63,7 @@ mod simulate;
 mod split;
 mod turmoil;
 mod users;
+mod width;
 mod yardstick;
 
 use std::process::ExitCode;
@@ -99,6 +101,7 @@ const BENCHES: &[Bench] = &[
     attack::BENCH,
     users::BENCH,
     peers::BENCH,
+    width::BENCH,
     chat::BENCH,
     idle::BENCH,
     durable::BENCH,
@@ -152,6 +155,7 @@ pub fn main() -> ExitCode {
 fn play(word: &str) -> Option<anyhow::Result<()>> {
     let roles = [
         calls::play,
+        width::nests::play,
         chat::play,
         users::server::play,
         durable::nest::play,

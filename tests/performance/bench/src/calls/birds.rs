@@ -43,7 +43,7 @@ pub(crate) const STRIDE: usize = 97;
 #[derive(Debug)]
 pub(crate) struct Caller {
     flock: Flock,
-    birds: Rc<[BirdRef<Echo>]>,
+    pub(super) birds: Rc<[BirdRef<Echo>]>,
 }
 
 impl Caller {

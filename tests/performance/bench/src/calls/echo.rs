@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, Write as _};
 use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, MessageResult, Recipient};
@@ -26,6 +27,22 @@ pub(crate) struct Pong {
     #[serde(with = "serde_bytes")]
     pub(crate) data: Vec<u8>,
 }
+
+/// A cast, which the bird only counts.
+#[derive(Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(crate) struct Note {
+    pub(crate) n: u64,
+    #[serde(with = "serde_bytes")]
+    pub(crate) data: Vec<u8>,
+}
+
+/// Asks how many [`Note`]s all birds of the process have handled.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+pub(crate) struct Arrived;
+
+static NOTES: AtomicU64 = AtomicU64::new(0);
 
 /// Asks the bird to start an [`Echo`] on its thread, as a plain actix actor.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
@@ -75,6 +92,22 @@ impl Handler<Ping> for Echo {
     }
 }
 
+impl Handler<Note> for Echo {
+    type Result = ();
+
+    fn handle(&mut self, _: Note, _: &mut Context<Self>) {
+        NOTES.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Handler<Arrived> for Echo {
+    type Result = u64;
+
+    fn handle(&mut self, _: Arrived, _: &mut Context<Self>) -> u64 {
+        NOTES.load(Ordering::Relaxed)
+    }
+}
+
 impl Handler<Work> for Echo {
     type Result = u64;
 
@@ -91,7 +124,7 @@ impl Handler<StartPlainActor> for Echo {
     }
 }
 
-flock_actix::bird!(Echo as "echo" { Ping, Work, StartPlainActor });
+flock_actix::bird!(Echo as "echo" { Ping, Note, Arrived, Work, StartPlainActor });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 

@@ -10,6 +10,9 @@ use flock_tests::cargo;
 use harness::Process;
 use serde::{Deserialize, Serialize};
 
+use super::scenes::Scene;
+use crate::calls::meter::{Latencies, Measured};
+
 /// Time-out for a program to start and connect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -21,7 +24,7 @@ const BESIDES: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) &'static str);
 
-pub(super) const PEERS: &[Peer] = &[Peer("ractor_cluster"), Peer("kameo")];
+pub(super) const PEERS: &[Peer] = &[Peer("elfo"), Peer("ractor_cluster"), Peer("kameo")];
 
 impl Peer {
     /// The folder of the library's package in `tests/performance/peers`.
@@ -50,25 +53,26 @@ fn version_in(lock: &str, package: &str) -> Option<String> {
     Some(version.strip_prefix("version = \"")?.strip_suffix('"')?.to_owned())
 }
 
-/// The request for one round of calls.
+/// The request for one round.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Order {
-    pub(super) in_flight: usize,
-    pub(super) bytes: usize,
-    pub(super) seconds: f64,
+struct Order {
+    casts: bool,
+    in_flight: usize,
+    bytes: usize,
+    seconds: f64,
     callee: u32,
 }
 
 /// The results of one round.
 #[derive(Clone, Copy, Debug, Deserialize)]
-pub(super) struct Found {
-    pub(super) rate: f64,
-    pub(super) p50_us: f64,
-    pub(super) p99_us: f64,
-    pub(super) p999_us: f64,
-    pub(super) caller_cpu_us: f64,
-    pub(super) callee_cpu_us: f64,
-    pub(super) failed: u64,
+struct Found {
+    rate: f64,
+    p50_us: f64,
+    p99_us: f64,
+    p999_us: f64,
+    caller_cpu_us: f64,
+    callee_cpu_us: f64,
+    failed: u64,
 }
 
 /// The two processes that benchmark one library: a caller, and the callee that it connects to.
@@ -97,15 +101,18 @@ impl Pair {
         [self.callee.pid(), self.caller.pid()]
     }
 
-    pub(super) fn round(
-        &mut self,
-        in_flight: usize,
-        bytes: usize,
-        span: Duration,
-    ) -> anyhow::Result<Found> {
-        let callee = self.callee.pid();
-        let order = Order { in_flight, bytes, seconds: span.as_secs_f64(), callee };
-        self.caller.ask(&order, span + BESIDES)
+    pub(super) fn round(&mut self, scene: &Scene, span: Duration) -> anyhow::Result<Measured> {
+        let Scene { casts, in_flight, bytes, .. } = *scene;
+        let (seconds, callee) = (span.as_secs_f64(), self.callee.pid());
+        let order = Order { casts, in_flight, bytes, seconds, callee };
+        let found: Found = self.caller.ask(&order, span + BESIDES)?;
+        ensure!(found.rate > 0.0, "no message has arrived in the scene {}", scene.name);
+        Ok(Measured {
+            rate: found.rate,
+            cpu_us: found.caller_cpu_us + found.callee_cpu_us,
+            us: Latencies { p50: found.p50_us, p99: found.p99_us, p999: found.p999_us },
+            failed: found.failed,
+        })
     }
 }
 
@@ -122,7 +129,8 @@ mod tests {
     fn every_peer_has_a_package_with_a_lock_file_that_names_its_version() {
         for peer in PEERS {
             let version = peer.version().expect("the version is in the lock file");
-            let parts: Vec<_> = version.split('.').filter_map(|part| part.parse().ok()).collect();
+            let parts: Vec<_> =
+                version.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
             assert_eq!(Vec::<u32>::len(&parts), 3, "{} {version}", peer.0);
         }
         assert_eq!(version_in("name = \"a\"\nversion = \"1.2.3\"\n", "b"), None);

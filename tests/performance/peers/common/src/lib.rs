@@ -5,29 +5,33 @@
 //! | arguments | first line printed | then |
 //! |---|---|---|
 //! | `callee` | its address | serves calls until its standard input closes |
-//! | `caller ADDRESS` | `ready`, once a call was answered | reads each [`Order`] as a JSON line, makes the calls, prints a [`Found`] |
+//! | `caller ADDRESS` | `ready`, once a call was answered | reads each [`Order`] as a JSON line, sends the messages, prints a [`Found`] |
 //!
-//! - `round`: the callers and the measurement.
+//! - `round`: the measurement.
+//! - `caller`: sends calls or casts.
 //! - `usage`: the CPU time of a process.
 
+mod caller;
 mod round;
 mod usage;
 
 use std::future::Future;
 use std::io::{BufRead as _, Write as _};
 use std::net::SocketAddr;
-use std::pin::Pin;
 
 use anyhow::{Context as _, bail, ensure};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+pub use caller::Caller;
 pub use round::WARM;
 
-/// The bench's request for one round of calls.
+/// The bench's request for one round.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Order {
-    /// Number of concurrent callers. Each waits for its answer before it makes the next call.
+    /// Whether the messages are casts, which get no answers, or calls.
+    pub casts: bool,
+    /// The most messages that are on their way at a time.
     pub in_flight: usize,
     /// Size of each message's payload in bytes.
     pub bytes: usize,
@@ -40,16 +44,16 @@ pub struct Order {
 /// The results of a round.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Found {
-    /// Answered calls per second.
+    /// Answered calls, or casts that have arrived, per second.
     pub rate: f64,
     /// Latency percentiles in microseconds, computed from raw samples rather than a histogram.
     pub p50_us: f64,
     pub p99_us: f64,
     pub p999_us: f64,
-    /// CPU time of each process per answered call, in microseconds.
+    /// CPU time of each process per message, in microseconds.
     pub caller_cpu_us: f64,
     pub callee_cpu_us: f64,
-    /// Calls that failed, got a wrong answer, or got none.
+    /// Calls that failed, got a wrong answer, or got none; or casts that were lost.
     pub failed: u64,
 }
 
@@ -71,18 +75,21 @@ pub fn role() -> anyhow::Result<Role> {
     }
 }
 
-/// A way to call the other process. All callers share it.
-pub trait Call: Clone + Send + Sync + 'static {
+/// A way to reach the actor in the other process.
+pub trait Way: Sync {
     /// Calls the other process, which echoes the number and the data.
     fn call(
         &self,
         n: u64,
         data: Vec<u8>,
     ) -> impl Future<Output = anyhow::Result<(u64, Vec<u8>)>> + Send;
-}
 
-/// A task for the library's own executor.
-pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+    /// Sends a message that gets no answer.
+    fn cast(&self, n: u64, data: Vec<u8>) -> impl Future<Output = anyhow::Result<()>> + Send;
+
+    /// Asks the actor how many casts it has handled since its start.
+    fn arrived(&self) -> impl Future<Output = anyhow::Result<u64>> + Send;
+}
 
 /// Prints the callee's `address`. Also spawns a thread that exits this process when standard input
 /// closes, which happens when the bench ends.
@@ -95,8 +102,9 @@ pub fn serving(address: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Executes the bench's requests until standard input closes.
-pub async fn calling(way: impl Call, spawn: impl Fn(Task)) -> anyhow::Result<()> {
+/// Executes the bench's requests until standard input closes. `spawn` must run each [`Caller`] in
+/// a task or actor of its own.
+pub async fn calling(way: &impl Way, spawn: impl Fn(Caller)) -> anyhow::Result<()> {
     let answer = way.call(1, vec![7; 64]).await.context("the first call failed")?;
     ensure!(answer == (1, vec![7; 64]), "the first call got a wrong answer");
     say("ready")?;
@@ -111,14 +119,23 @@ pub async fn calling(way: impl Call, spawn: impl Fn(Task)) -> anyhow::Result<()>
     while let Some(line) = orders.recv().await {
         let order = serde_json::from_str(&line)
             .with_context(|| format!("cannot parse the request: {line}"))?;
-        let found = round::run(&way, &order, &spawn).await?;
+        let found = round::run(way, &order, &spawn).await?;
         say(&serde_json::to_string(&found)?)?;
     }
     Ok(())
 }
 
+/// Like [`calling`], with a tokio task for each caller.
+pub async fn calling_from_tasks(way: impl Way + Clone + Send + 'static) -> anyhow::Result<()> {
+    calling(&way, |caller| {
+        let way = way.clone();
+        tokio::spawn(async move { caller.run(&way).await });
+    })
+    .await
+}
+
 /// Creates a tokio runtime. The environment variable `PEER_THREADS` sets the number of threads. The
-/// default is one thread, which was fastest for every library that lets us choose.
+/// default is one thread, with which every library is faster in most scenes.
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let threads = std::env::var("PEER_THREADS").ok().and_then(|threads| threads.parse().ok());
     match threads {

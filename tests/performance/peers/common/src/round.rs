@@ -1,49 +1,41 @@
-//! One round of calls, and its measurement.
+//! One round of calls or casts, and its measurement.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use tokio::sync::mpsc;
 
+use crate::caller::{CASTERS, Caller, Tally};
 use crate::usage::cpu_of;
-use crate::{Call, Found, Order, Task};
+use crate::{Found, Order, Way};
 
 /// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub const WARM: Duration = Duration::from_millis(100);
 
-/// With several callers, latency is sampled: one call in this many is recorded.
-const SAMPLE: u64 = 16;
-
 /// How long to wait for outstanding replies after a round ends. Unanswered calls count as failed.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What all callers of a round share.
-#[derive(Debug, Default)]
-struct Tally {
-    done: AtomicU64,
-    failed: AtomicU64,
-    /// Whether latencies are recorded. True after the warm-up.
-    keep: AtomicBool,
-    over: AtomicBool,
-}
+/// A cast counts as lost if none has arrived for this long.
+const LOST_AFTER: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(
-    way: &impl Call,
+    way: &impl Way,
     order: &Order,
-    spawn: &impl Fn(Task),
+    spawn: &impl Fn(Caller),
 ) -> anyhow::Result<Found> {
     ensure!(order.in_flight > 0, "in_flight must be at least 1");
     let tally = Arc::<Tally>::default();
+    if order.casts {
+        let earlier = way.arrived().await?;
+        tally.done.store(earlier, Ordering::Relaxed);
+        tally.sent.store(earlier, Ordering::Relaxed);
+    }
+    let callers = if order.casts { CASTERS } else { order.in_flight };
     let (end, mut ended) = mpsc::unbounded_channel();
-    for _ in 0..order.in_flight {
-        let (way, order, tally, end) = (way.clone(), *order, tally.clone(), end.clone());
-        spawn(Box::pin(async move {
-            let nanos = call_on(&way, &order, &tally).await;
-            // Sending fails if the round has already timed out waiting for this caller.
-            let _ = end.send(nanos);
-        }));
+    for _ in 0..callers {
+        spawn(Caller { order: *order, tally: tally.clone(), end: end.clone() });
     }
     drop(end);
     let cpu = || anyhow::Ok((cpu_of(std::process::id())?, cpu_of(order.callee)?));
@@ -54,11 +46,12 @@ pub(crate) async fn run(
     let (took, after) = (begun.elapsed(), cpu()?);
     let done = tally.done.load(Ordering::Relaxed) - done;
     tally.over.store(true, Ordering::Relaxed);
-    let (mut nanos, mut hung) = (Vec::new(), order.in_flight as u64);
+    let (mut nanos, mut hung) = (Vec::new(), callers as u64);
     while let Ok(Some(more)) = tokio::time::timeout(PATIENCE, ended.recv()).await {
         nanos.extend(more);
         hung -= 1;
     }
+    let lost = if order.casts { lost(way, tally.sent.load(Ordering::Relaxed)).await? } else { 0 };
     nanos.sort_unstable();
     let at = |part: f64| {
         let last = nanos.len().saturating_sub(1);
@@ -75,32 +68,18 @@ pub(crate) async fn run(
         p999_us: at(0.999),
         caller_cpu_us: each(after.0, before.0),
         callee_cpu_us: each(after.1, before.1),
-        failed: tally.failed.load(Ordering::Relaxed) + hung,
+        failed: tally.failed.load(Ordering::Relaxed) + hung + lost,
     })
 }
 
-/// Makes calls until the round is over. Returns the recorded latencies in nanoseconds.
-async fn call_on(way: &impl Call, order: &Order, tally: &Tally) -> Vec<u32> {
-    let data = vec![7; order.bytes];
-    let (mut nanos, mut calls) = (Vec::new(), 0);
-    while !tally.over.load(Ordering::Relaxed) {
-        calls += 1;
-        let looked_at = order.in_flight == 1 || calls % SAMPLE == 0;
-        let begun = (looked_at && tally.keep.load(Ordering::Relaxed)).then(Instant::now);
-        match way.call(calls, data.clone()).await {
-            Ok((n, data)) if n == calls && data.len() == order.bytes => {
-                tally.done.fetch_add(1, Ordering::Relaxed);
-            }
-            _ => {
-                tally.failed.fetch_add(1, Ordering::Relaxed);
-                // Yield explicitly. If calls fail immediately, this loop would otherwise starve
-                // other tasks.
-                tokio::task::yield_now().await;
-            }
-        }
-        if let Some(begun) = begun {
-            nanos.push(u32::try_from(begun.elapsed().as_nanos()).unwrap_or(u32::MAX));
+/// Waits for the casts that are still on their way. Returns how many of `sent` never arrive.
+async fn lost(way: &impl Way, sent: u64) -> anyhow::Result<u64> {
+    let (mut arrived, mut since) = (0, Instant::now());
+    while arrived < sent && since.elapsed() < LOST_AFTER {
+        match tokio::time::timeout(PATIENCE, way.arrived()).await?? {
+            more if more > arrived => (arrived, since) = (more, Instant::now()),
+            _ => tokio::time::sleep(Duration::from_millis(1)).await,
         }
     }
-    nanos
+    Ok(sent.saturating_sub(arrived))
 }

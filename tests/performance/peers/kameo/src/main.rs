@@ -1,4 +1,4 @@
-//! The benchmark program for kameo: `ask` calls to a registered actor in another process.
+//! The benchmark program for kameo: `ask` and `tell` to a registered actor in another process.
 
 use std::time::Duration;
 
@@ -38,8 +38,21 @@ struct Pong {
     data: Vec<u8>,
 }
 
+#[derive(Serialize, Deserialize)]
+struct Note {
+    n: u64,
+    #[serde(with = "serde_bytes")]
+    data: Vec<u8>,
+}
+
+/// Asks how many notes the actor has handled.
+#[derive(Serialize, Deserialize)]
+struct Arrived;
+
 #[derive(Actor, RemoteActor)]
-struct Echo;
+struct Echo {
+    notes: u64,
+}
 
 #[remote_message]
 impl Message<Ping> for Echo {
@@ -50,13 +63,39 @@ impl Message<Ping> for Echo {
     }
 }
 
+#[remote_message]
+impl Message<Note> for Echo {
+    type Reply = ();
+
+    async fn handle(&mut self, _: Note, _: &mut Context<Self, ()>) {
+        self.notes += 1;
+    }
+}
+
+#[remote_message]
+impl Message<Arrived> for Echo {
+    type Reply = u64;
+
+    async fn handle(&mut self, _: Arrived, _: &mut Context<Self, u64>) -> u64 {
+        self.notes
+    }
+}
+
 #[derive(Clone)]
 struct Way(RemoteActorRef<Echo>);
 
-impl peer::Call for Way {
+impl peer::Way for Way {
     async fn call(&self, n: u64, data: Vec<u8>) -> anyhow::Result<(u64, Vec<u8>)> {
         let Pong { n, data } = self.0.ask(&Ping { n, data }).send().await?;
         Ok((n, data))
+    }
+
+    async fn cast(&self, n: u64, data: Vec<u8>) -> anyhow::Result<()> {
+        Ok(self.0.tell(&Note { n, data }).send()?)
+    }
+
+    async fn arrived(&self) -> anyhow::Result<u64> {
+        Ok(self.0.ask(&Arrived).send().await?)
     }
 }
 
@@ -109,7 +148,8 @@ fn main() -> anyhow::Result<()> {
         match peer::role()? {
             Role::Callee => {
                 let own = run(swarm).await?;
-                Echo::spawn(Echo).register(NAME).await.context("cannot register the actor")?;
+                let echo = Echo::spawn(Echo { notes: 0 });
+                echo.register(NAME).await.context("cannot register the actor")?;
                 peer::serving(&own.to_string())?;
                 std::future::pending().await
             }
@@ -130,7 +170,7 @@ fn main() -> anyhow::Result<()> {
                         Ok(None) | Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
                     }
                 };
-                peer::calling(Way(echo), |task| drop(tokio::spawn(task))).await
+                peer::calling_from_tasks(Way(echo)).await
             }
         }
     })

@@ -1,5 +1,5 @@
 //! The benchmark program for ractor_cluster. The caller looks up an actor on another node by
-//! process group, and calls it.
+//! process group, and sends it calls and casts.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -39,28 +39,37 @@ impl BytesConvertable for Body {
 enum Message {
     #[rpc]
     Ping(Body, RpcReplyPort<Body>),
+    Note(Body),
+    /// Asks how many notes the actor has handled.
+    #[rpc]
+    Arrived(RpcReplyPort<u64>),
 }
 
 struct Echo;
 
 impl Actor for Echo {
     type Msg = Message;
-    type State = ();
+    /// The number of handled notes.
+    type State = u64;
     type Arguments = ();
 
-    async fn pre_start(&self, me: ActorRef<Message>, (): ()) -> Result<(), ActorProcessingErr> {
+    async fn pre_start(&self, me: ActorRef<Message>, (): ()) -> Result<u64, ActorProcessingErr> {
         pg::join(GROUP.into(), vec![me.get_cell()]);
-        Ok(())
+        Ok(0)
     }
 
     async fn handle(
         &self,
         _: ActorRef<Message>,
-        Message::Ping(body, reply): Message,
-        (): &mut (),
+        message: Message,
+        notes: &mut u64,
     ) -> Result<(), ActorProcessingErr> {
         // Sending fails if the caller has stopped waiting.
-        let _ = reply.send(body);
+        match message {
+            Message::Ping(body, reply) => _ = reply.send(body),
+            Message::Note(_body) => *notes += 1,
+            Message::Arrived(reply) => _ = reply.send(*notes),
+        }
         Ok(())
     }
 }
@@ -68,14 +77,27 @@ impl Actor for Echo {
 #[derive(Clone)]
 struct Way(ActorRef<Message>);
 
-impl peer::Call for Way {
+impl peer::Way for Way {
     async fn call(&self, n: u64, data: Vec<u8>) -> anyhow::Result<(u64, Vec<u8>)> {
         let answer = self.0.call(|reply| Message::Ping(Body { n, data }, reply), None).await;
-        match answer.map_err(|e| anyhow!("{e}"))? {
-            CallResult::Success(Body { n, data }) => Ok((n, data)),
-            CallResult::Timeout => bail!("no answer in time"),
-            CallResult::SenderError => bail!("no answer"),
-        }
+        let Body { n, data } = answered(answer.map_err(|e| anyhow!("{e}"))?)?;
+        Ok((n, data))
+    }
+
+    async fn cast(&self, n: u64, data: Vec<u8>) -> anyhow::Result<()> {
+        self.0.cast(Message::Note(Body { n, data })).map_err(|e| anyhow!("{e}"))
+    }
+
+    async fn arrived(&self) -> anyhow::Result<u64> {
+        answered(self.0.call(Message::Arrived, None).await.map_err(|e| anyhow!("{e}"))?)
+    }
+}
+
+fn answered<T>(result: CallResult<T>) -> anyhow::Result<T> {
+    match result {
+        CallResult::Success(answer) => Ok(answer),
+        CallResult::Timeout => bail!("no answer in time"),
+        CallResult::SenderError => bail!("no answer"),
     }
 }
 
@@ -108,8 +130,7 @@ fn main() -> anyhow::Result<()> {
                         None => tokio::time::sleep(Duration::from_millis(10)).await,
                     }
                 };
-                let way = Way(ActorRef::from(echo));
-                peer::calling(way, |task| drop(tokio::spawn(task))).await
+                peer::calling_from_tasks(Way(ActorRef::from(echo))).await
             }
         }
     })
