@@ -215,6 +215,9 @@ async fn the_route_for_axum_takes_the_method_of_a_handshake_over_http_2() {
 async fn a_command_that_arrives_together_with_the_end_of_its_connection_takes_effect() {
     for target in Target::all() {
         let mut watcher = target.enter().await;
+        // After the user's arrival is announced, the server writes nothing more to a new client. If such a write found
+        // the connection closed, actix-web would drop the connection without reading the command.
+        while watcher.any().await.get("presence").is_none() {}
         for title in (0..20).map(|number| number.to_string()) {
             target.enter().await.command(&title, json!({ "rename": title })).await;
             assert_eq!(
