@@ -7,7 +7,7 @@
 //!
 //! ```
 //! use actix::prelude::*;
-//! use flock_actix::{Bird, Call, Cast, Flock, Hatching, bird};
+//! use flock_actix::prelude::*;
 //!
 //! struct Counter(u64);
 //!

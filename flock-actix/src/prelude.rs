@@ -10,8 +10,12 @@ pub use crate::calls::CallError;
 #[doc(no_inline)]
 pub use crate::feeds::{Feed, Publishes};
 #[doc(no_inline)]
+pub use crate::in_memory::Migrate;
+#[doc(no_inline)]
 pub use crate::reminders::{Due, Reminder};
 #[doc(no_inline)]
 pub use crate::state::StoredMap;
 #[doc(no_inline)]
-pub use crate::{BirdRef, Flock, Hatch, MethodError, Stored, species};
+pub use crate::{
+    Bird, BirdRef, Call, Cast, Flock, Hatch, Hatching, MethodError, Stored, bird, species,
+};
