@@ -87,6 +87,8 @@ pub(crate) struct BirdEntry {
     pub(super) may_have_rival: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
+    /// Set while the phase is `Gone` or `Moved`.
+    away: AtomicBool,
     /// Set while the instance is waiting for a message after finding the mailbox empty. Only written
     /// while `state` is locked.
     pub(super) awaits_message: AtomicBool,
@@ -320,6 +322,7 @@ impl BirdEntry {
             needs_poll: AtomicBool::default(),
             may_have_rival: AtomicBool::default(),
             gone: AtomicBool::default(),
+            away: AtomicBool::default(),
             awaits_message: AtomicBool::default(),
             hold_state: AtomicU8::default(),
             state: Mutex::new(State { phase, ..State::default() }),
@@ -335,6 +338,12 @@ impl BirdEntry {
         self.gone.load(Ordering::Acquire)
     }
 
+    /// Whether the mailbox takes no messages, because the entry has been removed or its bird has moved.
+    #[inline]
+    pub(super) fn is_away(&self) -> bool {
+        self.away.load(Ordering::Acquire)
+    }
+
     /// Runs `change` under the entry's lock, then wakes the instance's task if the phase changed or
     /// commands are queued. `change` must not run user code, which includes dropping a message.
     pub(crate) fn with<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
@@ -346,6 +355,8 @@ impl BirdEntry {
             if changed {
                 state.notify_of_change();
                 self.gone.store(state.phase == BirdPhase::Gone, Ordering::Release);
+                let is_away = matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Gone);
+                self.away.store(is_away, Ordering::Release);
             }
             let waker = if changed || state.needs_attention() {
                 // Waking the task consumes its waker. Set `needs_poll`, so that the task registers a new

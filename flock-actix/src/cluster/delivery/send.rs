@@ -81,6 +81,8 @@ pub(crate) enum Sent {
 pub(crate) struct RemoteRoute {
     link: Arc<dyn DataLink>,
     dest: NestId,
+    /// The entry's [`BirdPhase::Moved`], if the message follows its bird. The gate waits until this is dropped.
+    moved: Option<Arc<(NestId, Time)>>,
     _routing: Guard<Arc<RoutingView>>,
 }
 
@@ -158,7 +160,7 @@ impl Target {
     #[inline(always)]
     pub(crate) fn delivery_path(&self, plane: &DataPlane, species: SpeciesId) -> DeliveryPath<'_> {
         match self {
-            Self::Here(entry) if !entry.is_gone() && !plane.queues.is_active() => {
+            Self::Here(entry) if !entry.is_away() && !plane.queues.is_active() => {
                 DeliveryPath::Inbox(Cow::Borrowed(entry))
             }
             _ => plane.find_path(self.name(), self.hash(), species),
@@ -185,32 +187,45 @@ impl Target {
 
 impl DataPlane {
     fn find_path(&self, name: &BirdName, hash: u64, species: SpeciesId) -> DeliveryPath<'static> {
-        match self.table.find(name.as_str(), hash) {
-            Some(_) if self.queues.is_active() => DeliveryPath::Unknown,
-            Some(entry) => DeliveryPath::Inbox(Cow::Owned(entry)),
-            None => self
-                .remote_route(name, hash, species)
-                .map_or(DeliveryPath::Unknown, DeliveryPath::Link),
-        }
+        let moved = match self.table.find(name.as_str(), hash) {
+            None => None,
+            Some(_) if self.queues.is_active() => return DeliveryPath::Unknown,
+            Some(entry) if !entry.is_away() => return DeliveryPath::Inbox(Cow::Owned(entry)),
+            Some(entry) => match entry.phase() {
+                BirdPhase::Moved(moved) if self.is_other_member(moved.0) => Some(moved),
+                _ => return DeliveryPath::Unknown,
+            },
+        };
+        let route = self.remote_route(name, hash, species, moved);
+        route.map_or(DeliveryPath::Unknown, DeliveryPath::Link)
     }
 
-    /// The fast path for a bird without a local entry. Returns a route if another nest owns the
-    /// name and the link to that nest has room.
+    /// The fast path for a bird on another nest. Returns a route if the link has room, and leads to the nest to which
+    /// the bird has `moved`, or else to the owner of the name.
     #[inline]
-    fn remote_route(&self, name: &BirdName, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
+    fn remote_route(
+        &self,
+        name: &BirdName,
+        hash: u64,
+        species: SpeciesId,
+        moved: Option<Arc<(NestId, Time)>>,
+    ) -> Option<RemoteRoute> {
         if self.is_closed() {
             return None;
         }
         let routing = self.routes.load();
         let callee = Callee { hash, species, received: false };
-        let Step::Forward { dest, .. } = route(&routing.view, Local::Unknown, callee, 0) else {
+        let local = moved.as_ref().map_or(Local::Unknown, |moved| Local::Moved(moved.0));
+        let Step::Forward { dest, .. } = route(&routing.view, local, callee, 0) else {
             return None;
         };
-        if self.queues.holds_back(name.as_str(), species, Source::Sender, &routing.view) {
+        if moved.as_ref().is_some_and(|moved| moved.0 != dest)
+            || self.queues.holds_back(name.as_str(), species, Source::Sender, &routing.view)
+        {
             return None;
         }
         let link = self.link(dest, Some(hash)).filter(|link| !link.is_over_high_water())?;
-        Some(RemoteRoute { link, dest, _routing: routing })
+        Some(RemoteRoute { link, dest, moved, _routing: routing })
     }
 
     /// Appends a message that originates on this nest to a link. Returns `false` if the link rejects
@@ -224,7 +239,8 @@ impl DataPlane {
         remaining: Duration,
         body: &[u8],
     ) -> bool {
-        let head = self.head(info, name.as_str(), route.dest, remaining);
+        let course = if route.moved.is_some() { Course::ToBird } else { Course::ToOwner };
+        let head = CallHead { course, ..self.head(info, name.as_str(), route.dest, remaining) };
         let append = |head: &[u8], body: &[u8]| {
             route.link.append_with_hint(info.calls_in_flight, head, body)
         };
