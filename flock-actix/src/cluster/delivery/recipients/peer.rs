@@ -47,6 +47,9 @@ pub(super) struct Peer {
     /// Identifies this queue.
     pub(super) id: Id,
     turn: Turn,
+    /// Whether the last batch had several items. The next item is then left to the task, so that more can join it.
+    /// If it went alone, the others would wait for its acknowledgement.
+    is_busy: bool,
     /// Wakes the task that sends the queue.
     task: Waker,
     pub(super) calls: SortedMap<Id, Box<dyn Caller>>,
@@ -76,6 +79,7 @@ impl Peer {
         Self {
             id,
             turn: Turn::Task,
+            is_busy: false,
             task: Waker::noop().clone(),
             calls: SortedMap::new(),
             queue: VecDeque::new(),
@@ -103,7 +107,7 @@ impl Peer {
 
     /// Follows [`Self::enqueue`]. Returns a batch if the current thread is to send it, and else leaves that to the task.
     pub(super) fn take_turn(&mut self, now: impl FnOnce() -> Time) -> Option<OwnTurn> {
-        if !matches!(self.turn, Turn::Free) || self.is_unresponsive(now()) {
+        if !matches!(self.turn, Turn::Free) || self.is_busy || self.is_unresponsive(now()) {
             self.wake_if_free();
             return None;
         }
@@ -186,6 +190,7 @@ impl Peer {
                 batch.push(item);
             }
         }
+        self.is_busy = batch.len() > 1;
         self.size -= size;
         self.charge.set(self.size);
         if self.queue.is_empty() {
@@ -262,6 +267,19 @@ mod tests {
         assert!(turn_for(&mut peer, 3, now).is_none());
         assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(1)]));
         assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(2), item(3)]));
+    }
+
+    #[test]
+    fn after_a_batch_of_several_items_the_next_item_waits_for_company() {
+        let now = Time::default();
+        let mut peer = Peer::new(Id(NestId(1), 0), now, &MessageBudget::new(1 << 20));
+        assert!(turn_for(&mut peer, 1, now).is_none() && turn_for(&mut peer, 2, now).is_none());
+        assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(1), item(2)]));
+        assert!(poll(&mut peer, false).is_pending());
+        assert!(turn_for(&mut peer, 3, now).is_none());
+        assert_eq!(poll(&mut peer, false), Poll::Ready(vec![item(3)]));
+        assert!(poll(&mut peer, false).is_pending());
+        assert!(turn_for(&mut peer, 4, now).is_some(), "the last item went alone");
     }
 
     #[test]
