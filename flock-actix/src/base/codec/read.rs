@@ -5,10 +5,11 @@
 //! still missing from the enclosing lists and maps count too, so nesting can't defeat this check.
 //!
 //! - `parts`: decodes lists and maps. `variant`: enum variants. `ext`: MessagePack's extension types.
-//!   This file: all other values.
+//!   `byte_list`: a `Vec<u8>`. This file: all other values.
 //! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
 //! - `slot`: hides the type of the value. `element_sizes`: adds up the memory of its collections.
 
+mod byte_list;
 mod element_sizes;
 mod ext;
 pub(super) mod notes;
@@ -19,7 +20,6 @@ mod variant;
 
 use std::cell::RefCell;
 
-use serde::de::value::SeqDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 
 use crate::base::codec::format::{
@@ -413,9 +413,7 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.input.head()? {
             // This is faster than `Parts`.
-            Head::Bytes(bytes) | Head::ByteList(bytes) => {
-                SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
-            }
+            Head::Bytes(bytes) | Head::ByteList(bytes) => byte_list::visit(bytes, visitor),
             head => self.visit(head, visitor),
         }
     }

@@ -228,6 +228,15 @@ fn a_struct_takes_a_list_of_bytes_only_if_that_has_its_length() {
 }
 
 #[test]
+fn an_array_takes_a_list_of_bytes_only_if_that_has_its_length() {
+    let (bytes, _) = written(Extended, &vec![200_u8; 20]);
+    assert_eq!(read::<[u8; 20]>(&bytes).unwrap(), [200; 20]);
+    let error = read::<[u8; 17]>(&bytes).unwrap_err();
+    assert_eq!(error.to_string(), "a list or map has 3 extra elements");
+    assert!(read::<[u8; 21]>(&bytes).is_err());
+}
+
+#[test]
 fn a_type_may_be_wrong_about_its_own_length() {
     struct Miscounted(usize, u32);
     impl Serialize for Miscounted {

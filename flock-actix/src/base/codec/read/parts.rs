@@ -19,6 +19,11 @@ static NUMBERS: [[u8; 2]; 256] = {
     numbers
 };
 
+#[cold]
+pub(super) fn extra_elements(count: usize) -> Error {
+    Error::new(format!("a list or map has {count} extra elements"))
+}
+
 /// A list or map that is being decoded.
 pub(super) struct Parts<'r, 'de> {
     input: &'r mut Input<'de>,
@@ -62,7 +67,7 @@ impl<'r, 'de> Parts<'r, 'de> {
 
     #[cold]
     pub(super) fn too_many(&self) -> Error {
-        Error::new(format!("a list or map has {} extra elements", self.unread()))
+        extra_elements(self.unread())
     }
 
     #[inline]
