@@ -7,6 +7,7 @@
 //! - `spans`: the spans for traces.
 //! - `shell`: quotes the words of printed commands.
 //! - `collections`: maps, sets and sorting that are quick to compile.
+//! - `spare_buffers`: reuses large buffers.
 
 pub(crate) mod codec;
 pub(crate) mod collections;
@@ -16,3 +17,4 @@ pub(crate) mod error;
 pub(crate) mod runtime;
 pub(crate) mod shell;
 pub(crate) mod spans;
+pub(crate) mod spare_buffers;

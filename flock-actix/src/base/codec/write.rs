@@ -2,8 +2,9 @@
 //!
 //! - This file encodes single values.
 //! - `parts`: elements, entries and fields of lists, maps and structs; markers and lengths.
-//! - `value`: hides the type of the value.
+//! - `value`: hides the type of the value. `as_byte`: gets the bytes of a `Vec<u8>`.
 
+mod as_byte;
 mod parts;
 pub(super) mod value;
 
@@ -25,6 +26,7 @@ use crate::base::codec::write::value::{Value, Writable, with_slot_like};
 use crate::base::error::CallError;
 use crate::base::error::amounts::Excess;
 use crate::base::runtime::panics::caught;
+use crate::base::spare_buffers::{self, LARGE};
 
 /// Maximum size of a payload, in bytes.
 const MAX_PAYLOAD: usize = 16 << 20;
@@ -37,7 +39,7 @@ thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An encoded value. On drop, its buffer goes back to a thread-local slot for reuse.
+/// An encoded value. On drop, its buffer is kept for reuse: a small one by its thread, and a large one by the process.
 pub(crate) struct Encoded(pub(crate) Vec<u8>);
 
 impl Encoded {
@@ -54,8 +56,10 @@ impl Encoded {
 impl Drop for Encoded {
     #[inline(always)]
     fn drop(&mut self) {
-        if self.0.capacity() <= 1 << 16 {
+        if self.0.capacity() <= LARGE {
             let _ = SCRATCH.try_with(|scratch| scratch.swap(Cell::from_mut(&mut self.0)));
+        } else {
+            spare_buffers::recycle(std::mem::take(&mut self.0));
         }
     }
 }
@@ -362,6 +366,7 @@ impl<'w> Serializer for Writer<'w> {
     #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<(), Error> {
         write_len(&mut self.output.bytes, value.len(), BIN)?;
+        spare_buffers::reserve(&mut self.output.bytes, value.len());
         self.output.bytes.extend_from_slice(value);
         Ok(())
     }
@@ -448,7 +453,11 @@ impl<'w> Serializer for Writer<'w> {
         }
         let (least, most) = items.size_hint();
         let mut list = self.serialize_seq(most.filter(|most| *most == least))?;
-        items.try_for_each(|item| ser::SerializeSeq::serialize_element(&mut list, &item))?;
+        if as_byte::is_byte::<I::Item>() && list.is_byte_list() {
+            list.extend_bytes(items.map(as_byte::byte_of));
+        } else {
+            items.try_for_each(|item| ser::SerializeSeq::serialize_element(&mut list, &item))?;
+        }
         ser::SerializeSeq::end(list)
     }
 

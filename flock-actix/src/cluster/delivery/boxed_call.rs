@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 
+use crate::base::spare_buffers;
 use crate::cluster::delivery::envelope::EncodedCall;
 use crate::cluster::delivery::reply::ReplyTo;
 
@@ -48,7 +49,11 @@ impl BoxedCall {
 
     #[inline]
     pub(crate) fn into_reply(self) -> ReplyTo {
-        self.into_inner().reply
+        let EncodedCall { body, reply, .. } = self.into_inner();
+        if body.spilled() {
+            spare_buffers::recycle(body.into_vec());
+        }
+        reply
     }
 }
 

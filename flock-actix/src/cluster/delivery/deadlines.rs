@@ -8,6 +8,7 @@ use flock_proto::{BirdName, Input, Time};
 
 use crate::base::error::CallError;
 use crate::base::runtime::time_slice;
+use crate::base::spare_buffers;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::envelope::Envelope;
@@ -83,6 +84,7 @@ impl DataPlane {
         self.check_inactive_entries(round);
         self.recipients.sweep(self, now);
         self.service.sweep(self, now);
+        spare_buffers::free_unused();
     }
 
     /// Schedules periodic checks of this entry, until it has a running instance or is removed.

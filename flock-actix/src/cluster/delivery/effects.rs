@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flock_proto::{BirdName, Course, Needs, NestState, Route, View};
 
 use crate::base::error::CallError;
+use crate::base::spare_buffers;
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::cluster::delivery::call_info::NEVER_STARTS;
@@ -124,6 +125,7 @@ impl DataPlane {
         self.inactive_entries.close();
         self.recipients.close(self);
         self.service.close(self);
+        spare_buffers::free_all();
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);

@@ -10,6 +10,7 @@ use flock_proto::{
 use crate::base::collections::SortedMap;
 use crate::base::error::CallError;
 use crate::base::spans::Parent;
+use crate::base::spare_buffers::{self, LARGE};
 use crate::cluster::delivery::DataPlane;
 use crate::cluster::delivery::bird_entry::BirdPhase;
 use crate::cluster::delivery::boxed_call::BoxedCall;
@@ -258,6 +259,9 @@ impl DataPlane {
             },
         );
         // Box the call first and then copy the body in, to avoid moving the payload a second time.
+        if body.len() > LARGE {
+            call.body = spare_buffers::take_for(body.len()).into();
+        }
         call.body.extend_from_slice_copy(body);
         Envelope::Encoded(call)
     }

@@ -3,13 +3,13 @@
 use bytes::{Buf, BytesMut};
 pub(crate) use flock_proto::wire::WIRE_VERSION as WIRE;
 
+use crate::base::spare_buffers;
 pub(crate) use crate::cluster::security::{HANDSHAKE, MAX_HELLO, PREFIX};
 
 /// Maximum length of a frame: 16 MiB for a user's payload, and 64 KiB for the headers around it.
 pub(crate) const MAX_FRAME: usize = 16 * 1024 * 1024 + 64 * 1024;
 
-/// How many bytes are read at a time. The read buffer grows for a longer frame, and is replaced by
-/// a small one after that frame.
+/// The least room for a read. The read buffer grows for a longer frame, and shrinks once it is empty.
 const CHUNK: usize = 64 * 1024;
 
 /// A length prefix beyond the limit, which only a faulty or hostile peer sends.
@@ -37,7 +37,13 @@ impl FrameDecoder {
     /// Returns the buffer to read into. It grows only as data arrives, so that a length prefix
     /// alone can't make this nest allocate 16 MiB.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
-        self.bytes.reserve(CHUNK.min(PREFIX + self.limit));
+        let frame = length(&self.bytes).filter(|length| *length <= self.limit).unwrap_or(0);
+        let missing = (PREFIX + frame).saturating_sub(self.bytes.len());
+        let is_long = frame > CHUNK && missing > 0;
+        if is_long {
+            spare_buffers::try_grow(&mut self.bytes, missing);
+        }
+        self.bytes.reserve(CHUNK.min(if is_long { missing } else { PREFIX + self.limit }));
         &mut self.bytes
     }
 
@@ -82,8 +88,8 @@ impl FrameDecoder {
 
     fn discard(&mut self, length: usize) {
         self.bytes.advance(length);
-        if length > 2 * CHUNK {
-            self.bytes = BytesMut::from(&self.bytes[..]);
+        if self.bytes.is_empty() && self.bytes.try_reclaim(2 * CHUNK + 1) {
+            spare_buffers::shrink(&mut self.bytes);
         }
     }
 }
@@ -136,6 +142,16 @@ mod tests {
             }
             assert!(got == frames, "in pieces of {piece}");
         }
+    }
+
+    #[test]
+    fn the_buffer_of_a_long_frame_shrinks_once_it_is_empty() {
+        let mut decoder = FrameDecoder::new(MAX_FRAME);
+        put(decoder.room(), &[1; 8 * CHUNK]);
+        put(decoder.room(), b"next");
+        assert_eq!(decoder.next(<[u8]>::len), Ok(Some(8 * CHUNK)));
+        assert_eq!(decoder.next(<[u8]>::to_vec), Ok(Some(b"next".to_vec())));
+        assert!(!decoder.bytes.try_reclaim(2 * CHUNK));
     }
 
     #[test]

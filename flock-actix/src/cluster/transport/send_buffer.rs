@@ -26,6 +26,7 @@ use tokio::sync::Notify;
 
 use crate::base::runtime::lock;
 use crate::base::runtime::threads::TaskQueue;
+use crate::base::spare_buffers;
 use crate::cluster::memory::messages::{MessageBudget, QueueCharge};
 use crate::cluster::security::secure_stream::Outgoing;
 use crate::cluster::transport::frame::{MAX_FRAME, PREFIX, frames};
@@ -35,12 +36,18 @@ use crate::cluster::transport::interface::{
 use crate::cluster::transport::link::Link;
 use crate::cluster::transport::send_times::{RESOLUTION, TimeMark};
 
-/// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
-const MAX_BATCH: usize = 12 * 1024;
+/// `append` flushes a full batch without waiting for the writer task. A full batch has the size of this many frames,
+/// but at least [`SMALL_BATCH`] and at most [`LARGE_BATCH`] bytes.
+const FRAMES_IN_BATCH: usize = 64;
+const SMALL_BATCH: usize = 12 * 1024;
+const LARGE_BATCH: usize = 64 * 1024;
 
 /// The smallest batch that `append` flushes while more frames are expected, in bytes. Smaller
 /// batches don't pay off, because a socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
+
+/// More than all that `append` adds to a frame, in bytes.
+const MAX_OVERHEAD: usize = 1024;
 
 /// A data link may always buffer this much, however full the nest's other queues are.
 const RESERVED: usize = 1 << 20;
@@ -65,6 +72,7 @@ impl DataLink for Link {
             return Err(LinkError::Full);
         }
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
+        let full = || size_of(FRAMES_IN_BATCH).clamp(SMALL_BATCH, LARGE_BATCH);
         let flush_at = || match calls_in_flight {
             _ if self.is_cut() => usize::MAX,
             // This link carries replies. Flush once two thirds of a typical batch of calls are
@@ -72,13 +80,13 @@ impl DataLink for Link {
             // new calls while this nest computes the remaining replies.
             0 if self.serves_calls() => {
                 let calls = self.frames_per_read.load(Ordering::Relaxed);
-                (size_of(calls) / 3 * 2).clamp(MIN_BATCH, MAX_BATCH)
+                (size_of(calls) / 3 * 2).clamp(MIN_BATCH, full())
             }
-            0 => MAX_BATCH,
+            0 => full(),
             1 => 0,
             // The sender has `calls_in_flight` calls in progress. Flush once 40 % of them are buffered, so
             // that the peer can start on these while the sender makes the rest.
-            _ => (size_of(calls_in_flight as usize) / 5 * 2).clamp(MIN_BATCH, MAX_BATCH),
+            _ => (size_of(calls_in_flight as usize) / 5 * 2).clamp(MIN_BATCH, full()),
         };
         let is_due =
             |buffered| (calls_in_flight == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
@@ -224,6 +232,10 @@ impl SendBuffer {
             return Err(LinkError::Full);
         }
         let was_written = state.unwritten() == 0;
+        if state.buffer.capacity() - state.buffer.len() < length {
+            // A time mark and a trace context may come before the frame.
+            spare_buffers::try_grow(&mut state.buffer, length + MAX_OVERHEAD);
+        }
         if let Some(mark) = mark {
             state.put_mark(mark);
         }
@@ -485,8 +497,7 @@ impl State {
         self.start += length as u64;
         self.cursor -= length;
         if self.buffer.len() < MIN_BATCH && self.buffer.try_reclaim(RESERVED) {
-            // Frees the memory of a buffer that has become large.
-            self.buffer = BytesMut::from(&self.buffer[..]);
+            spare_buffers::shrink(&mut self.buffer);
         }
     }
 }

@@ -4,6 +4,7 @@ use serde::{Serialize, ser};
 
 use crate::base::codec::format::{BYTE_LIST, Depth, ESCAPE, Error, Format};
 use crate::base::codec::write::{Output, Writer};
+use crate::base::spare_buffers;
 
 /// Lists of at least this many `u8` are written as bytes. Shorter lists would gain nothing.
 const MANY: usize = 16;
@@ -42,7 +43,10 @@ pub(super) fn write_head(out: &mut Vec<u8>, kind: Kind, len: usize) -> Result<()
 pub(super) fn write_text(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
     match text.len() {
         len @ 0..32 => out.push(0xa0 | len as u8),
-        len => write_len(out, len, [0xd9, 0xda, 0xdb])?,
+        len => {
+            write_len(out, len, [0xd9, 0xda, 0xdb])?;
+            spare_buffers::reserve(out, len);
+        }
     }
     out.extend_from_slice(text.as_bytes());
     Ok(())
@@ -112,6 +116,18 @@ impl<'w> Parts<'w> {
         write_head(&mut output.bytes, kind, declared_len)?;
         let body = output.bytes.len();
         Ok(Self { output, depth, kind, start, body, declared_len, count: 0 })
+    }
+
+    pub(super) const fn is_byte_list(&self) -> bool {
+        matches!(self.kind, Kind::ByteList)
+    }
+
+    /// Only for a byte list.
+    #[inline]
+    pub(super) fn extend_bytes(&mut self, bytes: impl Iterator<Item = u8>) {
+        spare_buffers::reserve(&mut self.output.bytes, self.declared_len);
+        self.output.bytes.extend(bytes);
+        self.count = self.output.bytes.len() - self.body;
     }
 
     #[inline]
