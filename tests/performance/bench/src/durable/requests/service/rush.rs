@@ -1,6 +1,7 @@
 //! More checkouts than can be answered for 20 s, and then a quarter of the capacity.
 
 use std::rc::Rc;
+use std::time::Instant;
 
 use anyhow::Result;
 use tokio::time::sleep;
@@ -48,12 +49,17 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
     figures.heading = "rush, all nests restart: ".into();
     let restart = async {
         sleep(SECOND).await;
+        let begun = Instant::now();
         service.end_nests().await?;
+        let have_left = begun.elapsed();
         service.nests.replace(service.plan.start_nests().await?);
-        Ok(())
+        Ok((have_left, begun.elapsed()))
     };
     let rush = Rush { side: Side::Flock, capacity: usual, times: 3.0, least: LEAST };
-    tokio::try_join!(rush.run(service, figures), restart).map(drop)
+    let ((), (have_left, are_back)) = tokio::try_join!(rush.run(service, figures), restart)?;
+    figures.show("seconds until they have left", have_left.as_secs_f64());
+    figures.show("seconds until they are back", are_back.as_secs_f64());
+    Ok(())
 }
 
 /// Delays each row until the capacity is at most `wanted`, and returns the capacity.
@@ -113,6 +119,14 @@ impl Rush {
             seconds[RUSH..].iter().rposition(|second| second.good() < 0.95 * f64::from(calm));
         figures.show("capacity", capacity);
         figures.show("good answers ÷ capacity, with the onset", share(0));
+        service.finish().await;
+        // If this differs much from the capacity before, the machine's speed has changed, and the shares mean little.
+        figures.show("capacity afterwards", service.capacity(side, Scene::NewOrder).await);
+        eprintln!(
+            "{} {:?}",
+            figures.heading,
+            Vec::from_iter(seconds.iter().map(|s| (s.good(), s.latencies.len(), s.failed)))
+        ); // TUNE
         if side == Side::Sql {
             figures.show("good answers ÷ capacity", share(ONSET));
             return Ok(());
@@ -127,7 +141,6 @@ impl Rush {
         figures.show("failed calls", seconds.iter().map(|second| f64::from(second.failed)).sum());
         figures.show("jobs left at its end", unfinished as f64);
         figures.show("MiB gained in its second half", growth);
-        service.finish().await;
         Ok(())
     }
 }
