@@ -3,6 +3,7 @@
 //! The allocator returns a large block to the operating system, and the page faults of the next one take longer than
 //! sending its bytes. So the process keeps such blocks for as long as large messages keep coming.
 
+use std::ops::RangeInclusive;
 use std::sync::Mutex;
 
 use bytes::{Bytes, BytesMut};
@@ -34,8 +35,9 @@ impl SpareBuffers {
         Self { buffers: Vec::new(), capacity: 0, unused: 0 }
     }
 
-    fn take(&mut self, fits: impl Fn(usize) -> bool) -> Option<Vec<u8>> {
-        let index = self.buffers.iter().rposition(|buffer| fits(buffer.capacity()))?;
+    fn take(&mut self, capacities: RangeInclusive<usize>) -> Option<Vec<u8>> {
+        let index =
+            self.buffers.iter().rposition(|buffer| capacities.contains(&buffer.capacity()))?;
         self.unused -= usize::from(index < self.unused);
         let buffer = self.buffers.remove(index);
         self.capacity -= buffer.capacity();
@@ -61,11 +63,12 @@ impl SpareBuffers {
     }
 }
 
-/// Returns an empty buffer for a message of this length. Its capacity is at most about twice the length.
+/// Returns an empty buffer for a message of this length. Its capacity is little more than that, because
+/// a mailbox counts only the length.
 #[cold]
 pub(crate) fn take_for(length: usize) -> Vec<u8> {
     let least = (length + SLACK).next_multiple_of(SLACK);
-    let spare = lock(&SPARE).take(|capacity| (least..=2 * least).contains(&capacity));
+    let spare = lock(&SPARE).take(least..=least + least / 4);
     spare.unwrap_or_else(|| Vec::with_capacity(least))
 }
 
@@ -104,9 +107,9 @@ pub(crate) fn try_grow(bytes: &mut BytesMut, additional: usize) {
     if bytes.len() + additional <= LARGE || bytes.try_reclaim(additional) {
         return;
     }
-    // Twice the content, so that a growing buffer isn't copied again soon.
+    // The buffer gets room to grow, so that it isn't copied again soon.
     let least = 2 * bytes.len() + additional;
-    let spare = lock(&SPARE).take(|capacity| capacity >= least);
+    let spare = lock(&SPARE).take(least..=8 * least);
     if let Some(spare) = spare {
         move_into(bytes, Bytes::from(spare).into());
     }
@@ -141,8 +144,8 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_comes_back_empty() {
-        let buffer = with_capacities(&[300, 100]).take(|capacity| capacity > 200).unwrap();
+    fn a_buffer_of_a_fitting_size_comes_back_empty() {
+        let buffer = with_capacities(&[300, 100, 500]).take(200..=400).unwrap();
         assert_eq!((buffer.len(), buffer.capacity()), (0, 300));
     }
 
@@ -150,7 +153,7 @@ mod tests {
     fn only_the_buffers_that_are_in_use_outlast_two_sweeps() {
         let mut spare = with_capacities(&[100, 200, 300]);
         assert!(spare.take_unused().is_empty());
-        let used = spare.take(|capacity| capacity == 200).unwrap();
+        let used = spare.take(200..=200).unwrap();
         spare.keep(used);
         assert_eq!(capacities(&spare.take_unused()), [100, 300]);
         assert_eq!(capacities(&spare.take_unused()), [200]);

@@ -135,6 +135,7 @@ impl DataPlane {
                 for (bird, messages) in waiting {
                     plane.losses.fail_all(&bird, messages, &CallError::Leaving);
                 }
+                spare_buffers::free_all();
             });
         }
         if let Some((abandoned, thread)) =

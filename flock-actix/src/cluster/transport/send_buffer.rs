@@ -46,6 +46,9 @@ const LARGE_BATCH: usize = 64 * 1024;
 /// batches don't pay off, because a socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
 
+/// A buffer of this capacity or more shrinks once it is nearly empty.
+const SHRINKS_FROM: usize = 256 * 1024;
+
 /// More than all that `append` adds to a frame, in bytes.
 const MAX_OVERHEAD: usize = 1024;
 
@@ -496,7 +499,7 @@ impl State {
         self.buffer.advance(length);
         self.start += length as u64;
         self.cursor -= length;
-        if self.buffer.len() < MIN_BATCH && self.buffer.try_reclaim(RESERVED) {
+        if self.buffer.len() < MIN_BATCH && self.buffer.try_reclaim(SHRINKS_FROM) {
             spare_buffers::shrink(&mut self.buffer);
         }
     }
