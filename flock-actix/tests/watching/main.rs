@@ -13,6 +13,7 @@ mod directions;
 mod fixtures;
 mod health;
 mod inbox;
+mod keyboard;
 mod mails;
 mod many_failures;
 mod metrics;

@@ -18,6 +18,9 @@ function outcome({ deleted_reminders: names, changed, done }) {
   return names?.length ? `done; deleted reminders: ${names.join(", ")}` : "done";
 }
 
+/** These buttons take the place of their opposites, and keep the focus. */
+const OPPOSITES = { Undrain: "Drain", "Resume jobs": "Pause jobs" };
+
 /** A button that asks for confirmation, carries out an action, and shows the result. */
 export function actionButton(label, name, consequence, body = { name }, text = label) {
   const title = `${label} ${name}`.trim();
@@ -28,5 +31,5 @@ export function actionButton(label, name, consequence, body = { name }, text = l
     const result = await request(label.toLowerCase().replace(" ", "-"), options).then(outcome, (error) => error.message);
     show(byId("notice"), `${title}: ${result}`);
   }
-  return html("button", { onclick, "aria-label": title }, text);
+  return html("button", { onclick, "aria-label": title, "data-key": (OPPOSITES[label] ?? label) + JSON.stringify(body) }, text);
 }

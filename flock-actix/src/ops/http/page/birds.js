@@ -66,7 +66,7 @@ export async function searchView(parameters, hasStore) {
     ["Nest", (it) => (it.nest ? nestLink(it.nest) : "–")],
     ["State", (it) => state(it.state)],
   ];
-  const page = (after, text) => link("birds", { ...Object.fromEntries(parameters), after }, text);
+  const page = (after, text) => link("birds", { ...Object.fromEntries(parameters), after }, text, { "data-key": text });
   const pages = [parameters.get("after") && page("", "First page"), next && page(next, "Next page")];
   const count = html("p", { role: "status" }, `${total_is_partial ? "At least " : ""}${counted(total, "bird")}`);
   return [

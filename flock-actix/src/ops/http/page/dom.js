@@ -31,8 +31,26 @@ export const html = (tag, attributes, ...children) => fill(document.createElemen
 export const svg = (tag, attributes, ...children) =>
   fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 
-/** Sets the children of `parent`. Existing nodes are reused, so that focus and selection survive. */
+/** What a link or button does, whichever element stands for it. */
+const keyOf = (element) => element.getAttribute("data-key") ?? element.getAttribute("href");
+
+/** The link or button that vanished while it had the focus. If it returns, so does the focus. */
+let vanished;
+addEventListener("focusin", () => (vanished = undefined));
+
+/** Sets the children of `parent`. The focus follows its link or button, even to another row. */
 export function show(parent, ...children) {
+  const focused = document.activeElement;
+  const key = vanished?.parent === parent ? vanished.key : parent.contains(focused) && keyOf(focused);
+  patch(parent, children);
+  if (!key || keyOf(document.activeElement) === key) return;
+  focused.blur();
+  vanished = { parent, key };
+  [...parent.querySelectorAll("a, button")].find((it) => keyOf(it) === key)?.focus({ preventScroll: true });
+}
+
+/** Reuses the existing nodes by their position, so that a selection survives. */
+function patch(parent, children) {
   const wanted = nodes(children);
   wanted.forEach((node, at) => {
     const old = parent.childNodes[at];
@@ -48,7 +66,7 @@ function update(old, node) {
   for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   old.onclick = node.onclick;
-  show(old, [...node.childNodes]);
+  patch(old, [...node.childNodes]);
 }
 
 /** Each column is `[title, function from a row to its cell, optional class]`. */

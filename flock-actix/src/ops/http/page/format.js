@@ -38,8 +38,8 @@ export function colour(nest) {
   return colours.get(nest);
 }
 
-export const link = (view, parameters, text) =>
-  html("a", { href: `#${view}?${new URLSearchParams(parameters)}` }, text);
+export const link = (view, parameters, text, attributes) =>
+  html("a", { href: `#${view}?${new URLSearchParams(parameters)}`, ...attributes }, text);
 
 /** A name in a table, which isn't broken to make room for the other columns. */
 export const whole = (...name) => html("span", { class: "name" }, name);
