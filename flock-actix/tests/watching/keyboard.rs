@@ -3,7 +3,8 @@
 use flock_browser::Browser;
 
 use crate::client::{is_installed, poll};
-use crate::fixtures::{flock_with, start_browser};
+use crate::common::Counter;
+use crate::fixtures::{flock_with, ground, start_browser};
 use crate::page::{act, visit};
 
 /// Waits until the button with this label has the focus.
@@ -41,4 +42,24 @@ async fn enter_on_next_page_goes_through_all_pages() {
     }
     browser.wait_for("#found td", "user-0150");
     assert_eq!(browser.text("a:focus"), "", "one more Enter must not lead to the first page");
+}
+
+#[tokio::test]
+async fn spaces_around_a_name_are_ignored() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let (browser, flock) = (start_browser("spaces"), flock_with(1, 3).await);
+    flock.nest(0).start::<Counter>("big cart", 0).await.unwrap();
+    visit(&browser, flock.nest(0));
+    browser.press("/ big cart ");
+    poll(|| browser.text("#found [role=status]"), |count| count == "1 bird");
+    browser.wait_for("#found td", "big cart");
+
+    ground(flock.nest(0), "big cart").await;
+    browser.click("nav [href='#events']");
+    browser.wait_for("#event-list", "big cart is grounded");
+    browser.press("\t\t  big cart  ");
+    assert_eq!(browser.evaluate("document.activeElement.value"), "  big cart  ");
+    browser.wait_for("#event-list", "big cart is grounded");
 }

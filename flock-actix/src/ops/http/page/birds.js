@@ -37,7 +37,9 @@ export function showFilters({ cluster, nests }, parameters) {
 /** One request searches only a part of a large store, so this goes on until the page is full. */
 async function search(parameters, hasStore) {
   const [hash, begun] = [location.hash, Date.now()];
-  const read = (more) => request(`birds?${new URLSearchParams({ ...Object.fromEntries(parameters), ...(hasStore && { stored: true }), ...more })}`);
+  // Trimmed here and not in the field, where a space may be the middle of a name that is being typed.
+  const name = parameters.get("name")?.trim() ?? "";
+  const read = (more) => request(`birds?${new URLSearchParams({ ...Object.fromEntries(parameters), name, ...(hasStore && { stored: true }), ...more })}`);
   const found = await read({});
   const isShort = () => found.next && found.birds.length < Math.min(PAGE, parameters.get("limit") ?? PAGE);
   while (isShort() && !found.store_error && hash === location.hash) {

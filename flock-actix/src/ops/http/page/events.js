@@ -70,7 +70,7 @@ function showEvents() {
   events = events.filter((event, at) => !isRoutine(event) || at >= events.length - KEPT).slice(-2 * KEPT);
   const { text, level } = Object.fromEntries(new FormData(byId("filter")));
   const matches = (it) =>
-    (!level || it.level === level) && `${it.nest} ${it.kind} ${it.text}`.toLowerCase().includes(text.toLowerCase());
+    (!level || it.level === level) && `${it.nest} ${it.kind} ${it.text}`.toLowerCase().includes(text.trim().toLowerCase());
   const found = (paused ?? events).filter(matches).reverse();
   const items = (list) => (list.length ? list.map(eventItem) : html("li", { class: "muted" }, "No events."));
   show(byId("event-list"), items((text ? found : withoutBursts(found)).slice(0, SHOWN)));
