@@ -23,6 +23,7 @@ mod moves;
 mod orders;
 mod outage;
 mod page;
+mod phone;
 mod problems;
 mod proxy;
 mod refusals;

@@ -15,6 +15,7 @@ use crate::fixtures::{Troubled, flock_with, ground, start_browser, watched};
 use crate::shop::{Cart, Put, Ship, Vault, shop};
 
 pub(crate) const DESKTOP: (u32, u32) = (1280, 920);
+pub(crate) const PHONE: (u32, u32) = (390, 660);
 pub(crate) const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
 #[tokio::test]
