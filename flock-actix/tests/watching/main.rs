@@ -18,6 +18,7 @@ mod mails;
 mod many_failures;
 mod metrics;
 mod moves;
+mod notices;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
 mod orders;

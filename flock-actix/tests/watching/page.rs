@@ -46,7 +46,7 @@ async fn an_operator_follows_the_flock_in_a_browser() {
     browser.wait_for("#totals", "1,000");
     browser.screenshot("cut");
     flock.kill(1).await;
-    browser.wait_for("#banners", "no connection");
+    browser.wait_for("#connection", "no connection");
 }
 
 #[tokio::test]

@@ -125,6 +125,6 @@ async fn without_a_token_the_page_behind_a_proxy_only_asks_for_one() {
     let _nginx = port
         .serve(&scratch("nginx-open"), &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
     visit(&browser, &origin, "/");
-    browser.wait_for("#banners", "set a token");
+    browser.wait_for("#connection", "set a token");
     assert_eq!(browser.text("#totals"), "Loading…");
 }

@@ -1,7 +1,8 @@
 //! A load balancer for one browser. A restarted server has a new port, but a page keeps its address.
 
-use std::io;
+use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -17,6 +18,7 @@ pub struct Balancer {
 struct State {
     target: String,
     connections: Vec<TcpStream>,
+    loses_replies: Arc<AtomicBool>,
 }
 
 impl Balancer {
@@ -31,8 +33,8 @@ impl Balancer {
                 let mut state = shared.lock().unwrap();
                 // If there is no server, dropping the connection tells the browser.
                 if let Ok(server) = TcpStream::connect(&state.target) {
-                    forward(&browser, &server);
-                    forward(&server, &browser);
+                    forward(&browser, &server, Arc::default());
+                    forward(&server, &browser, state.loses_replies.clone());
                     state.connections.extend([browser, server]);
                 }
             }
@@ -45,20 +47,32 @@ impl Balancer {
         self.state.lock().unwrap().target = url.unwrap_or_default().replace("http://", "");
     }
 
+    /// Until the next [cut](Self::cut), requests reach the server, but its replies are lost.
+    pub fn lose_replies(&self) {
+        self.state.lock().unwrap().loses_replies.store(true, Ordering::SeqCst);
+    }
+
     /// Takes the browser offline: closes the open connections, and all new ones.
     pub fn cut(&self) {
         self.lead_to(None);
-        for connection in self.state.lock().unwrap().connections.drain(..) {
+        let mut state = self.state.lock().unwrap();
+        state.loses_replies = Arc::default();
+        for connection in state.connections.drain(..) {
             let _ = connection.shutdown(Shutdown::Both);
         }
     }
 }
 
-fn forward(from: &TcpStream, to: &TcpStream) {
+fn forward(from: &TcpStream, to: &TcpStream, is_lossy: Arc<AtomicBool>) {
     let mut from = from.try_clone().unwrap();
     let mut to = to.try_clone().unwrap();
     thread::spawn(move || {
-        let _ = io::copy(&mut from, &mut to);
+        let mut bytes = [0; 8192];
+        while let Ok(count @ 1..) = from.read(&mut bytes) {
+            if !is_lossy.load(Ordering::SeqCst) && to.write_all(&bytes[..count]).is_err() {
+                break;
+            }
+        }
         let _ = to.shutdown(Shutdown::Both);
     });
 }

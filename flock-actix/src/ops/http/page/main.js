@@ -1,6 +1,6 @@
 // Switches between the views, and polls the nest once a second while the page is visible.
 
-import { request } from "./api.js";
+import { isRefusal, isTokenWrong, request } from "./api.js";
 import { birdView, searchView, showFilters } from "./birds.js";
 import { addSample, showCharts } from "./charts.js";
 import { byId, facts, html, show, visible } from "./dom.js";
@@ -87,18 +87,34 @@ async function load() {
   document.title = `${cluster.problems.length ? "⚠ " : ""}${visible(config.flock)} · Flock`;
   show(byId("flock"), config.flock);
   show(byId("source"), `seen from ${cluster.nest}${config.read_only ? " · read-only" : ""}`);
+  show(byId("connection"));
   showBanners(cluster.causes);
   addSample(nests);
+}
+
+async function causeOf(error) {
+  if (await isTokenWrong(error)) return "the token has changed. Reload the page, and enter the new token as the password";
+  return isRefusal(error) ? error.message : `no connection (${error.message}). Check that it runs, or open the page of another nest`;
+}
+
+function showFailure(cause) {
+  const age = flock ? `. The figures below are from ${flock.time.toLocaleTimeString("en-GB")}` : "";
+  show(byId("connection"), banner({ nests: [flock?.cluster.nest ?? "This nest"], text: cause + age }));
+  showBanners([]);
+  if (!flock) return;
+  flock.isOutdated = true;
+  showOverview(flock);
 }
 
 async function poll() {
   const pause = new Promise((resolve) => setTimeout(resolve, 1000));
   followEvents(!document.hidden);
-  if (!document.hidden) {
-    await load().then(showView).catch((error) => {
-      const age = flock ? ` The figures below are from ${flock.time.toLocaleTimeString("en-GB")}.` : "";
-      showBanners([{ nests: [flock?.cluster.nest ?? "This nest"], text: `no connection (${error.message}). Check that it runs, or open the page of another nest.${age}` }]);
-    });
+  try {
+    if (!document.hidden) await load().then(showView);
+  } catch (error) {
+    showFailure(await causeOf(error));
+    // The user has declined to enter the token. Each further request would ask again.
+    if (error.status === 401) return followEvents(false);
   }
   pause.then(poll);
 }

@@ -18,20 +18,20 @@ export function showOverview(flock) {
   showTotals(flock);
   showSpecies("species", flock.species);
   showNests(flock);
-  showStore(flock.nests.filter((nest) => !nest.stale && nest.figures.store));
+  showStore(flock.nests.filter((nest) => !nest.stale && nest.figures.store), flock.isOutdated);
   showBusiest(flock.cluster.busiest.slice(0, 5));
   showWaits(flock.cluster.waited_for.slice(0, 5));
   showMoves(flock.moves);
 }
 
-function showTotals({ nests, species }) {
+function showTotals({ nests, species, isOutdated }) {
   const sum = (of) => nests.reduce((all, nest) => all + (nest.stale ? 0 : (of(nest.figures) ?? 0)), 0);
   const birds = (state) => {
     const count = sum((it) => it.birds[state]);
     return count ? link("birds", { state }, html("span", { class: "bad" }, number(count))) : "0";
   };
   const totals = [
-    ["Nests up", `${nests.filter((nest) => nest.state === "up").length} of ${nests.length}`],
+    ["Nests up", `${isOutdated ? "?" : nests.filter((nest) => nest.state === "up").length} of ${nests.length}`],
     ["Birds running", (nests.some((nest) => nest.stale && nest.birds) ? "≥ " : "") + number(sum((it) => it.birds.running))],
     ["Calls/s", number(sum((it) => it.calls_per_second))],
     ["Failed calls/s", number(sum((it) => it.failures_per_second))],
@@ -67,10 +67,10 @@ function drainButton(nest) {
     : actionButton("Undrain", nest.name, "It takes its share of the birds again.");
 }
 
-function showNests({ nests, config }) {
+function showNests({ nests, config, isOutdated }) {
   const columns = [
     ["Nest", (it) => [nestLink(it.name), html("small", {}, it.address)]],
-    ["State", nestState],
+    ["State", isOutdated ? () => state("unknown") : nestState],
     ["Ring share", (it) => percent(it.ring_share), "number"],
     ["Birds", (it) => [number(it.birds), html("small", {}, percent(it.bird_share))], "number"],
     ["Calls/s", (it) => number(it.figures?.calls_per_second), "number"],
@@ -89,9 +89,9 @@ function showNests({ nests, config }) {
   show(byId("rebalance"), mayRebalance && actionButton("Rebalance", "", "Waiting nests take their shares."));
 }
 
-function showStore(nests) {
+function showStore(nests, isOutdated) {
   const columns = [
-    ["Nest", (it) => [nestLink(it.name), html("small", {}, state(it.figures.store.problem ? "fails" : "works"))]],
+    ["Nest", (it) => [nestLink(it.name), html("small", {}, state(isOutdated ? "unknown" : it.figures.store.problem ? "fails" : "works"))]],
     ["Commits/s", (it) => number(it.figures.store.commits_per_second), "number"],
     ["p99", (it) => duration(it.figures.store.commit_p99_seconds), "number"],
     ["Errors", (it) => number(it.figures.store.errors), "number"],
