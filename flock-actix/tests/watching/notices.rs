@@ -5,6 +5,7 @@ use flock_browser::{Balancer, Browser};
 use serde_json::{Value, json};
 
 use crate::client::{TOKEN, api, is_installed, poll, url};
+use crate::common::lone;
 use crate::fixtures::{flock_with, start_browser, watched};
 use crate::page::{DESKTOP, PHONE, act, visit};
 
@@ -116,4 +117,19 @@ async fn a_changed_token_is_no_lost_connection() {
     balancer.lead_to(Some(&url(&new, "")));
     browser.wait_for("main", "local: the token has changed. Reload the page");
     browser.screenshot("changed");
+}
+
+#[tokio::test]
+async fn only_a_read_only_page_says_how_to_get_the_actions() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let (browser, flock) = (start_browser("read-only"), flock_with(1, 0).await);
+    let open = lone("test").http("127.0.0.1:0").local().await.unwrap();
+    browser.emulate(DESKTOP, "light");
+    visit(&browser, &open);
+    browser.wait_for("main", "start the nest with a token: Builder::http_token, or FLOCK_TOKEN");
+    browser.screenshot("hint");
+    visit(&browser, flock.nest(0));
+    assert!(!browser.text("main").contains("FLOCK_TOKEN"));
 }

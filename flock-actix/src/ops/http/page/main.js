@@ -87,6 +87,7 @@ async function load() {
   document.title = `${cluster.problems.length ? "⚠ " : ""}${visible(config.flock)} · Flock`;
   show(byId("flock"), config.flock);
   show(byId("source"), `seen from ${cluster.nest}${config.read_only ? " · read-only" : ""}`);
+  byId("read-only").hidden = !config.read_only;
   show(byId("connection"));
   showBanners(cluster.causes);
   addSample(nests);
