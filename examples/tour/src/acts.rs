@@ -76,6 +76,12 @@ impl Stage {
         if self.nests.is_empty() && nest.page_port != page_port {
             self.show.note(&format!("Watch the flock at {}", nest.page()));
             if std::mem::replace(&mut self.page_port, nest.page_port) == 0 {
+                self.show.note(match crate::token() {
+                    Some(_) => "Log in with any user name, and FLOCK_TOKEN as the password.",
+                    None => {
+                        "The page is read-only. To try its actions, set FLOCK_TOKEN: see --help."
+                    }
+                });
                 let what = "each nest is a process; each ticker is a durable bird (a named actor)";
                 self.show.act("1 start", what);
             }

@@ -78,8 +78,12 @@ async fn serve(
 ) -> anyhow::Result<()> {
     let is_free = std::net::TcpListener::bind(("127.0.0.1", orders.page_port)).is_ok();
     let page_port = if is_free { orders.page_port } else { 0 };
+    let mut builder = crate::builder()?;
+    if let Some(token) = crate::token() {
+        builder = builder.http_token(token);
+    }
     let flock = Files::at(&orders.folder.join(STORE))?
-        .host_tickers(crate::builder()?)
+        .host_tickers(builder)
         .name(&orders.name)
         .bind("127.0.0.1:0")
         .seeds(orders.seeds.clone())

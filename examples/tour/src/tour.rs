@@ -21,6 +21,13 @@ usage: cargo run -- [--once] [--json] [--birds N]
   --json      print the figures as JSON, on the last line of standard output
   --help      print this text
 
+To try the dashboard's actions, such as Drain and Stop, give the tour a token:
+
+  export FLOCK_TOKEN=$(openssl rand -hex 16); echo $FLOCK_TOKEN; cargo run
+
+Log in with any user name, and the token as the password. Act after the last step, because the
+tour's checks count a stopped ticker as lost.
+
 Exit status: 0 if every figure is as promised, 1 if not, 2 for a wrong command line, 130 for
 Ctrl-C before the end.";
 

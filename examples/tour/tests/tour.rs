@@ -1,5 +1,7 @@
 //! Runs the programs `tour`, `nest` and `birds` as a user does.
 
+#[path = "tour/dashboard.rs"]
+mod dashboard;
 #[path = "tour/parts.rs"]
 mod parts;
 #[path = "tour/programs.rs"]
@@ -31,6 +33,7 @@ fn the_tour_keeps_every_promise_and_leaves_nothing_behind() {
     let Output { status, stdout, stderr } = output.expect("each recovery took longer than 3 s");
     let (told, figures) = (String::from_utf8(stderr).unwrap(), String::from_utf8(stdout).unwrap());
     assert!(status.success(), "{status}\n{told}\n{figures}");
+    assert!(told.contains("FLOCK_TOKEN"), "the way to the dashboard's actions is missing:\n{told}");
     let figures: Value = serde_json::from_str(figures.lines().last().unwrap()).unwrap();
     for (path, expected) in [
         ("/nests", 3),
