@@ -111,22 +111,18 @@ impl Rush {
         let arrivals = service.arrivals(side, Scene::NewOrder, &rates);
         let (seconds, watched, doubts) = tokio::join!(arrivals, watch, count_doubts(service));
         let (growth, unfinished) = watched?;
+        service.finish().await;
+        // The speed of a shared machine and its disk can change by half within a minute, so a share refers to both capacities.
+        let afterwards = service.capacity(side, Scene::NewOrder).await;
         let share = |from: usize| {
             let good: f64 = seconds[from..RUSH].iter().map(Second::good).sum();
-            good / (RUSH - from) as f64 / capacity
+            good / (RUSH - from) as f64 / capacity.midpoint(afterwards)
         };
         let last_bad =
             seconds[RUSH..].iter().rposition(|second| second.good() < 0.95 * f64::from(calm));
         figures.show("capacity", capacity);
+        figures.show("capacity afterwards", afterwards);
         figures.show("good answers ÷ capacity, with the onset", share(0));
-        service.finish().await;
-        // If this differs much from the capacity before, the machine's speed has changed, and the shares mean little.
-        figures.show("capacity afterwards", service.capacity(side, Scene::NewOrder).await);
-        eprintln!(
-            "{} {:?}",
-            figures.heading,
-            Vec::from_iter(seconds.iter().map(|s| (s.good(), s.latencies.len(), s.failed)))
-        ); // TUNE
         if side == Side::Sql {
             figures.show("good answers ÷ capacity", share(ONSET));
             return Ok(());
