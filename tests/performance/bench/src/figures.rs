@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::calls::meter::{self, round};
 use crate::{Report, thousands};
 
-/// A rate below this share of its published ratio is a regression. Ratios vary by a third between runs.
+/// A rate below this share of its reference ratio is a regression. Ratios vary by a third between runs.
 const LEAST_SHARE: f64 = 0.6;
 
 /// The figures so far, with their targets.
@@ -32,17 +32,17 @@ impl Figures {
         self.add(what, figure, Some((format!("≤ {most}"), figure <= most)));
     }
 
-    /// A ratio of rates, for which `docs/internals/benchmarks.md` has the figure `published`.
-    pub(crate) fn rate_ratio(&mut self, what: &str, ratio: f64, published: f64) {
-        let least = published * LEAST_SHARE;
-        let must = format!("≥ {least:.2} (published: {published})");
+    /// A ratio of rates, which Flock has reached as `reference` on an idle machine.
+    pub(crate) fn rate_ratio(&mut self, what: &str, ratio: f64, reference: f64) {
+        let least = reference * LEAST_SHARE;
+        let must = format!("≥ {least:.2} (reference: {reference})");
         self.add(what, ratio, Some((must, ratio >= least)));
     }
 
     /// Like [`Self::rate_ratio`], for a ratio of costs, where less is better.
-    pub(crate) fn cost_ratio(&mut self, what: &str, ratio: f64, published: f64) {
-        let most = published / LEAST_SHARE;
-        let must = format!("≤ {most:.2} (published: {published})");
+    pub(crate) fn cost_ratio(&mut self, what: &str, ratio: f64, reference: f64) {
+        let most = reference / LEAST_SHARE;
+        let must = format!("≤ {most:.2} (reference: {reference})");
         self.add(what, ratio, Some((must, ratio <= most)));
     }
 
@@ -77,14 +77,14 @@ pub(crate) fn median<T>(rounds: &[T], figure: impl Fn(&T) -> f64) -> f64 {
 mod tests {
     use super::*;
 
-    fn passes(add: fn(&mut Figures, &str, f64, f64), ratio: f64, published: f64) -> bool {
+    fn passes(add: fn(&mut Figures, &str, f64, f64), ratio: f64, reference: f64) -> bool {
         let mut figures = Figures::default();
-        add(&mut figures, "Flock ÷ SQL", ratio, published);
+        add(&mut figures, "Flock ÷ SQL", ratio, reference);
         figures.into_report().is_as_promised()
     }
 
     #[test]
-    fn a_published_ratio_passes_with_noise_and_fails_after_a_regression() {
+    fn a_reference_ratio_passes_with_noise_and_fails_after_a_regression() {
         let rates = [3.0, 2.0, 1.5].map(|ratio| passes(Figures::rate_ratio, ratio, 3.0));
         assert_eq!(rates, [true, true, false]);
         let costs = [2.0, 3.0, 4.0].map(|ratio| passes(Figures::cost_ratio, ratio, 2.0));

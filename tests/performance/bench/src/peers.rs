@@ -1,7 +1,7 @@
 //! Measures the same calls and casts with Flock and with other libraries. The libraries take turns
 //! in each scene, so that load from other processes affects all of them.
 //!
-//! - `scenes`: what is measured, and the published ratios.
+//! - `scenes`: what is measured, and the reference ratios.
 //! - `program`: builds and runs the other libraries' programs.
 //! - `results`: the figures and their targets.
 

@@ -37,7 +37,7 @@ pub(super) fn add(figures: &mut Figures, scene: &Scene, rows: &[Row]) {
     let others = rows.iter().filter(|row| !row.is_flock && !row.rounds.is_empty());
     let least = others.map(|other| ratio(flock, other)).min_by(f64::total_cmp);
     figures.heading = format!("{}: ", scene.name);
-    figures.rate_ratio("flock ÷ the fastest other", least.unwrap_or(0.0), scene.published);
+    figures.rate_ratio("flock ÷ the fastest other", least.unwrap_or(0.0), scene.reference);
 }
 
 /// The median of each round's ratio of rates, in which changes of the machine's speed cancel out.

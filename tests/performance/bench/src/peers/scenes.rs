@@ -1,4 +1,4 @@
-//! What the libraries are compared in, and the published ratios.
+//! What the libraries are compared in, and the reference ratios.
 
 /// One way to send messages to another process.
 #[derive(Clone, Copy, Debug)]
@@ -10,18 +10,18 @@ pub(super) struct Scene {
     pub(super) bytes: usize,
     pub(super) in_flight: usize,
     /// Flock's rate ÷ that of the fastest other library, as in `docs/internals/benchmarks.md`.
-    pub(super) published: f64,
+    pub(super) reference: f64,
 }
 
 /// The smallest payload. Only its calls are also made through the `Router` and a `Recipient`.
 pub(super) const SMALL: usize = 64;
 
 pub(super) const SCENES: &[Scene] = &[
-    Scene { name: "calls-64", casts: false, bytes: SMALL, in_flight: 256, published: 1.5 },
-    Scene { name: "calls-4k", casts: false, bytes: 4 << 10, in_flight: 256, published: 0.5 },
-    Scene { name: "calls-256k", casts: false, bytes: 256 << 10, in_flight: 4, published: 0.7 },
-    Scene { name: "lone-call", casts: false, bytes: SMALL, in_flight: 1, published: 1.0 },
-    Scene { name: "casts-64", casts: true, bytes: SMALL, in_flight: 256, published: 2.0 },
-    Scene { name: "casts-4k", casts: true, bytes: 4 << 10, in_flight: 256, published: 0.6 },
-    Scene { name: "casts-256k", casts: true, bytes: 256 << 10, in_flight: 4, published: 0.7 },
+    Scene { name: "calls-64", casts: false, bytes: SMALL, in_flight: 256, reference: 1.2 },
+    Scene { name: "calls-4k", casts: false, bytes: 4 << 10, in_flight: 256, reference: 1.3 },
+    Scene { name: "calls-256k", casts: false, bytes: 256 << 10, in_flight: 4, reference: 1.3 },
+    Scene { name: "lone-call", casts: false, bytes: SMALL, in_flight: 1, reference: 1.0 },
+    Scene { name: "casts-64", casts: true, bytes: SMALL, in_flight: 256, reference: 2.0 },
+    Scene { name: "casts-4k", casts: true, bytes: 4 << 10, in_flight: 256, reference: 0.75 },
+    Scene { name: "casts-256k", casts: true, bytes: 256 << 10, in_flight: 4, reference: 1.1 },
 ];

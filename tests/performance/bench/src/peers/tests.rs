@@ -7,12 +7,12 @@ fn row(name: &str, rates: &[f64]) -> Row {
 
 fn passes(rows: &[Row]) -> bool {
     let mut figures = Figures::default();
-    results::add(&mut figures, &Scene { published: 2.0, ..SCENES[0] }, rows);
+    results::add(&mut figures, &Scene { reference: 2.0, ..SCENES[0] }, rows);
     figures.into_report().is_as_promised()
 }
 
 #[test]
-fn the_published_ratio_applies_to_the_fastest_other_library() {
+fn the_reference_ratio_applies_to_the_fastest_other_library() {
     let with = |fast| passes(&[row("flock", &[600.0]), row("slow", &[10.0]), row("fast", &[fast])]);
     assert!(with(300.0));
     assert!(!with(600.0));

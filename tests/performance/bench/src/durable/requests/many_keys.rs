@@ -49,7 +49,7 @@ pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Res
         nests.push(nest.species::<Counter>().join().await?);
     }
     let counters = Counters { nests, last_id: Cell::new(0) };
-    for (title, callers, published) in [("one caller", 1, 0.99), ("16 callers", 16, 1.0)] {
+    for (title, callers, reference) in [("one caller", 1, 0.99), ("16 callers", 16, 1.0)] {
         let mut rounds = Vec::new();
         for _ in 0..plan.rounds {
             rounds.push(counters.round(callers, plan.span).await?);
@@ -60,7 +60,7 @@ pub(super) async fn measure(plan: Plan, url: &str, figures: &mut Figures) -> Res
         figures.rate_ratio(
             &format!("{title}, many ÷ few"),
             median(&rounds, |rates| rates.many / rates.few),
-            published,
+            reference,
         );
     }
     try_join_all(counters.nests.iter().map(Flock::leave)).await?;

@@ -103,8 +103,8 @@ impl Contest {
         figures.show("Flock, per second", median(&rates, |(flock, _)| *flock));
         figures.show("pgbench, per second", median(&rates, |(_, pgbench)| *pgbench));
         let ratio = median(&rates, |(flock, pgbench)| flock / pgbench);
-        match self.plan.published_ratio(script) {
-            Some(published) => figures.rate_ratio("Flock ÷ pgbench", ratio, published),
+        match self.plan.reference_ratio(script) {
+            Some(reference) => figures.rate_ratio("Flock ÷ pgbench", ratio, reference),
             None => figures.show("Flock ÷ pgbench", ratio),
         }
         Ok(())
@@ -129,8 +129,8 @@ impl Contest {
 }
 
 impl Plan {
-    /// The ratio to `pgbench` in `docs/internals/benchmarks.md`, for the plans that it lists.
-    const fn published_ratio(self, script: Script) -> Option<f64> {
+    /// The best ratio to `pgbench` so far, for the plans that `docs/internals/benchmarks.md` lists.
+    const fn reference_ratio(self, script: Script) -> Option<f64> {
         if self.nests != 3 {
             return None;
         }

@@ -97,7 +97,7 @@ impl Market {
         Ok(())
     }
 
-    async fn compare_rates(&self, kind: Kind, published: f64, figures: &mut Figures) -> Result<()> {
+    async fn compare_rates(&self, kind: Kind, reference: f64, figures: &mut Figures) -> Result<()> {
         let connections = self.best_connections(kind).await?;
         let rate = async |side| {
             let callers = if side == Side::Sql { connections } else { CALLERS };
@@ -110,7 +110,7 @@ impl Market {
         figures.show(&format!("{kind:?} in SQL, per second"), median(&rates, |(_, sql)| *sql));
         figures.show(&format!("{kind:?} in SQL, connections"), connections as f64);
         let ratio = median(&rates, |(flock, sql)| flock / sql);
-        figures.rate_ratio(&format!("{kind:?} ÷ SQL"), ratio, published);
+        figures.rate_ratio(&format!("{kind:?} ÷ SQL"), ratio, reference);
         Ok(())
     }
 
@@ -139,7 +139,7 @@ impl Market {
         Ok(rate)
     }
 
-    async fn compare_costs(&self, published: f64, figures: &mut Figures) -> Result<()> {
+    async fn compare_costs(&self, reference: f64, figures: &mut Figures) -> Result<()> {
         // Warms up both sides.
         in_turns(1, async |side| self.per_second(side, Kind::Transfer, 8).await).await?;
         // The nests also run while SQL has its turn, and SQL mustn't pay for them.
@@ -153,7 +153,7 @@ impl Market {
         figures.show("Transfer, server's µs", median(&costs, |(flock, _)| flock.server_micros));
         figures.show("Transfer, server's µs, of these for idle nests", idle.server_micros);
         figures.show("Transfer in SQL, server's µs", median(&costs, |(_, sql)| sql.server_micros));
-        figures.cost_ratio("Transfer, server's µs ÷ SQL", ratio, published);
+        figures.cost_ratio("Transfer, server's µs ÷ SQL", ratio, reference);
         figures.show("Transfer, service's µs", median(&costs, |(flock, _)| flock.own_micros));
         compare(figures, "Transfer, bytes of WAL", &costs, |cost| cost.wal_bytes);
         Ok(())
