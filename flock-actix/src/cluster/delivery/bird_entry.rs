@@ -56,6 +56,11 @@ pub(crate) enum BirdPhase {
 }
 
 impl BirdPhase {
+    /// Whether the mailbox takes no messages, because the entry has been removed or its bird has moved.
+    pub(super) const fn is_away(&self) -> bool {
+        matches!(self, Self::Moved(_) | Self::Gone)
+    }
+
     /// Whether the entry's messages wait for a bird that has no instance here, and that the core is asked for.
     pub(super) const fn awaits_bird(&self) -> bool {
         matches!(self, Self::Waiting(_) | Self::BackingOff(_) | Self::Grounded(_))
@@ -338,7 +343,7 @@ impl BirdEntry {
         self.gone.load(Ordering::Acquire)
     }
 
-    /// Whether the mailbox takes no messages, because the entry has been removed or its bird has moved.
+    /// [`BirdPhase::is_away`], without taking the lock.
     #[inline]
     pub(super) fn is_away(&self) -> bool {
         self.away.load(Ordering::Acquire)
@@ -355,8 +360,7 @@ impl BirdEntry {
             if changed {
                 state.notify_of_change();
                 self.gone.store(state.phase == BirdPhase::Gone, Ordering::Release);
-                let is_away = matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Gone);
-                self.away.store(is_away, Ordering::Release);
+                self.away.store(state.phase.is_away(), Ordering::Release);
             }
             let waker = if changed || state.needs_attention() {
                 // Waking the task consumes its waker. Set `needs_poll`, so that the task registers a new

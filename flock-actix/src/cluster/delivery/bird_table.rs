@@ -87,8 +87,7 @@ impl BirdTable {
                     slot.remove();
                 }
             }
-            let is_away = matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Gone);
-            if !is_away || state.inbox.is_empty() {
+            if !state.phase.is_away() || state.inbox.is_empty() {
                 return Vec::new();
             }
             let mut messages = state.inbox.take();

@@ -2,6 +2,7 @@
 //!
 //! A task on the data thread awaits each acknowledgement, repeats batches, and sends what has been queued meanwhile.
 //! If no batch is in flight, the thread that queues an item sends it itself, which saves the wake-up of that task.
+//! In a burst it wakes the task instead, so that the next items share the batch.
 
 use std::future::poll_fn;
 use std::sync::Arc;
