@@ -18,7 +18,8 @@ async fn the_focus_stays_with_its_nest_when_another_joins() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, mut flock) = (start_browser("focus"), flock_with(2, 0).await);
+    let browser = start_browser("focus");
+    let mut flock = flock_with(2, 0).await;
     visit(&browser, flock.nest(1));
     act(&browser, "Drain nest-1");
     wait_for_focus(&browser, "Undrain nest-1");
@@ -32,7 +33,8 @@ async fn enter_on_next_page_goes_through_all_pages() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("pages"), flock_with(1, 160).await);
+    let browser = start_browser("pages");
+    let flock = flock_with(1, 160).await;
     visit(&browser, flock.nest(0));
     browser.click("nav [href='#birds']");
     browser.click("#found .heading a");
@@ -49,7 +51,8 @@ async fn spaces_around_a_name_are_ignored() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("spaces"), flock_with(1, 3).await);
+    let browser = start_browser("spaces");
+    let flock = flock_with(1, 3).await;
     flock.nest(0).start::<Counter>("big cart", 0).await.unwrap();
     visit(&browser, flock.nest(0));
     browser.press("/ big cart ");

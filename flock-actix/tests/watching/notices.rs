@@ -40,7 +40,8 @@ async fn a_refusal_stays_in_sight_on_a_phone_until_it_is_closed() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("refusal"), flock_with(1, 0).await);
+    let browser = start_browser("refusal");
+    let flock = flock_with(1, 0).await;
     browser.emulate(PHONE, "light");
     visit(&browser, flock.nest(0));
     act(&browser, "Drain nest-0");
@@ -55,7 +56,8 @@ async fn a_refusal_differs_from_a_success_in_words_and_colour() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("outcomes"), flock_with(2, 0).await);
+    let browser = start_browser("outcomes");
+    let flock = flock_with(2, 0).await;
     browser.emulate(DESKTOP, "light");
     visit(&browser, flock.nest(0));
     act(&browser, "Drain nest-0");
@@ -74,7 +76,8 @@ async fn without_a_connection_the_banner_stays_in_sight_and_no_nest_reads_up() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("offline"), flock_with(2, 0).await);
+    let browser = start_browser("offline");
+    let flock = flock_with(2, 0).await;
     browser.emulate(PHONE, "light");
     let balancer = visit_through_balancer(&browser, flock.nest(0));
     balancer.cut();
@@ -93,7 +96,8 @@ async fn a_drain_whose_reply_is_lost_may_have_taken_effect() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("lost-reply"), flock_with(2, 0).await);
+    let browser = start_browser("lost-reply");
+    let flock = flock_with(2, 0).await;
     let balancer = visit_through_balancer(&browser, flock.nest(0));
     browser.click("[aria-label='Drain nest-0']");
     balancer.lose_replies();
@@ -110,7 +114,8 @@ async fn a_changed_token_is_no_lost_connection() {
         return;
     }
     let start = |token| watched(Flock::builder("test")).http_token(token).local();
-    let (old, new) = (start(TOKEN).await.unwrap(), start("fedcba9876543210").await.unwrap());
+    let old = start(TOKEN).await.unwrap();
+    let new = start("fedcba9876543210").await.unwrap();
     let browser = start_browser("token");
     let balancer = visit_through_balancer(&browser, &old);
     balancer.cut();
@@ -124,7 +129,8 @@ async fn only_a_read_only_page_says_how_to_get_the_actions() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("read-only"), flock_with(1, 0).await);
+    let browser = start_browser("read-only");
+    let flock = flock_with(1, 0).await;
     let open = lone("test").http("127.0.0.1:0").local().await.unwrap();
     browser.emulate(DESKTOP, "light");
     visit(&browser, &open);

@@ -23,7 +23,8 @@ async fn each_figure_of_a_species_stands_under_its_own_heading() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, flock) = (start_browser("phone"), TestFlock::with(1, shop).await);
+    let browser = start_browser("phone");
+    let flock = TestFlock::with(1, shop).await;
     flock.nest(0).by_id::<Cart>(1).unwrap().send(Put("eggs".into())).await.unwrap();
     browser.emulate(PHONE, "light");
     visit(&browser, flock.nest(0));

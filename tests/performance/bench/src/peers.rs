@@ -43,7 +43,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 }
 
 async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
-    let (rounds, span) = (options.get::<usize>("--rounds")?.max(1), options.seconds("--span")?);
+    let rounds = options.get::<usize>("--rounds")?.max(1);
+    let span = options.seconds("--span")?;
     let scenes = chosen(options.text("--scenes"), SCENES, |scene| scene.name)?;
     let peers = chosen(options.text("--only"), PEERS, |peer| peer.0)?;
     let guests = peers.into_iter().map(|peer| Guest::invite(peer, progress)).collect();
@@ -51,7 +52,8 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<Repor
     let caller = Caller::join(&nest.says, BIRDS).await?;
     let mut contest = Contest { caller, nest, guests, rounds, span };
 
-    let (machine, before) = (Machine::now()?, contest.cpu());
+    let machine = Machine::now()?;
+    let before = contest.cpu();
     let mut figures = Figures::default();
     for scene in &scenes {
         results::add(&mut figures, scene, &contest.measure(scene, progress).await?);

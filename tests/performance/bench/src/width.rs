@@ -45,7 +45,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 }
 
 async fn measure(options: &Options, tokio: &Handle, progress: &Progress) -> anyhow::Result<Report> {
-    let (rounds, span) = (options.get::<usize>("--rounds")?.max(1), options.seconds("--span")?);
+    let rounds = options.get::<usize>("--rounds")?.max(1);
+    let span = options.seconds("--span")?;
     let stage = Stage::start().await?;
     let all = rows::all(&stage, tokio).await?;
     let rows = chosen(&all, options.text("--only"))?;

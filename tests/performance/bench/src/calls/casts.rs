@@ -88,7 +88,8 @@ pub(crate) async fn settled(
     sent: u64,
     count: impl AsyncFn() -> anyhow::Result<u64>,
 ) -> anyhow::Result<u64> {
-    let (mut arrived, mut since) = (0, Instant::now());
+    let mut arrived = 0;
+    let mut since = Instant::now();
     while arrived < sent && since.elapsed() < LOST_AFTER {
         match count().await? {
             more if more > arrived => (arrived, since) = (more, Instant::now()),

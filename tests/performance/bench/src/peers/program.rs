@@ -103,7 +103,8 @@ impl Pair {
 
     pub(super) fn round(&mut self, scene: &Scene, span: Duration) -> anyhow::Result<Measured> {
         let Scene { casts, in_flight, bytes, .. } = *scene;
-        let (seconds, callee) = (span.as_secs_f64(), self.callee.pid());
+        let seconds = span.as_secs_f64();
+        let callee = self.callee.pid();
         let order = Order { casts, in_flight, bytes, seconds, callee };
         let found: Found = self.caller.ask(&order, span + BESIDES)?;
         ensure!(found.rate > 0.0, "no message has arrived in the scene {}", scene.name);

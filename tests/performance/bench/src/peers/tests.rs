@@ -41,7 +41,8 @@ fn a_lost_message_of_flock_breaks_a_promise_and_one_of_another_library_does_not(
 #[test]
 fn ratios_are_those_of_each_round_and_not_of_the_medians() {
     // The machine is three times as fast in the second round, for both libraries.
-    let (flock, other) = (row("flock", &[80.0, 300.0, 120.0]), row("other", &[20.0, 60.0, 20.0]));
+    let flock = row("flock", &[80.0, 300.0, 120.0]);
+    let other = row("other", &[20.0, 60.0, 20.0]);
     assert_eq!(results::ratio(&flock, &other), 5.0);
 }
 

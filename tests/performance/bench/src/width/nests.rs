@@ -37,7 +37,8 @@ pub(super) struct Stage {
 
 impl Stage {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let (keyed, keyless) = (Pair::start(&new_key()?).await?, Pair::start("").await?);
+        let keyed = Pair::start(&new_key()?).await?;
+        let keyless = Pair::start("").await?;
         Ok(Self { keyed, keyless, arbiter: Arbiter::new().handle() })
     }
 

@@ -114,7 +114,8 @@ impl Targets {
 
 /// All rows, with their actors started.
 pub(super) async fn all(stage: &Stage, tokio: &Handle) -> anyhow::Result<Vec<Row>> {
-    let (mut rows, to) = (Rows(Vec::new()), Targets::start(stage).await?);
+    let mut rows = Rows(Vec::new());
+    let to = Targets::start(stage).await?;
     rows.interfaces(&to, tokio);
     rows.sizes(&to, tokio);
     rows.structs(&to);
@@ -158,7 +159,8 @@ impl Rows {
     fn sizes(&mut self, to: &Targets, tokio: &Handle) {
         for size in [SMALL, MEDIUM, LARGE] {
             let text = Shape::text(size);
-            let (codec, call) = (self.codec(&text, ""), text.row(CALL, to.far.name));
+            let codec = self.codec(&text, "");
+            let call = text.row(CALL, to.far.name);
             if size.bytes > SMALL.bytes {
                 self.send(CALL, &to.far, &text, &codec);
                 self.send(CAST, &to.far, &text, &call);
@@ -179,7 +181,8 @@ impl Rows {
 
     fn structs(&mut self, to: &Targets) {
         let orders = Shape::new("300 nested structs", Load::orders(300), 16);
-        let (codec, call) = (self.codec(&orders, ""), orders.row(CALL, to.far.name));
+        let codec = self.codec(&orders, "");
+        let call = orders.row(CALL, to.far.name);
         self.send(CALL, &to.far, &orders, &codec);
         self.send(CALL, &to.far_router, &orders, &call);
         self.send(CALL, &to.recipient, &orders, &call);
@@ -263,7 +266,8 @@ impl Rows {
         const BULK: usize = 4000;
         let flock = &stage.keyed.flock;
         for (lone, in_flight) in [("", SMALL.in_flight), ("lone ", 1)] {
-            let (callers, plain) = (Callers { in_flight, tokio: None }, format!("{lone}{PLAIN}"));
+            let callers = Callers { in_flight, tokio: None };
+            let plain = format!("{lone}{PLAIN}");
             self.steps(
                 plain.clone(),
                 "",

@@ -81,7 +81,8 @@ impl Work {
         stage: &Stage,
         span: Duration,
     ) -> anyhow::Result<Outcome> {
-        let (cpu, begun) = (stage.cpu()?, Instant::now());
+        let cpu = stage.cpu()?;
+        let begun = Instant::now();
         let (done, lost) = match self {
             Self::Steps(step) => steps(step, callers, span).await?,
             Self::Bulk(birds) => lives::bulk(&stage.keyed.flock, *birds).await,
@@ -135,7 +136,8 @@ async fn repeat(
 
 impl Step {
     async fn until(self: Arc<Self>, is_over: Arc<AtomicBool>, window: usize) -> (u64, u64) {
-        let (mut done, mut failed) = (0, 0);
+        let mut done = 0;
+        let mut failed = 0;
         loop {
             match self.take(done, window).await {
                 Some(()) => done += 1,

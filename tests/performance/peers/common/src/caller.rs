@@ -61,7 +61,8 @@ impl Tally {
 /// Makes calls until the round is over. Returns the recorded latencies in nanoseconds.
 async fn call_on(way: &impl Way, order: &Order, tally: &Tally) -> Vec<u32> {
     let data = vec![7; order.bytes];
-    let (mut nanos, mut calls) = (Vec::new(), 0);
+    let mut nanos = Vec::new();
+    let mut calls = 0;
     while !tally.over.load(Ordering::Relaxed) {
         calls += 1;
         let looked_at = order.in_flight == 1 || calls % SAMPLE == 0;
@@ -81,7 +82,8 @@ async fn call_on(way: &impl Way, order: &Order, tally: &Tally) -> Vec<u32> {
 
 /// Sends windows of casts until the round is over. Each window ends with a call for the count.
 async fn cast_on(way: &impl Way, order: &Order, tally: &Tally) {
-    let (data, window) = (vec![7; order.bytes], order.in_flight.div_ceil(CASTERS) as u64);
+    let data = vec![7; order.bytes];
+    let window = order.in_flight.div_ceil(CASTERS) as u64;
     while !tally.over.load(Ordering::Relaxed) {
         let first = tally.sent.fetch_add(window, Ordering::Relaxed);
         for n in first..first + window {

@@ -46,7 +46,8 @@ pub(crate) async fn run(
     let (took, after) = (begun.elapsed(), cpu()?);
     let done = tally.done.load(Ordering::Relaxed) - done;
     tally.over.store(true, Ordering::Relaxed);
-    let (mut nanos, mut hung) = (Vec::new(), callers as u64);
+    let mut nanos = Vec::new();
+    let mut hung = callers as u64;
     while let Ok(Some(more)) = tokio::time::timeout(PATIENCE, ended.recv()).await {
         nanos.extend(more);
         hung -= 1;
@@ -74,7 +75,8 @@ pub(crate) async fn run(
 
 /// Waits for the casts that are still on their way. Returns how many of `sent` never arrive.
 async fn lost(way: &impl Way, sent: u64) -> anyhow::Result<u64> {
-    let (mut arrived, mut since) = (0, Instant::now());
+    let mut arrived = 0;
+    let mut since = Instant::now();
     while arrived < sent && since.elapsed() < LOST_AFTER {
         match tokio::time::timeout(PATIENCE, way.arrived()).await?? {
             more if more > arrived => (arrived, since) = (more, Instant::now()),

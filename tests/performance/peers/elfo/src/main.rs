@@ -107,7 +107,8 @@ fn callers() -> Blueprint {
     let (hand_out, waiting) = mpsc::unbounded_channel();
     let waiting = Arc::new(Mutex::new(waiting));
     ActorGroup::new().router(router).exec(move |ctx: Context<(), usize>| {
-        let (hand_out, waiting) = (hand_out.clone(), waiting.clone());
+        let hand_out = hand_out.clone();
+        let waiting = waiting.clone();
         async move {
             if *ctx.key() == LEADER {
                 let led = lead(ctx, hand_out).await.inspect_err(|e| eprintln!("{e:#}"));
