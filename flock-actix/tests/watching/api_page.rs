@@ -1,4 +1,4 @@
-//! Compares the answers that `docs/reference/api.md` shows with those of a nest.
+//! Compares the answers that `docs/internals/api.md` shows with those of a nest.
 
 use flock_actix::testing::TestFlock;
 use serde_json::Value;
@@ -41,7 +41,7 @@ fn differences(path: &str, shown: &Value, real: &Value) -> Vec<String> {
 #[tokio::test]
 async fn the_documentation_shows_the_answer_of_each_route() {
     let flock = TestFlock::with(1, |nest| shop(nest).species::<Vault>().view::<ByCustomer>()).await;
-    let (nest, page) = (flock.nest(0), std::fs::read_to_string(docs("reference/api.md")).unwrap());
+    let (nest, page) = (flock.nest(0), std::fs::read_to_string(docs("internals/api.md")).unwrap());
     let cart = nest.by_id::<Cart>(1).unwrap();
     cart.send(Put("eggs".into())).await.unwrap();
     cart.send(Ship(0)).await.unwrap();

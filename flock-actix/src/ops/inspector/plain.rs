@@ -1,4 +1,4 @@
-//! The rows of a store as JSON that other tools read, for `flockctl`. `docs/reference/exports.md` specifies it.
+//! The rows of a store as JSON that other tools read, for `flockctl`. `docs/internals/exports.md` specifies it.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The messages of a socket, its close codes and its limits. `docs/reference/sockets.md` specifies them.
+//! The messages of a socket, its close codes and its limits. `docs/internals/sockets.md` specifies them.
 
 use std::borrow::Cow;
 use std::fmt::Display;

@@ -1,5 +1,5 @@
 //! The format of an export: a header, and then one line of JSON for each row of the store.
-//! `docs/reference/exports.md` specifies it.
+//! `docs/internals/exports.md` specifies it.
 
 use std::collections::BTreeMap;
 
