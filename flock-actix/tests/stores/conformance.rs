@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use flock_actix::store::conformance::check;
 use flock_actix::store::{
-    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture,
-    WakeUp, Write,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
+    StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::BirdName;
 use harness::TempDir;
+use tokio::sync::Mutex;
 
 use crate::helpers::postgres;
 
@@ -28,8 +29,11 @@ async fn sqlite_conforms() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn postgres_conforms_without_a_deadlock() {
-    let Some(server) = postgres("deadlock_timeout = '1h'") else { return };
+    // The server must look for a deadlock before a commit gives up on its lock, after 100 ms.
+    let Some(server) = postgres("deadlock_timeout = '1ms'") else { return };
     check(|| server.url()).await.unwrap();
+    let log = server.log().unwrap();
+    assert!(!log.contains("deadlock detected"), "{log}");
 }
 
 #[tokio::test]
@@ -41,6 +45,12 @@ async fn postgres_conforms_with_another_collation_and_isolation() {
     let has_icu = server.query("SELECT current_setting('server_version_num')::integer >= 150000");
     server.query(if has_icu.unwrap() == "t" { create } else { "CREATE DATABASE english" }).unwrap();
     check(|| format!("{}?dbname=english", server.url())).await.unwrap();
+}
+
+#[simulated::test]
+async fn a_store_that_is_unavailable_during_a_rivals_commit_conforms() {
+    let store = MemoryStore::new();
+    check(|| Flawed(store.clone(), Flaw::NeverWaits)).await.unwrap();
 }
 
 #[simulated::test]
@@ -87,6 +97,8 @@ enum Flaw {
     SplitsGroups,
     AppliesPartsOfRefusedGroups,
     CannotList,
+    /// Refuses a commit while another one runs, which is allowed.
+    NeverWaits,
 }
 
 #[derive(Debug)]
@@ -102,6 +114,12 @@ impl Flawed {
 impl Store for Flawed {
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
+            if self.1 == Flaw::NeverWaits {
+                static COMMITTING: Mutex<()> = Mutex::const_new(());
+                let _alone = COMMITTING.try_lock().map_err(|_| StoreError::unavailable("busy"))?;
+                tokio::task::yield_now().await;
+                return self.0.commit(flock, writes).await;
+            }
             let mut answers = Vec::new();
             let go_together = |first: &Write, second: &Write| {
                 self.1 != Flaw::SplitsGroups && first.group.is_some() && first.group == second.group

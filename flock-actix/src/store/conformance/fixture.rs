@@ -3,13 +3,20 @@
 use std::fmt::Debug;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::{BirdName, Shown};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use crate::store::{Row, Status, Store, StoreError, Write};
+use crate::store::{Row, Status, Store, StoreError, StoreErrorKind, Write};
 
 pub(super) const SPECIES: &str = "owl";
+
+/// How often a commit in a race is retried while the store is busy. A store may refuse to wait long for a rival's lock.
+const RETRIES_IN_RACE: usize = 50;
+
+const PAUSE_BEFORE_RETRY: Duration = Duration::from_millis(10);
 
 /// Names that break careless SQL, a collation or a comparison of UTF-16.
 pub(super) const AWKWARD_NAMES: &[&str] = &[
@@ -54,16 +61,18 @@ impl From<StoreError> for CheckFailure {
 pub(super) struct Fixture {
     stores: Vec<Arc<dyn Store>>,
     pub(super) flock: String,
+    /// How often `commit` retries after [`StoreErrorKind::Unavailable`].
+    retries: usize,
 }
 
 impl Fixture {
     pub(super) fn new(stores: &[Arc<dyn Store>]) -> Self {
         let flock = format!("check-{:016x}", RandomState::new().hash_one(0));
-        Self { stores: stores.to_vec(), flock }
+        Self { stores: stores.to_vec(), flock, retries: 0 }
     }
 
     pub(super) fn in_flock(&self, flock: String) -> Self {
-        Self { stores: self.stores.clone(), flock }
+        Self { flock, ..self.clone() }
     }
 
     pub(super) fn writer(&self) -> &dyn Store {
@@ -88,7 +97,8 @@ impl Fixture {
     where
         F: Future<Output = CheckResult<T>> + Send + 'static,
     {
-        let (mut tasks, mut fixture) = (JoinSet::new(), self.clone());
+        let mut tasks = JoinSet::new();
+        let mut fixture = Self { retries: RETRIES_IN_RACE, ..self.clone() };
         for number in (0..).take(self.stores.len()) {
             tasks.spawn(act(number, fixture.clone()));
             fixture.stores.rotate_left(1);
@@ -97,7 +107,16 @@ impl Fixture {
     }
 
     pub(super) async fn commit(&self, writes: &[Write]) -> CheckResult<Vec<bool>> {
-        let accepted = self.writer().commit(&self.flock, writes).await?;
+        let mut retries = self.retries;
+        let accepted = loop {
+            match self.writer().commit(&self.flock, writes).await {
+                Err(error) if error.kind() == StoreErrorKind::Unavailable && retries > 0 => {
+                    retries -= 1;
+                    sleep(PAUSE_BEFORE_RETRY).await;
+                }
+                result => break result?,
+            }
+        };
         same("the number of answers to a commit", accepted.len(), writes.len())?;
         Ok(accepted)
     }

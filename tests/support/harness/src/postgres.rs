@@ -177,7 +177,12 @@ impl Postgres {
             ensure!(status.trim_end().ends_with("ready"), "the server isn't ready");
             self.query("SELECT").map(drop)
         })
-        .with_context(|| fs::read_to_string(&log).unwrap_or_default())
+        .with_context(|| self.log().unwrap_or_default())
+    }
+
+    /// What the server has logged since its last start.
+    pub fn log(&self) -> Result<String> {
+        Ok(String::from_utf8_lossy(&fs::read(self.dir.path().join("log"))?).into())
     }
 
     /// Builds a command that runs a program as the server's user. The program doesn't inherit
