@@ -97,6 +97,8 @@ fn a_wrong_value_is_refused_with_its_variable_and_the_cause() {
         ("FLOCK_TLS", "a.pem", "three paths"),
         ("FLOCK_KEY", "", "empty"),
         ("FLOCK_STORE", "\"\"", "empty"),
+        ("FLOCK_KEY_FILE", "", "empty"),
+        ("FLOCK_STORE_FILE", " ", "empty"),
     ] {
         let text = refusal(&[(variable, value)]);
         assert!(text.starts_with(&format!("{variable}: ")) && text.contains(cause), "{text}");

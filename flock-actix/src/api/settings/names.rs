@@ -8,6 +8,8 @@ use crate::base::collections::SortedSet;
 /// With this ending, the name of a secret stands for the path of a file that holds the secret.
 pub(super) const FILE: &str = "_file";
 
+const EMPTY: &str = "it is empty: give it a value, or remove it";
+
 /// What users may write who know the builder's methods, or other programs.
 const SYNONYMS: [(&str, &str); 11] = [
     ("name", "nest"),
@@ -79,15 +81,15 @@ impl Reader {
             Input::Text(given) => {
                 text::check_length(given.len())?;
                 let given = text::unquoted(&given);
-                // An empty secret is a mistake, such as a failed command. Without it, the nest
-                // would be unprotected or use another store.
-                if given.is_empty() && (is_file || !field.is_secret) {
-                    return Ok(());
+                // An empty secret, or an empty path to one, is a mistake, such as a failed command.
+                // Without the secret, the nest would be unprotected or use another store.
+                if given.is_empty() {
+                    return if field.is_secret { Err(EMPTY.into()) } else { Ok(()) };
                 }
                 let content = is_file.then(|| secrets::read_file(given.as_ref())).transpose()?;
                 let value = content.as_deref().map_or(given, text::unquoted);
                 match (field.is_secret, value) {
-                    (true, "") => return Err("it is empty: give it a value, or remove it".into()),
+                    (true, "") => return Err(EMPTY.into()),
                     (true, _) => {}
                     (false, _) => text::check(value)?,
                 }
