@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_actix::store::conformance::check;
 use flock_actix::store::{
     Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
-    StoreFuture, WakeUp, Write,
+    StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::BirdName;
@@ -116,7 +116,8 @@ impl Store for Flawed {
         Box::pin(async move {
             if self.1 == Flaw::NeverWaits {
                 static COMMITTING: Mutex<()> = Mutex::const_new(());
-                let _alone = COMMITTING.try_lock().map_err(|_| StoreError::unavailable("busy"))?;
+                let busy = StoreError::new(StoreErrorKind::Unavailable, "another commit runs");
+                let _alone = COMMITTING.try_lock().map_err(|_| busy)?;
                 tokio::task::yield_now().await;
                 return self.0.commit(flock, writes).await;
             }
