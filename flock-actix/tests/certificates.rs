@@ -357,7 +357,7 @@ async fn the_openssl_commands_in_the_documentation_make_working_certificates() {
     if !flock_browser::is_available("openssl", Command::new("openssl").arg("version")) {
         return;
     }
-    let book = include_str!("../../docs/operate/security.md");
+    let book = include_str!("../../examples/starter/operations/certificates.md");
     let (_, behind) =
         book.split_once("```sh\n# certificates\n").expect("the documentation has the commands");
     let (commands, _) = behind.split_once("```").expect("the code block has an end");

@@ -120,7 +120,8 @@ impl<'a> Guarded<'a> {
 
 /// A block of SQL from the manual's steps for an administrator, counted from 0.
 fn recipe(block: usize) -> String {
-    let manual = std::fs::read_to_string("../docs/operate/postgres.md").unwrap();
+    let manual =
+        std::fs::read_to_string("../examples/starter/operations/postgres-roles.md").unwrap();
     let (_, section) = manual.split_once("## Applying the schema yourself").unwrap();
     let sql = section.split("```sql").nth(block + 1).unwrap();
     sql.split_once("```").unwrap().0.into()

@@ -11,7 +11,7 @@ use crate::postgres::url;
 use crate::site::Site;
 use crate::wallets::{WalletCalls as _, book_all, wallet, with_view};
 
-const PAGE: &str = include_str!("../../../docs/operate/postgres.md");
+const PAGE: &str = include_str!("../../../examples/starter/operations/replication.md");
 
 /// Defines a build of the species in a module.
 macro_rules! build {

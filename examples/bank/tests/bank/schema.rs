@@ -8,7 +8,7 @@ use harness::{Postgres, retry};
 use crate::database::{BALANCES, Database};
 use crate::server::{RELEASE_1, RELEASE_2, Server};
 
-const MANUAL: &str = include_str!("../../../../docs/operate/postgres.md");
+const MANUAL: &str = include_str!("../../../starter/operations/postgres-roles.md");
 
 #[test]
 fn both_releases_run_on_the_printed_schema_without_the_right_to_create() -> Result<()> {
