@@ -5,8 +5,8 @@
 //!
 //! - `advice`: a text for operators, with the error that it quotes.
 //! - `amounts`: sizes and counts as the texts show them.
-//! - `cron`: why a schedule is refused.
-//! - `feeds`: the errors of followers and of publishing.
+//! - `cron`: why a cron schedule is invalid.
+//! - `feeds`: the errors of subscribers and of publishing.
 //! - `groups`: the errors of groups.
 //! - `http`: the status and the text that a web client gets for an error.
 //! - `jobs`: why a bird couldn't start a job.
@@ -58,13 +58,18 @@ pub use crate::base::error::views::ViewError;
 /// The words with which an error says that a turn couldn't be stored, and has no effect.
 pub(crate) const UNDONE: &str = "the change is undone";
 
-/// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
+/// Why a nest didn't start: the error of `join` and `local`, and not of `Flock::start`.
+///
+/// [`Flock::start`](crate::Flock::start) starts a bird, and fails with a [`RequestError`].
+///
+/// A nest that fails to start leaves no threads or open sockets behind.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The name of the flock or of the nest is invalid.
     #[error(
-        "the name of the flock or of the nest is invalid: a name has 1 to 255 bytes of UTF-8 and no control characters"
+        "the name of the flock or of the nest is invalid: a name must have 1 to 255 bytes of UTF-8 and no control \
+         characters"
     )]
     BadName(#[from] NameError),
     /// The nest can't listen on this address, for example because the address is in use or doesn't
@@ -76,8 +81,8 @@ pub enum StartError {
         /// The error from the operating system.
         source: io::Error,
     },
-    /// Anyone could join the flock: other machines can reach this address, and the nest has neither
-    /// a key nor certificates.
+    /// Anyone could join the flock: other machines can reach this address, and the nest has neither a cluster key nor
+    /// certificates.
     #[error(
         "{address} can be reached from other machines, and anyone there may join: set a key with \
          `.key(ClusterKey::from_env(\"FLOCK_KEY\")?)`, or call `.insecure()` if the network is closed"
@@ -86,23 +91,25 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
-    /// The nest has neither a key nor certificates, and can't make sure that its peers run as the same user. The
-    /// source says why.
-    #[error("can't keep the other users of this machine out of the flock; give the nest a key")]
+    /// The nest has neither a cluster key nor certificates, and can't make sure that its peers run as the same user.
+    /// The source says why.
+    #[error(
+        "can't keep the other users of this machine out of the flock; give the nest a cluster key with `.key(…)`"
+    )]
     OpenToOtherUsers(#[source] io::Error),
-    /// The list of keys is empty, or contains more than eight keys.
+    /// The list of cluster keys is empty, or contains more than eight keys.
     #[cfg(feature = "noise")]
     #[error("`.keys(…)` takes one to eight keys, not {0}")]
     BadKeyring(usize),
-    /// The token for the live page is too short, or has characters that HTTP headers can't carry.
+    /// The token for the dashboard is too short, or has characters that HTTP headers can't carry.
     #[cfg(feature = "http")]
     #[error(
         "the HTTP token needs at least 16 ASCII characters and no spaces; make one with `openssl rand -hex 16`"
     )]
     BadToken,
-    /// The nest has both a key and certificates. Links can use only one of them.
+    /// The nest has both a cluster key and certificates. The connections between nests can use only one of them.
     #[cfg(all(feature = "noise", feature = "tls"))]
-    #[error("the nest has both a key and certificates; set only one of the two")]
+    #[error("the nest has both a cluster key and certificates; set only one of the two")]
     KeyAndCertificate,
     /// The nest's name isn't in its certificate, so other nests would refuse it.
     #[cfg(feature = "tls")]
@@ -117,10 +124,11 @@ pub enum StartError {
         /// The names in the certificate.
         names: Vec<String>,
     },
-    /// The nest listens on all addresses of the machine, and the machine has none or several that
-    /// other nests could dial. A warning in the log lists them.
+    /// The nest listens on all addresses of the machine, and the machine doesn't have exactly one address that other
+    /// nests could connect to. A warning in the log lists the addresses.
     #[error(
-        "{address} means all addresses of this machine, which has none or several; set the one that other nests should dial with `.advertise(\"host:port\")` or FLOCK_ADVERTISE"
+        "{address} means all addresses of this machine, and Flock can't tell which address other nests should \
+         connect to; set the address with `.advertise(\"host:port\")` or FLOCK_ADVERTISE"
     )]
     Unspecified {
         /// The address that the nest was to listen on.
@@ -140,17 +148,17 @@ pub enum StartError {
         /// incomplete.
         missing: Vec<NestName>,
     },
-    /// This environment variable protects the flock's data, the nest would use another value, and
-    /// the program never calls [`settings`](crate::Builder::settings).
+    /// This environment variable is set, and protects the flock's data. However, the nest would use another value,
+    /// because the program never calls [`settings`](crate::Builder::settings).
     #[error(
         "{0} is set, but this nest wouldn't use its value; call `.settings(Settings::from_env()?)` after the \
          builder's other methods, or remove the variable"
     )]
     UnusedVariable(String),
-    /// The policy is `Majority`, and the nest may found a flock, but [`expect`](crate::Builder::expect) isn't set.
+    /// The policy is `Majority`, and the nest may form a new flock, but [`expect`](crate::Builder::expect) isn't set.
     #[error(
-        "the policy `Majority` needs the flock's least size, or nests that start apart would each form a majority; \
-         set it with `.expect(3)` or FLOCK_EXPECT"
+        "the policy `Majority` needs the flock's minimum size, because nests that start separately would otherwise \
+         each form a majority; set the size with `.expect(3)` or FLOCK_EXPECT"
     )]
     MajorityWithoutSize,
     /// One of the seeds isn't a valid `host:port`.
@@ -169,14 +177,14 @@ pub enum StartError {
     /// seeds or in its store. Stop all nests of one version before you start those of the other.
     #[error("this nest couldn't join a flock: {}", list(seeds))]
     NotJoined {
-        /// For each seed, why this nest couldn't join through it. If known, the text also says how
-        /// to fix that.
+        /// For each seed, why this nest couldn't join through it. If known, the text also says how to fix the problem.
         seeds: BTreeMap<String, String>,
     },
     /// A species was added twice, or two species have the same present or former name.
     #[error("the species {0:?} was added twice, or another species has the same wire name")]
     DuplicateSpecies(&'static str),
-    /// Two types of job have this name, and one of them has limits, which nests count by name.
+    /// Two types of job have this name, and one of them has limits. Nests apply limits by name, so the two types would
+    /// share them.
     #[error(
         "two types of job are called {0}, so they would share their limits; rename one, and put \
          `#[message(alias = \"Done<{0}>\")]` above its method if such jobs are stored"
@@ -187,7 +195,7 @@ pub enum StartError {
     BadWeight(u32),
     /// A label or the zone isn't a valid name.
     #[error(
-        "the label or zone {0:?} is invalid: it needs 1 to 255 bytes and no control characters"
+        "the label or zone {0:?} is invalid: it must have 1 to 255 bytes and no control characters"
     )]
     BadLabel(String),
     /// [`idle_after`](crate::Builder::idle_after) names a species that wasn't added.
@@ -208,8 +216,8 @@ pub enum StartError {
         /// Which capability is missing.
         why: String,
     },
-    /// A [view](crate::views) can't be kept as it is defined.
-    #[error("the view {view} can't be kept: {why}")]
+    /// Flock can't maintain a [view](crate::views) with this definition.
+    #[error("the view {view} can't be maintained: {why}")]
     #[non_exhaustive]
     BadView {
         /// The view's name.
@@ -217,8 +225,8 @@ pub enum StartError {
         /// What to change.
         why: String,
     },
-    /// A `#[schedule]` can't be followed.
-    #[error("a schedule of the species {species} can't be followed: {why}")]
+    /// A `#[schedule]` is invalid.
+    #[error("a schedule of the species {species} is invalid: {why}")]
     #[non_exhaustive]
     BadSchedule {
         /// The name of the species.
@@ -232,7 +240,7 @@ pub enum StartError {
     /// The operating system refused to start a thread.
     #[error("can't start a thread; the process may have reached its thread limit")]
     Thread(#[source] io::Error),
-    /// The program's version of actix doesn't let Flock tell its recipients apart.
+    /// The program's version of actix doesn't let Flock tell one `Recipient` from another.
     #[error(
         "this version of actix hashes a `Recipient` in a way that Flock can't read; run `cargo update actix \
          --precise 0.13.6`, or use a newer Flock"
@@ -245,7 +253,7 @@ pub enum StartError {
 
 fn list(seeds: &BTreeMap<String, String>) -> String {
     if seeds.is_empty() {
-        return "no seed was dialled; set some with `.seeds([\"host:port\"])`".into();
+        return "no seed was contacted; set the addresses of other nests with `.seeds([\"host:port\"])`".into();
     }
     let seeds: Vec<_> =
         seeds.iter().map(|(seed, why)| format!("{}: {}", Shown(seed), Shown(why))).collect();
@@ -257,12 +265,12 @@ fn list(seeds: &BTreeMap<String, String>) -> String {
 #[non_exhaustive]
 pub enum RequestError {
     /// The text isn't a valid name. Nothing was sent.
-    #[error("invalid name: a name has 1 to 255 bytes of UTF-8 and no control characters")]
+    #[error("invalid name: a name must have 1 to 255 bytes of UTF-8 and no control characters")]
     BadName(#[from] NameError),
     /// A bird of this name exists. Nothing changed. To get an existing bird of the same species
     /// instead of this error, use [`start_or_get`](crate::Flock::start_or_get).
     #[error(
-        "a bird of this name exists already, on {} and of {}; `start_or_get` returns it if the species is the same",
+        "a bird of this name exists already, on {} and of {}; `start_or_get` returns the existing bird if the species is the same",
         Shown(nest.as_str()),
         species.as_ref().map_or("a species unknown here".into(), |name| format!("species {}", Shown(name)))
     )]
@@ -276,26 +284,28 @@ pub enum RequestError {
     #[error("no bird of this name exists")]
     NoSuchBird,
     /// The bird couldn't hatch. If the request was to start the bird, its name is free again. If
-    /// the request was `revive`, the bird stays grounded (stopped because it crashed too often).
+    /// the request was `revive`, the bird stays paused as crash-looping (*grounded*).
     #[error("the bird couldn't hatch: {}", Shown(.0))]
     HatchFailed(String),
     /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
     /// all of its required labels. Nothing changed. [`Flock::health`](crate::Flock::health) and the
     /// log name a missing label.
     #[error(
-        "no nest is eligible for the bird; start one with its species and labels (the log and `Flock::health` name a missing label)"
+        "no nest is eligible for the bird; start a nest that has the bird's species and labels (the log and \
+         `Flock::health` name a missing label)"
     )]
     NoEligibleNest,
     /// A label isn't a valid name. Nothing was sent.
-    #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
+    #[error("the label {0:?} is invalid: it must have 1 to 255 bytes and no control characters")]
     BadLabel(String),
     /// The bird already has 64 reminders. Nothing changed.
-    #[error("a bird can have at most {max} reminders; cancel some, or keep the deadlines in its state and set one reminder for the earliest", max = flock_proto::MAX_REMINDERS)]
+    #[error("a bird can have at most {max} reminders; cancel some, or keep the deadlines in the bird's state and set one reminder for the earliest", max = flock_proto::MAX_REMINDERS)]
     TooManyReminders,
     /// The species doesn't accept the message [`Reminder`](crate::reminders::Reminder), or
     /// [`Due`](crate::reminders::Due) with this type of value. Nothing was sent.
     #[error(
-        "the bird can't receive reminders of this type; give it a method that takes `Reminder` (for a value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
+        "the bird can't receive reminders of this type; give the species a method that takes `Reminder` (for a \
+         value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReminderHandler,
     /// The value of a reminder is too large or can't be encoded. Nothing changed.
@@ -316,7 +326,7 @@ pub enum RequestError {
     TimedOut,
     /// The bird isn't running, because another bird in the same `start_many` failed to start. This
     /// bird's start was [undone](crate::requests::StartMany::or_roll_back) or never attempted.
-    #[error("rolled back, because another start failed")]
+    #[error("the bird's start was rolled back, because another bird failed to start")]
     RolledBack,
     /// The deadline passed, so the request to start the bird was
     /// [rolled back](crate::requests::StartMany::or_roll_back). The bird isn't running and won't start later.
@@ -330,17 +340,17 @@ pub enum RequestError {
     /// This nest is leaving and accepts no requests. Nothing changed.
     #[error("this nest is leaving the flock and accepts no requests")]
     Leaving,
-    /// The bird isn't grounded. Nothing changed.
-    #[error("the bird isn't grounded")]
+    /// The request was to revive a bird that isn't paused as crash-looping (*grounded*). Nothing changed.
+    #[error("the bird isn't grounded (paused as crash-looping), so there is nothing to revive")]
     NotGrounded,
     /// The nest that owns the name lacks the quorum required by the flock's
     /// [policy](crate::nests::Policy). Nothing changed.
-    #[error("too few nests are up for the flock's policy; start the missing ones")]
+    #[error("too few nests are up for the flock's policy; start the missing nests")]
     NoQuorum,
     /// No nest of this name is known. Nothing changed.
     #[error("no nest of this name is known")]
     NoSuchNest,
-    /// The request was to forget a dead nest, but this nest is still in contact with it. Nothing
+    /// The request was to forget a dead nest, but that nest is still in contact with this one. Nothing
     /// changed.
     #[error("the nest is alive, and only a dead nest can be forgotten")]
     NestAlive,
@@ -351,7 +361,9 @@ pub enum RequestError {
     #[error("the weight {0} is too large; the largest is {max}", max = flock_proto::MAX_WEIGHT)]
     BadWeight(u32),
     /// No nest can own birds, because all have weight 0. Nothing changed.
-    #[error("no nest can own birds, because all have weight 0; set a weight on one")]
+    #[error(
+        "no nest can own birds, because all have weight 0; give at least one nest a weight above 0"
+    )]
     NoOwner,
     /// The bird's arguments can't be encoded. Nothing was sent.
     #[error("the bird's arguments can't be encoded: {}", Shown(.0))]
@@ -361,18 +373,20 @@ pub enum RequestError {
     NoStore,
     /// [`Flock::resume_outbox`](crate::Flock::resume_outbox) has found no such message, and changed nothing.
     #[error(
-        "no message with this number waits for this receiver; look at the sender's outbox again"
+        "no message with this number waits for this receiver; `flockctl bird SENDER` shows the numbers in the \
+         sender's outbox"
     )]
     NoSuchMessage,
     /// [`Flock::resume_outbox`](crate::Flock::resume_outbox) would drop the message with this number,
     /// whose sender expects it back if it can't be delivered. Nothing has changed.
     #[error(
-        "message {0} returns to its sender by itself, and can't be dropped; resume at that number"
+        "message {0} can't be dropped, because it returns to its sender if it can't be delivered; resume the outbox \
+         at this message"
     )]
     MessageReturns(u64),
-    /// The store fails. The source says why. The request may have taken effect in part, and can be
-    /// repeated.
-    #[error("the store fails; repeat the request when it works again")]
+    /// An operation of the store has failed. The source says why. The request may have taken effect in part, and is
+    /// safe to retry.
+    #[error("the store fails; retry the request when the store works again")]
     Store(#[source] StoreError),
     /// [`Flock::stored_state`](crate::Flock::stored_state) can't read the state as this type. The state
     /// is untouched.
@@ -384,12 +398,14 @@ pub enum RequestError {
     StoreLacks(String),
     /// The bird is erased, except for this many messages that it had sent through its outbox.
     #[error(
-        "the bird is erased, but {0} of its messages are still on their way; repeat the request when they have arrived, or drop them with `flockctl drop`"
+        "the bird is erased, but {0} of its messages are still on their way; retry the request when they have been \
+         delivered, or drop them with `flockctl drop`"
     )]
     MessagesLeft(usize),
     /// The bird is erased, but the store hasn't yet removed all items of its long log.
     #[error(
-        "the bird is erased, but the store is still removing the items of its log; repeat the request until it succeeds"
+        "the bird is erased, but the store is still removing the items of its log; retry the request until it \
+         succeeds"
     )]
     ItemsLeft,
     /// This nest is shut down. The request may have taken effect.
@@ -407,22 +423,23 @@ pub enum RequestError {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// No bird of this name exists. Nothing was handled.
+    /// No bird of this name exists. The call wasn't handled.
     #[error(
         "no bird of this name exists: it isn't started, its `hatch` says that it is gone, or its species doesn't accept the name"
     )]
     NoSuchBird,
     /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef), or the name is
-    /// [reserved](crate::birds::ById::PREFIX) for another species. Nothing was handled.
+    /// [reserved](crate::birds::ById::PREFIX) for another species. The call wasn't handled.
     #[error("the bird is of another species than the `BirdRef`{}", .actual.as_ref().map(|s| format!(": {}", Shown(s))).unwrap_or_default())]
     WrongSpecies {
         /// The wire name of the bird's species; `None` if the bird's nest didn't send it.
         actual: Option<String>,
     },
     /// The bird's nest runs another build of the program, in which the species doesn't accept this
-    /// message. Nothing was handled.
+    /// message. The call wasn't handled.
     #[error(
-        "the nest that runs the bird has a build in which the bird doesn't accept this message"
+        "the bird's nest runs a build in which the bird doesn't accept this message; retry when all nests run the \
+         same build"
     )]
     NotHeard,
     /// The bird crashed while handling the call. What the handler did before the crash isn't undone, except for the
@@ -430,20 +447,21 @@ pub enum CallError {
     /// mailbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
-    /// The bird crashed too often. It revives after a [pause](crate::Builder::revive_after), or when
-    /// [`Flock::revive`](crate::Flock::revive) is called. Nothing was handled.
+    /// The bird is crash-looping, so Flock has paused (*grounded*) it. The bird revives after a
+    /// [delay](crate::Builder::revive_after), or when [`Flock::revive`](crate::Flock::revive) is called. The call
+    /// wasn't handled.
     #[error(
-        "the bird crashed too often and is grounded until it is revived; the last crash: {}",
+        "the bird crashed too often, and is grounded (paused as crash-looping) until it is revived; the last crash: {}",
         Shown(reason)
     )]
     Grounded {
         /// The text of the last crash.
         reason: String,
     },
-    /// The bird was stopped or moved to another nest before its answer was ready. Any work that the
+    /// The bird was stopped or moved to another nest before its reply was ready. Any work that the
     /// handler has already done isn't undone.
     #[error(
-        "the bird was stopped or moved before its answer was ready; it may have done part of the work"
+        "the bird was stopped or moved before its reply was ready; the handler may have done part of the work"
     )]
     Interrupted,
     /// The deadline passed. The bird may have handled the call, or may still handle it.
@@ -459,41 +477,48 @@ pub enum CallError {
         /// Why the last hatch failed.
         reason: String,
     },
-    /// The link that carried the call has ended before the answer arrived, because the bird's nest has died or was out of
-    /// reach for a minute. The bird may have handled the call.
+    /// The connection that carried the call ended before the reply arrived, because the bird's nest died or was
+    /// unreachable for a minute. The bird may have handled the call.
     ///
-    /// For a [durable](crate::Stored) bird, the link may also be the one to its store: the bird has
-    /// ended without learning whether the call's change was committed.
-    #[error("the link broke before the answer came; the bird may have handled the call")]
+    /// For a [durable](crate::Stored) bird, the broken connection may also be the one to the store: the bird's instance
+    /// has ended without learning whether the call's change was committed.
+    #[error("the connection broke before the reply arrived; the bird may have handled the call")]
     OutcomeUnknown,
-    /// The messages that wait for the bird, or for the link to its nest, have used up
-    /// [their memory](crate::Builder::inbox_bytes). The bird hasn't handled the call.
+    /// The messages that wait for the bird, or for the connection to its nest, have used up
+    /// [their memory](crate::Builder::inbox_bytes), or too many calls are pending. The call may have taken effect.
+    ///
+    /// The bird never handles a message that a full queue has refused. However, the error doesn't always mean that the
+    /// handler hasn't run:
+    ///
+    /// - A WebSocket's call with an idempotency key also gets this error while an earlier attempt with the same key is
+    ///   still running.
+    /// - A call with `until_some` also gets this error after its method has run, if too many callers wait at the bird.
     #[error(
-        "the bird's inbox or a buffer on the way is full; send fewer calls at a time, or use `wait_when_full`"
+        "the bird's mailbox, or a queue on the way to the bird, is full; send fewer calls at a time, or use \
+         `wait_when_full`"
     )]
     Overloaded,
-    /// The flock has more calls than it can answer in time, so this nest has
-    /// [refused](crate::Builder::shed_after) the call. It wasn't sent. An earlier call with the same key may
-    /// still have taken effect.
+    /// The flock is overloaded, so this nest [sheds load](crate::Builder::shed_after), and hasn't sent the call. An
+    /// earlier call with the same idempotency key may still have taken effect.
     #[error(
-        "the flock is too busy, so the call wasn't sent; try again later, or use `wait_when_full` for bulk work"
+        "the flock is overloaded, so the call wasn't sent; retry later, or use `wait_when_full` for bulk work"
     )]
     Busy,
     /// This nest is shutting down or has shut down. If the call was made before the shutdown, the
     /// bird may have handled it.
     #[error("this nest is shutting down or has shut down")]
     Leaving,
-    /// The bird's nest can't decode the message, or this nest can't decode the answer. In the
-    /// second case, the bird has handled the call. Also returned if a field of either seems
-    /// [renamed](crate::Bird::REFUSES_RENAMES).
-    #[error("not decodable (do all nests run compatible builds?): {}", Shown(.0))]
+    /// The bird's nest can't decode the message, or this nest can't decode the reply. In the
+    /// second case, the bird has handled the call. A call also fails with this error if a field of the message or the
+    /// reply seems to have been [renamed](crate::Bird::REFUSES_RENAMES).
+    #[error("the message or its reply is not decodable (do all nests run compatible builds?): {}", Shown(.0))]
     NotDecodable(String),
     /// Flock has refused a value or a change. The text says why. There are three cases:
     ///
     /// - The message can't be encoded, or can't be sent in this way. The bird hasn't handled the call.
     /// - The call's change can't be committed, and is undone. For example, a [`Stored`](crate::Stored)
     ///   state exceeds its limit, a view fails, or the bird deletes itself while a job is unfinished.
-    /// - The answer can't be encoded. The bird has handled the call.
+    /// - The reply can't be encoded. The bird has handled the call.
     #[error("a value or a change was refused: {}", Shown(.0))]
     NotEncodable(String),
     /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
@@ -501,70 +526,77 @@ pub enum CallError {
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
     /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
-    /// all of its required labels. Nothing was handled. [`Flock::health`](crate::Flock::health) and
+    /// all of its required labels. The call wasn't handled. [`Flock::health`](crate::Flock::health) and
     /// the log name a missing label.
     #[error(
-        "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs (the log and `Flock::health` name a missing label)"
+        "no nest is eligible for the bird; start a nest with `.species::<B>()` and the labels that the bird needs \
+         (the log and `Flock::health` name a missing label)"
     )]
     NoEligibleNest,
     /// The nest that owns the name lacks the quorum required by the flock's
-    /// [policy](crate::nests::Policy). Nothing was handled.
-    #[error("too few nests are up for the flock's policy; start the missing ones")]
+    /// [policy](crate::nests::Policy). The call wasn't handled.
+    #[error("too few nests are up for the flock's policy; start the missing nests")]
     NoQuorum,
-    /// The store of a [durable](crate::Stored) bird fails, or another instance has changed the
-    /// bird's state. The call has changed nothing in the store, so it is safe to repeat. If its
-    /// handler has run, effects outside the state aren't undone.
-    #[error("nothing was stored, and the call can be repeated: {}", Shown(reason))]
+    /// The store of a [durable](crate::Stored) bird is failing, or another instance has changed the
+    /// bird's state. The call has changed nothing in the store, so it is safe to retry. If the handler has run, effects
+    /// outside the state aren't undone.
+    #[error("nothing was stored, and the call can be retried: {}", Shown(reason))]
     NotStored {
         /// The store's error, or why it has refused the change.
         reason: String,
     },
-    /// The bird has already handled another message with this [key](crate::calls::Outgoing::once). This
-    /// message wasn't handled. It may be the same request as a build with other fields has written it,
-    /// so a new key could repeat its effect.
+    /// The bird has already handled another message with this [idempotency key](crate::calls::Outgoing::once). This
+    /// message wasn't handled. Both may be the same request, sent by builds in which the message has different fields.
+    /// In that case, a retry with a new key would repeat the request's effect.
     #[error(
-        "the key was already used for another message to this bird; if this call is a retry, the first \
-         has already run, and a new key would repeat its effect; only a new request needs a new key"
+        "the idempotency key was already used for another message to this bird; if this call is a retry, the first \
+         call has already run, and a new key would repeat its effect; only a new request needs a new key"
     )]
     KeyReused,
-    /// The handler of a call with this [key](crate::calls::Outgoing::once) has taken several turns, and was
-    /// interrupted before its answer was stored. Some or all of its turns have taken effect. It never
+    /// The handler of a call with this [idempotency key](crate::calls::Outgoing::once) has taken several turns, and was
+    /// interrupted before its reply was stored. Some or all of the turns have taken effect. The handler never
     /// runs again for this key.
     #[error(
-        "the call with this key was interrupted after it had begun, and isn't run again; check the bird's state"
+        "the call with this idempotency key was interrupted after it had begun, and isn't run again; check the \
+         bird's state"
     )]
     Unfinished,
-    /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and has since been
-    /// [erased](crate::Flock::erase) together with the answer. This call wasn't handled.
-    #[error("a call with this key was handled before, and its answer was erased with the bird")]
-    Erased,
-    /// The bird has handled a call with this [key](crate::calls::Outgoing::once), and an operator has since put
-    /// back values from before that call. So its effect may be gone. This call wasn't handled.
-    ///
-    /// A call from the last second before a copy was made gets this error, too, because their times
-    /// come from different clocks.
+    /// The bird has handled a call with this [idempotency key](crate::calls::Outgoing::once), and has since been
+    /// [erased](crate::Flock::erase) together with the stored reply. This call wasn't handled.
     #[error(
-        "a call with this key was handled before, but a restore of the bird may have undone it"
+        "a call with this idempotency key was handled before, and its reply was erased with the bird"
+    )]
+    Erased,
+    /// The bird has handled a call with this [idempotency key](crate::calls::Outgoing::once), and an operator has since
+    /// restored the bird to values from before that call. So the earlier call's effect may be gone. This call wasn't
+    /// handled.
+    ///
+    /// A retry also gets this error if the earlier call was handled in the last second before the restored copy was
+    /// made, because the times of the call and the copy come from different clocks.
+    #[error(
+        "a call with this idempotency key was handled before, but a restore of the bird may have undone it; check \
+         the bird's state"
     )]
     Discarded,
-    /// The [key](crate::calls::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
-    #[error("a key has 1 to 255 bytes")]
+    /// The [idempotency key](crate::calls::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
+    #[error("an idempotency key must have 1 to 255 bytes")]
     BadKey,
     /// A [transaction](crate::transactions), or a call within one, is refused. Nothing has changed.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),
-    /// The method of a [keyed call](crate::calls::Outgoing::once) or in a [transaction](crate::transactions) has returned an
-    /// `Err` whose cause may be temporary. Nothing has changed, and the key is unused. Flock doesn't repeat the call,
-    /// because the cause can last for hours. Repeat it later, with the same key.
+    /// A method has returned an `Err` whose cause may be transient, in a call with an
+    /// [idempotency key](crate::calls::Outgoing::once) or in a [transaction](crate::transactions). Nothing has changed,
+    /// and Flock hasn't stored the error with the key. Flock doesn't retry the call, because the cause can last for
+    /// hours. Retry the call later, with the same key.
     ///
-    /// That applies to any `Err` that a method returns after Flock has refused it one of these:
+    /// An `Err` counts as transient if the method returns it after Flock has refused one of these for lack of room:
     ///
-    /// - a job or a message, while those of earlier turns take up room
+    /// - a job or a message, while the jobs or messages of earlier turns take up room
     /// - a reminder or an expected user, while an earlier reminder that fires only once takes up room
     ///
-    /// To make such a refusal final, let the method return something like `Ok(false)`. The answer of a
-    /// hand-written handler is always final, because its changes are kept.
-    #[error("nothing has changed, and the call can be repeated later: {}", Shown(reason))]
+    /// To make such a refusal final, let the method return something like `Ok(false)`. The reply of a hand-written
+    /// handler is always final, because its changes are kept.
+    #[error("nothing has changed, and the call can be retried later: {}", Shown(reason))]
     #[non_exhaustive]
     TryLater {
         /// Quotes the method's error.
@@ -582,13 +614,13 @@ impl CallError {
             .into_iter()
     }
 
-    /// Whether a repeat may succeed, although the call may already have taken effect.
+    /// Whether a retry may succeed, although the call may already have taken effect.
     pub(crate) const fn leaves_doubt(&self) -> bool {
         use CallError::{Interrupted, Leaving, OutcomeUnknown, Overloaded, TimedOut};
         matches!(self, Leaving | Interrupted | TimedOut | OutcomeUnknown | Overloaded)
     }
 
-    /// Whether the cause lies in the flock or its store, so that a prompt repeat may succeed.
+    /// Whether the cause lies in the flock or its store, so that a prompt retry may succeed.
     pub(crate) const fn is_transient(&self) -> bool {
         self.leaves_doubt()
             || matches!(self, Self::NotStored { .. } | Self::NoQuorum | Self::NoEligibleNest)
@@ -630,7 +662,7 @@ impl CallError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OutboxError {
-    /// The outbox holds 1,024 messages or 256 KiB for this receiver. It has room for others.
+    /// The outbox holds 1,024 messages or 256 KiB for this receiver. Other receivers have limits of their own.
     #[error(
         "the outbox is full for the bird {0}, which is slow or can't be reached; try again later"
     )]
@@ -643,12 +675,13 @@ pub enum OutboxError {
     NotEncodable(String),
     /// The sender doesn't accept [`Undelivered`](crate::state::Undelivered) with this type of message.
     #[error(
-        "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
+        "this bird couldn't take the message back if its delivery failed; give the species a method that takes \
+         `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReturnHandler(&'static str),
 }
 
-/// Why a checkpoint failed. After any of these errors, the bird's new state has no confirmed copy
+/// Why a standby checkpoint failed. After any of these errors, the bird's new state has no confirmed copy
 /// on another nest. An older checkpoint may still exist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -686,7 +719,9 @@ pub enum CheckpointError {
     NotTaken(String),
     /// No nest acknowledged the checkpoint before the deadline. The checkpoint may have been stored
     /// anyway.
-    #[error("no nest confirmed the checkpoint before the deadline; one may hold it")]
+    #[error(
+        "no nest confirmed the checkpoint before the deadline; the checkpoint may have been stored anyway"
+    )]
     TimedOut,
     /// The bird ended or moved away, or its nest is shutting down.
     #[error("the bird ended or moved away, or its nest is shutting down")]
@@ -707,7 +742,7 @@ impl From<CheckpointFailure> for CheckpointError {
 pub(crate) fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            ": another process listens there, or this one uses the port twice; stop it, or use port 0 for any free port"
+            ": another process listens there, or this one uses the port twice; stop the other process, or use port 0 for any free port"
         }
         io::ErrorKind::AddrNotAvailable => ": this machine has no such address",
         io::ErrorKind::NotFound => ": it doesn't exist",

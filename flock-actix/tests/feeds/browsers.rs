@@ -159,8 +159,11 @@ async fn a_request_takes_effect_once_for_each_idempotency_key_and_never_without_
     for (header, expected) in [
         (("Idempotency-Key", "a"), "200 1"),
         (("Other", "b"), "400 the header Idempotency-Key is missing\n"),
-        (("Idempotency-Key", ""), "400 a key has 1 to 255 bytes\n"),
-        (("Idempotency-Key", &"b".repeat(256)), "400 a key has 1 to 255 bytes\n"),
+        (("Idempotency-Key", ""), "400 an idempotency key must have 1 to 255 bytes\n"),
+        (
+            ("Idempotency-Key", &"b".repeat(256)),
+            "400 an idempotency key must have 1 to 255 bytes\n",
+        ),
         (("Idempotency-Key", "ä"), "200 2"),
         (("idempotency-key", "a"), "200 1"),
     ] {
@@ -192,7 +195,7 @@ async fn errors_become_statuses_and_no_client_sees_the_text_of_a_panic() {
         ("/%07/right", "400 the name or id is invalid\n"),
         ("/a/wrong", "500 internal error\n"),
         ("/once/wrong", "500 internal error\n"),
-        ("/once/right", "422 the key was used for another request\n"),
+        ("/once/right", "422 the idempotency key was used for another request\n"),
         ("/a/panic", "500 internal error\n"),
         ("/a/panic", "500 internal error\n"),
         ("/a/right", "503 unavailable; try again later\n"),

@@ -12,7 +12,7 @@ pub enum CronError {
     Expression {
         /// The expression.
         expression: String,
-        /// What is wrong with it.
+        /// What is wrong with the expression.
         why: String,
     },
     /// No time zone has this name.

@@ -13,7 +13,8 @@ pub enum GroupError {
     BadName(#[from] NameError),
     /// The actor hasn't joined, because a limit of its nest is reached.
     #[error(
-        "a nest may have 50,000 members in one group, and a million in all; use more groups or more nests"
+        "the nest has reached its limit of 50,000 members in one group, or of a million in all groups; use more \
+         groups or more nests"
     )]
     Full,
     /// The actor hasn't joined, because the group has another type of message with this name on this nest.
@@ -23,7 +24,7 @@ pub enum GroupError {
     )]
     SameName(&'static str),
     /// The group had no member until the deadline, or the called member has left. The message wasn't handled.
-    #[error("the group has no member, or the called one has left; the message wasn't handled")]
+    #[error("the group has no member, or the called member has left; the message wasn't handled")]
     NoMember,
     /// A call has failed. The error says whether the member may have handled it.
     #[error(transparent)]

@@ -18,21 +18,21 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// An HTTP status, and a text that is fit for the client. With the feature `actix-web` or `axum`, a
 /// handler can return it.
 ///
-/// `?` converts Flock's errors into it. Their own texts may quote a panic, the database or another
-/// user's input, so the client gets a fixed text. For a status from 500 on, the conversion logs the
-/// whole error as a warning with the target `flock_actix::web`, or without a subscriber to standard error.
+/// `?` converts Flock's errors into an `HttpError`. The texts of those errors may quote a panic, the database or
+/// another user's input, so the client gets a fixed text. For a status from 500 on, the conversion logs the whole error
+/// as a warning with the target `flock_actix::web`, or to standard error if `tracing` has no subscriber.
 ///
 /// | status | error |
 /// |---|---|
-/// | 400 | an invalid name, id, key, cursor or presence |
+/// | 400 | an invalid name, id, idempotency key, cursor or presence |
 /// | 404 | No such bird exists. |
 /// | 409 | The bird exists already, or a unique value is taken. |
-/// | 410 | The answer for this key was erased with its bird. |
+/// | 410 | The reply for this idempotency key was erased with its bird. |
 /// | 413 | A transaction has too many birds or calls. |
-/// | 422 | The key was used for another request. |
+/// | 422 | The idempotency key was used for another request. |
 /// | 500 | a panic, a [`MethodError`], or a mistake in the program |
 /// | 503 | The bird, the view or the store is unavailable or overloaded. [`CallError::Busy`] adds `Retry-After`, and isn't logged. |
-/// | 504 | No answer has come, and the request may have taken effect. |
+/// | 504 | No reply has arrived, and the request may have taken effect. |
 ///
 /// An `anyhow::Error` gets the status of the first of Flock's errors among its causes, or else 500. A variant with
 /// `#[error(transparent)]` hides its error from that search.
@@ -72,7 +72,7 @@ impl HttpError {
         Self::fixed(503, "unavailable; the request may have taken effect");
     const BUSY: Self =
         Self { is_shed: true, status: 503, text: Cow::Borrowed("too busy; try again later") };
-    const NO_ANSWER: Self = Self::fixed(504, "no answer; the request may have taken effect");
+    const NO_ANSWER: Self = Self::fixed(504, "no reply; the request may have taken effect");
 
     /// Makes an error whose text the client gets. A status outside 400 to 599 becomes 500.
     pub fn new(status: u16, text: impl Into<Cow<'static, str>>) -> Self {
@@ -127,15 +127,17 @@ fn log(status: u16, error: &(dyn Error + 'static)) {
 impl ForClient for CallError {
     fn for_client(&self) -> HttpError {
         match self {
-            Self::BadKey => HttpError::fixed(400, "a key has 1 to 255 bytes"),
+            Self::BadKey => HttpError::fixed(400, "an idempotency key must have 1 to 255 bytes"),
             Self::NoSuchBird | Self::WrongSpecies { .. } => HttpError::NOT_FOUND,
             Self::Erased => {
-                HttpError::fixed(410, "the request was handled, and its answer is erased")
+                HttpError::fixed(410, "the request was handled, and its reply was erased")
             }
             Self::Discarded => {
                 HttpError::fixed(410, "the request was handled, but a restore may have undone it")
             }
-            Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
+            Self::KeyReused => {
+                HttpError::fixed(422, "the idempotency key was used for another request")
+            }
             Self::Transaction(
                 TransactionRefusal::NoNestForClaims | TransactionRefusal::Abandoned,
             ) => HttpError::UNAVAILABLE,

@@ -6,16 +6,18 @@ use flock_proto::{NameError, Shown};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError {
-    /// The bird has 64 jobs, or would have more than 1 MiB of them.
-    #[error("the bird has 64 jobs or 1 MiB of them; start the next when one has ended")]
+    /// The bird already has 64 jobs, or its jobs would take more than 1 MiB.
+    #[error(
+        "the bird has reached its limit of 64 jobs or 1 MiB of jobs; retry when a job has ended"
+    )]
     TooMany,
     /// The job can't be encoded and read back, or has more than 64 KiB.
     #[error("the job can't be stored: {}", Shown(.0))]
     NotEncodable(String),
     /// The species has no method or handler that takes [`Done`](crate::jobs::Done) with this type of job.
     #[error(
-        "nothing would take the job's result; give the species a method that takes `Done<{0}>`, or list the \
-         job in `#[species(…, jobs(…))]`, or a handler of that message in `bird!`"
+        "no method would receive the job's result; give the species a method that takes `Done<{0}>`, or list the \
+         job in `#[species(…, jobs(…))]`, or list a handler of the `Done` message in `bird!`"
     )]
     NoMethod(&'static str),
     /// The job's name is invalid.

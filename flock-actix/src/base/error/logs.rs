@@ -4,7 +4,7 @@ use flock_proto::Shown;
 
 use crate::base::error::store::StoreError;
 
-/// Why a [`LogReader`](crate::logs::LogReader) has failed. A read changes nothing, so it is safe to repeat.
+/// Why a [`LogReader`](crate::logs::LogReader) has failed. A read changes nothing, so it is safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
@@ -17,7 +17,7 @@ pub enum LogError {
     /// This nest has no store.
     #[error("this nest has no store; set one with `Builder::store`")]
     NoStore,
-    /// The store fails. The source says why.
+    /// An operation of the store has failed. The source says why.
     #[error("the store fails")]
     Store(#[source] StoreError),
     /// This nest is shut down, or the `BirdRef` belongs to no flock.

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 /// An error that a [method](macro@crate::species) can return to its caller. `?` converts Flock's own
-/// errors, `anyhow::Error` and texts into it.
+/// errors, `anyhow::Error` and strings into a `MethodError`.
 ///
-/// It holds the text of the error and of its sources, and is encoded as a `String` is. For errors that
+/// A `MethodError` holds the text of the error and of its sources, and is encoded as a `String` is. For errors that
 /// callers must tell apart, write an enum, and use [`from_flock_errors!`](crate::from_flock_errors).
 ///
-/// A keyed call doesn't store an error that [may be temporary](crate::calls::CallError::TryLater), such as that of a full
-/// outbox.
+/// A call with an idempotency key doesn't store an error that [may be transient](crate::calls::CallError::TryLater),
+/// such as a full outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]
 #[serde(transparent)]

@@ -14,16 +14,16 @@ pub struct StoreError {
     pub(crate) forbids_views: bool,
 }
 
-/// What is true after a [`StoreError`].
+/// The kind of a [`StoreError`], which says whether anything was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum StoreErrorKind {
     /// The store can't be reached, is busy or is full. Nothing was written, and a later attempt may
     /// succeed.
     Unavailable,
-    /// The store didn't confirm a write. It may have been applied, or may still be applied.
+    /// The store didn't confirm a write. The write may have been applied, or may still be applied.
     ///
-    /// A back end that can't tell must return this, and never `Unavailable`.
+    /// A back end that can't tell must return this kind, and never `Unavailable`.
     OutcomeUnknown,
     /// The store can't be used until somebody changes a setting: the URL, a password or a
     /// permission is wrong, or the data isn't Flock's or has a newer format. Nothing was written.
@@ -33,7 +33,7 @@ pub enum StoreErrorKind {
 }
 
 impl StoreError {
-    /// Makes an error. `text` is shown in logs, in errors of calls and on the live page.
+    /// Makes an error. `text` is shown in logs, in errors of calls and on the dashboard.
     pub fn new(kind: StoreErrorKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into(), culprits: None, forbids_views: false }
     }
@@ -41,8 +41,8 @@ impl StoreError {
     /// Says that the store works, and that this batch has caused the error. `birds` names the birds whose rows are
     /// the cause. Pass none if the cause is the batch's size, or a row that the store can't identify.
     ///
-    /// Flock then reports no outage of its commits. It retries these birds separately from the others. If none is
-    /// named, it halves the batch.
+    /// Flock then reports no outage of its commits. It retries these birds separately from the others. If no bird is
+    /// named, Flock halves the batch.
     #[must_use]
     pub fn due_to(self, birds: impl IntoIterator<Item = BirdName>) -> Self {
         Self { culprits: Some(birds.into_iter().collect()), ..self }
@@ -71,7 +71,7 @@ impl StoreError {
         Self { text: format!("{}. {sentence}", self.text), ..self }
     }
 
-    /// Returns what is true after this error.
+    /// Returns the error's kind, which says whether anything was written.
     pub const fn kind(&self) -> StoreErrorKind {
         self.kind
     }

@@ -3,7 +3,8 @@
 use flock_proto::Shown;
 use serde::{Deserialize, Serialize};
 
-/// Why Flock has refused a [transaction](crate::transactions), or a call within one. It has changed nothing.
+/// Why Flock has refused a [transaction](crate::transactions), or a call within one. The transaction has changed
+/// nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionRefusal {
@@ -11,53 +12,61 @@ pub enum TransactionRefusal {
     #[error("a plain call to {} can't be part of the transaction; write `tx.call(bird.method(…))`, or make the call before `run`", Shown(.0))]
     PlainCall(Box<str>),
     /// The transaction has called [`abandon`](crate::transactions::Transaction::abandon).
-    #[error("the transaction has given itself up; repeat the request with the same key")]
+    #[error(
+        "the transaction has called `abandon`; retry the request with the same idempotency key"
+    )]
     Abandoned,
-    /// This bird belongs to another flock than the first.
+    /// This bird belongs to another flock than the transaction's first bird.
     #[error("the bird {} is in another flock; call it from a job instead", Shown(.0))]
     OtherFlock(Box<str>),
     /// A transaction was begun within another.
-    #[error("transactions can't be nested; pass the outer `tx` on")]
+    #[error("transactions can't be nested; pass the outer `tx` to the inner code")]
     Nested,
     /// This message has a hand-written handler, which may take several turns and can't be undone.
-    #[error("a transaction can't run the hand-written handler of {}; make it a method of `#[species]`", Shown(.0))]
+    #[error("a transaction can't run the hand-written handler of {}; turn the handler into a method of `#[species]`", Shown(.0))]
     NotAMethod(Box<str>),
     /// A method of this bird has returned `Err`, and the transaction has made another call or returned `Ok`.
-    #[error("a method of {} has returned `Err`, which undoes the whole transaction; pass it on with `?`, or let the method return something like `Ok(false)`. To see whether a unique value is free, use `tx.owner_of`", Shown(.0))]
+    #[error("a method of {} has returned `Err`, which undoes the whole transaction; return the error with `?`, or let the method return something like `Ok(false)`. To see whether a unique value is free, use `tx.owner_of`", Shown(.0))]
     IgnoredError(Box<str>),
     /// The transaction has returned `Ok` while a call was under way, or has passed on a call that was sent already.
     #[error(
-        "await each call of a transaction once and to its end, as `tx.call(bird.method(…)).await`"
+        "a call of the transaction wasn't awaited properly; await each call exactly once and to its end, as \
+         `tx.call(bird.method(…)).await`"
     )]
     UnawaitedCall,
     /// A method has stopped this bird's actor, which can't be undone.
     #[error("the bird {} can't call `ctx.stop()` in a transaction; use `Stored::delete`", Shown(.0))]
     Stopped(Box<str>),
     /// This bird was called after it had deleted itself.
-    #[error("the bird {} has deleted itself in this transaction; make that its last call", Shown(.0))]
+    #[error("the bird {} has deleted itself in this transaction; make the deleting call the last call to this bird", Shown(.0))]
     Deleted(Box<str>),
     /// A method has changed this bird in a [`read_transaction`](crate::transactions::Transact::read_transaction).
-    #[error("a `read_transaction` can't change the bird {}; use `transaction` with a key", Shown(.0))]
+    #[error("a `read_transaction` can't change the bird {}; use `transaction` with an idempotency key", Shown(.0))]
     ReadOnly(Box<str>),
     /// The transaction names or calls more than 128 birds.
-    #[error("a transaction has at most 128 birds; split it, or use the outbox")]
+    #[error("a transaction can have at most 128 birds; split the transaction, or use the outbox")]
     TooManyBirds,
     /// The transaction makes more than 1,024 calls.
-    #[error("a transaction makes at most 1,024 calls; let each method do more")]
+    #[error("a transaction can make at most 1,024 calls; do more work in each method")]
     TooManyCalls,
     /// The transaction's messages have more than 4 MiB, or its birds' states and changes do.
     #[error(
-        "a transaction sends at most 4 MiB, and writes at most 4 MiB with its birds' states; split it, or move data into a `StoredMap`"
+        "a transaction can send at most 4 MiB, and write at most 4 MiB including its birds' states; split the \
+         transaction, or move data into a `StoredMap`"
     )]
     TooLarge,
-    /// The transaction's closure and methods have twice taken 2 s. Their waits for Flock don't count.
+    /// The transaction's closure and methods have taken 2 s in each of two attempts. The time that they wait for Flock
+    /// doesn't count.
     #[error(
-        "the transaction's closure and methods have held its birds for 2 s; do slow work before it, or in a job that one of its methods starts"
+        "the transaction's closure and methods have kept its birds locked for 2 s; do slow work before the \
+         transaction, or in a job that one of its methods starts"
     )]
     TooSlow,
-    /// A job is repeated after half the [life of keys](crate::Builder::keep_keys_for), and its key has no receipt.
+    /// A job is retried after half the [lifetime of idempotency keys](crate::Builder::keep_keys_for), and the store has
+    /// no record of the transaction's key.
     #[error(
-        "the job is so old that its transaction's key may be forgotten; check whether an earlier attempt has taken effect"
+        "the job is so old that its transaction's idempotency key may have expired; check whether an earlier \
+         attempt has taken effect"
     )]
     KeyTooOld,
     /// The calling nest has no store, or one without [`TRANSACTIONS`](crate::store::Capabilities::TRANSACTIONS).
@@ -65,25 +74,31 @@ pub enum TransactionRefusal {
     #[error("transactions are unavailable: {}", Shown(.0))]
     StoreLacks(Box<str>),
     /// The transaction has made a request that changes this durable bird, such as `Flock::delete`.
-    #[error("a request that changes the bird {} can't be undone with the transaction; make it before or after `run`, or use `tx.call` and a method, which may call `Stored::delete`", Shown(.0))]
+    #[error("a request that changes the bird {} can't be undone with the transaction; make the request before or after `run`, or use `tx.call` and a method, which may call `Stored::delete`", Shown(.0))]
     Request(Box<str>),
     /// This bird has awaited a transaction that names or calls it, in `hatch` or in a future of its actor.
-    #[error("the bird {} can't await a transaction that holds it; run the transaction in a job", Shown(.0))]
+    #[error("the bird {} can't await a transaction that locks this same bird; run the transaction in a job", Shown(.0))]
     OwnBird(Box<str>),
-    /// The kind of a claim is invalid.
-    #[error("the kind of a claim has 1 to 64 bytes, and no control characters")]
+    /// The kind of a claim (a unique constraint), such as `e-mail`, is invalid.
+    #[error(
+        "the kind of a claim (a unique constraint) must have 1 to 64 bytes, and no control characters"
+    )]
     BadClaimKind,
     /// The value of a claim has an unsupported type.
     #[error(
-        "a unique value is text, an integer, or a tuple or `Option` of these; claim each item of a list by itself, and pass a struct's fields as a tuple"
+        "a unique value must be text, an integer, or a tuple or `Option` of these; claim each item of a list by \
+         itself, and pass a struct's fields as a tuple"
     )]
     BadClaimValue,
     /// The owner of a claim is empty or too long, or begins with `flock.bird.1:`.
-    #[error("the owner of a claim is a bird, or an id of 1 to 255 bytes")]
+    #[error(
+        "the owner of a claim (a unique constraint) must be a bird, or an id of 1 to 255 bytes"
+    )]
     BadClaimOwner,
     /// All nests with durable species have a species of their own named `flock.claim`, and so keep no claims.
     #[error(
-        "no nest can keep claims; rename your species `flock.claim`, because Flock needs that name"
+        "no nest can keep claims (unique constraints); rename your species `flock.claim`, because Flock needs that \
+         name"
     )]
     NoNestForClaims,
     /// The transaction has used `Flock::owner_of`.
@@ -93,8 +108,8 @@ pub enum TransactionRefusal {
 
 /// Another owner has [claimed](crate::transactions::Transaction::claim) the value.
 ///
-/// `?` makes it an [`HttpError`](crate::web::HttpError) with the status 409. In your own enum, give it a variant
-/// such as `Taken(#[from] Taken)`.
+/// `?` converts this error into an [`HttpError`](crate::web::HttpError) with the status 409. In your own enum, give the
+/// error a variant such as `Taken(#[from] Taken)`.
 // It doesn't convert into `MethodError`, whose status is 500.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[error("this {} is taken", Shown(.kind))]

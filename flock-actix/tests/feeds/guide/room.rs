@@ -72,7 +72,7 @@ async fn the_stream_of_a_removed_member_ends_and_cannot_be_opened_again() {
         let expected = [
             r#"{"start":{"snapshot":["bob"],"present":{}}}"#,
             r#"{"event":"hello"}"#,
-            r#"{"end":"the bird has refused the follower"}"#,
+            r#"{"end":"the bird has refused the subscriber"}"#,
         ];
         assert_eq!(items.filter(|item| !item.contains("presence")).collect::<Vec<_>>(), expected);
         assert_eq!(http::call_service(&app, request()).await.status(), 403);

@@ -82,8 +82,8 @@ async fn a_request_takes_effect_once_for_each_key_and_never_without_one() -> Res
     for (key, expected) in [
         (Some("a"), "200 1"),
         (None, "400 the header Idempotency-Key is missing\n"),
-        (Some(""), "400 a key has 1 to 255 bytes\n"),
-        (Some(&*"b".repeat(256)), "400 a key has 1 to 255 bytes\n"),
+        (Some(""), "400 an idempotency key must have 1 to 255 bytes\n"),
+        (Some(&*"b".repeat(256)), "400 an idempotency key must have 1 to 255 bytes\n"),
         (Some("ä"), "200 2"),
         (Some("a"), "200 1"),
     ] {

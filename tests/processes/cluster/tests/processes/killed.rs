@@ -85,7 +85,7 @@ fn a_kill_9_leaves_no_caller_waiting_for_its_deadline() {
         nests.one_life_each(&birds, PATIENCE);
         let load = nests.quiet(&callers);
         println!("{} calls answered, {} failed", load.answered, load.failed.len());
-        let broken = |failed: &&String| failed.contains("the link broke");
+        let broken = |failed: &&String| failed.contains("the connection broke");
         assert_eq!(load.failed.iter().filter(broken).count(), load.failed.len(), "{load:?}");
         nests.join("nest-2");
         nests.agree();

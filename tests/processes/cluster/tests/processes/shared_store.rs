@@ -37,7 +37,9 @@ fn keys_maps_and_reminders_pass_to_the_other_nest_after_a_kill() {
             assert_eq!(["a", "b", "c"].map(|line| pair.write(heir, bird, line)), [1, 2, 3]);
             let reused = pair.ask::<u64>(heir, bird, Write { key: "a".into(), line: "z".into() });
             assert!(
-                reused.as_ref().is_err_and(|error| error.starts_with("the key was already used")),
+                reused
+                    .as_ref()
+                    .is_err_and(|error| error.starts_with("the idempotency key was already used")),
                 "{reused:?}"
             );
             assert_eq!(pair.read(heir, bird).lines, ["a", "b", "c"]);
