@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
 
 const AFTER_HELP: &str = "\
-The token comes from FLOCK_TOKEN, FLOCK_TOKEN_FILE or --token-file.
+The HTTP token comes from FLOCK_TOKEN, FLOCK_TOKEN_FILE or --token-file.
 
 Exit codes:
   0 done       3 not found     6 timed out, or the outcome is unknown
@@ -20,10 +20,10 @@ Exit codes:
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// The URL of a nest's live page [default: FLOCK_URL, FLOCK_PAGE, or http://127.0.0.1:9101]
+    /// The URL of a nest's dashboard [default: FLOCK_URL, FLOCK_PAGE, or http://127.0.0.1:9101]
     #[arg(long, global = true, display_order = 100)]
     pub(crate) url: Option<String>,
-    /// A file that holds the token
+    /// A file that holds the HTTP token
     #[arg(long, global = true, value_name = "FILE", display_order = 101)]
     pub(crate) token_file: Option<PathBuf>,
     /// Print JSON
@@ -33,10 +33,10 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Sum up the flock and its problems
+    /// Summarize the flock and its problems
     ///
-    /// With --json, prints the answer of /api/cluster, and adds `flock`, `calls`, `moving`, `stored`,
-    /// `nest_states` and `bird_states`.
+    /// With --json, prints the response of /api/cluster, and adds `flock`, `calls`, `moving`,
+    /// `stored`, `nest_states` and `bird_states`.
     Status,
     /// List the nests
     Nests,
@@ -52,37 +52,39 @@ pub(crate) enum Command {
     /// With --follow, waits up to two minutes for a nest that restarts. With --json, prints one line
     /// for each event.
     Events(Events),
-    /// Call a method that has `#[message(inbox)]`, and print its answer
+    /// Call a method that has `#[message(inbox)]`, and print its reply
     ///
     /// The exit code is 1 if the method returns an error. If the bird doesn't exist, the call may
-    /// create it. The command then asks on a terminal, and otherwise says so afterwards.
+    /// create it. On a terminal, the command asks before it creates a bird. Elsewhere, it reports
+    /// the new bird afterwards.
     Call(Call),
-    /// Correct a bird's state, or an entry of its maps; shows the difference, and asks
+    /// Correct a bird's state or a map's entry; shows the difference, and asks first
     ///
-    /// An object changes only the fields that it names, and any other value replaces the old one.
+    /// A JSON object changes only the fields that it names. Any other value replaces the old value.
     /// `null` empties a field's Option, or removes a key of a map. To change an enum's variant that has
     /// fields, set the old variant to null. The bird finishes its calls first, and then hatches again.
     ///
-    /// --expect is read in the same way, and holds if it would change nothing. Lists must have the
-    /// same order, so a HashSet can't be expected.
+    /// The value of --expect is read as a patch too, and matches if that patch would change
+    /// nothing. Lists match only in the same order, so --expect can't check a HashSet.
     Patch(repairs::Patch),
-    /// Call, patch, delete or erase many birds; creates none, and does nothing twice
+    /// Call, patch, delete or erase many birds; creates no bird, and repeats no change
     ///
-    /// A list has one name on each line, or a header with the column `bird`. It is refused before
-    /// the first change if a row could mean two birds. The failures are listed at the end, and the exit
-    /// code is then 7. With --json, each is a line before the totals.
+    /// A list has one name on each line, or a header with the column `bird`. If a row could mean
+    /// two birds, the command refuses the list before it changes anything. The failures are listed
+    /// at the end, and the exit code is then 7. With --json, each failure is a line before the
+    /// totals.
     Each(repairs::Each),
-    /// Stop a bird and delete its reminders; a stored state stays
+    /// Stop a bird and delete its reminders; its stored state is kept
     Stop(Confirmed),
-    /// Restart a bird that has crashed too often
+    /// Restart a bird that is paused as crash-looping (grounded)
     Revive {
         /// The bird's name
         name: String,
     },
-    /// Let a durable bird hatch again from the store, or restart the attempt at one of its jobs
+    /// Restart a durable bird from its stored state, or restart one of its jobs
     ///
-    /// A restart of a bird interrupts its calls, and those attempts that have reported progress. A job
-    /// that is allowed only one attempt can't be restarted.
+    /// Restarting a bird interrupts its calls, and any running job that has reported progress. A
+    /// job that is allowed only one attempt can't be restarted.
     Restart {
         /// The bird's name
         name: String,
@@ -92,24 +94,24 @@ pub(crate) enum Command {
     },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
-    /// Delete a bird, and also erase the stored answers of its keyed calls
+    /// Delete a bird, and also erase the replies stored for its idempotency keys
     Erase(Confirmed),
     /// List the copies that the store has kept of a bird or a species
     Copies(Copies),
-    /// Put a bird's state and maps back, from a kept copy or an export
+    /// Restore a bird's state and maps from a copy in the store, or from an export
     ///
-    /// A running bird finishes its calls first, and its followers get a new snapshot. Views change in
-    /// the same commit, if the nest at --url has them.
+    /// A running bird finishes its calls first, and its subscribers get a new snapshot of the feed.
+    /// The bird's rows in views change in the same commit, if the nest at --url has those views.
     Restore(Restore),
-    /// Put back the birds of a species that a release has upgraded
+    /// Restore the birds of a species to their states from before a release's upgrade
     UndoUpgrade(UndoUpgrade),
     /// List the birds that need attention after a release or a restore
     ///
-    /// The exit code is 7 if there are any.
+    /// The exit code is 7 if any bird is flagged.
     Flagged,
-    /// Lower the flags of birds that you have dealt with
+    /// Remove the flags of birds that you have dealt with
     Unflag(Unflag),
-    /// List the views with their progress, or remove one
+    /// List the views with the progress of their backfills, or remove a view
     Views {
         #[command(subcommand)]
         action: Option<Views>,
@@ -119,17 +121,17 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Option<Jobs>,
     },
-    /// Show how many rows of each method wait in the inbox
+    /// Show how many calls of each method wait in the inbox table
     Inbox,
-    /// List the jobs, reminders, outbox messages, returns and rows of the inbox that fail
+    /// List failing jobs, reminders, outbox messages, returned messages and inbox rows
     Failing,
-    /// Try failing work now
+    /// Retry failing work now
     ///
-    /// Like `drop`, this reaches all work that you select, even if `failing` lists only a part. After
-    /// 8 s the command returns, and the nest goes on. Rows of the inbox have no species, so --species
-    /// selects none.
+    /// Like `drop`, this command affects all work that you select, even if `failing` lists only a
+    /// part. The command returns after 8 s at most, and the nest continues in the background. Rows
+    /// of the inbox table have no species, so --species selects none of them.
     Retry(Work),
-    /// Give failing work up for good; with a bird and --work, any job
+    /// Discard failing work for good; with a bird and --work, also a job that isn't failing
     Drop {
         #[command(flatten)]
         work: Work,
@@ -137,7 +139,7 @@ pub(crate) enum Command {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Let a stalled or parked outbox go on at a message, and drop those before it
+    /// Resume a stalled or dead-lettered (parked) outbox at a message; drops earlier ones
     Resume(Resume),
     /// Move all birds away from a nest
     ///
@@ -148,14 +150,14 @@ pub(crate) enum Command {
         /// The nest's name
         name: String,
     },
-    /// Declare a dead nest gone for good, so that no quorum counts it
+    /// Declare a dead nest gone for good, so that it no longer counts for a quorum
     Forget(Confirmed),
-    /// Let waiting nests take their share of the birds
+    /// Let the nests that wait for a rebalance take their share of the birds
     Rebalance,
     /// Export or import the durable birds of a store, or print its pending migrations
     #[command(subcommand)]
     Store(Store),
-    /// Print a new key for FLOCK_KEY
+    /// Print a new cluster key for FLOCK_KEY
     Key,
     /// Print a script that completes commands in a shell
     Completions {
@@ -166,21 +168,21 @@ pub(crate) enum Command {
 
 #[derive(Args)]
 pub(crate) struct Search {
-    /// Only names that contain this, in upper or lower case
+    /// Only names that contain this text, in upper or lower case
     pub(crate) part: Option<String>,
     /// Only birds of this species
     #[arg(long)]
     pub(crate) species: Option<String>,
-    /// Only birds of this nest
+    /// Only birds on this nest
     #[arg(long)]
     pub(crate) nest: Option<String>,
     /// Only birds in this state, such as running, asleep, stopped, retrying or grounded
     #[arg(long)]
     pub(crate) state: Option<String>,
-    /// With --json, also list the birds that exist only in the store, as the table does
+    /// With --json, also list the birds that exist only in the store, as the normal output does
     #[arg(long)]
     pub(crate) stored: bool,
-    /// The most birds to list, up to 1000000
+    /// The maximum number of birds to list, up to 1000000
     #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub(crate) limit: u32,
 }
@@ -194,7 +196,7 @@ pub(crate) struct Call {
     /// The arguments as JSON, such as '{"cents": 500}'
     #[arg(default_value = "{}")]
     pub(crate) args: String,
-    /// The call takes effect once for each key, such as the number of a ticket [default: a random one]
+    /// An idempotency key, such as a ticket number: the call takes effect once [default: random]
     #[arg(long)]
     pub(crate) key: Option<String>,
     /// Fail with the exit code 3 if the bird doesn't exist
@@ -207,7 +209,7 @@ pub(crate) struct Call {
 
 #[derive(Args)]
 pub(crate) struct Events {
-    /// Go on with new events, until Ctrl-C
+    /// Keep printing new events, until Ctrl-C
     #[arg(long, short)]
     pub(crate) follow: bool,
     /// Only events of this level or a higher one
@@ -228,7 +230,7 @@ pub(crate) enum Level {
 
 #[derive(Args)]
 pub(crate) struct Confirmed {
-    /// Its name
+    /// The name of the bird, nest or view
     pub(crate) name: String,
     /// Don't ask for confirmation
     #[arg(long, short)]
@@ -249,7 +251,7 @@ pub(crate) struct Work {
     /// Only work with this name, type or id, such as charge, Charge or a job's UUID
     #[arg(long, value_name = "NAME")]
     pub(crate) work: Option<String>,
-    /// All work that fails
+    /// All failing work
     #[arg(long)]
     pub(crate) all: bool,
 }
@@ -258,7 +260,7 @@ pub(crate) struct Work {
 pub(crate) struct Resume {
     /// The name of the bird that has sent the messages
     pub(crate) from: String,
-    /// The name of their receiver
+    /// The name of the bird that receives the messages
     pub(crate) to: String,
     /// The number of the first message to deliver. `flockctl bird FROM` shows the numbers; add 1 to
     /// drop a message
@@ -285,13 +287,13 @@ pub(crate) struct Copies {
 pub(crate) struct Restore {
     /// The bird's name
     pub(crate) name: String,
-    /// The kept copy, as `flockctl copies` lists it
+    /// The id of the copy, as `flockctl copies` lists it
     #[arg(long, value_name = "ID", required_unless_present = "export", conflicts_with = "export")]
     pub(crate) copy: Option<String>,
-    /// A file of `flockctl store export`, or - for standard input
+    /// A file from `flockctl store export`, or - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) export: Option<PathBuf>,
-    /// Restore although jobs, messages or transactions may have begun or ended since
+    /// Restore even if jobs, messages or transactions may have begun or ended since the copy
     #[arg(long)]
     pub(crate) force: bool,
     /// Don't ask for confirmation
@@ -306,16 +308,17 @@ pub(crate) struct UndoUpgrade {
     /// The version of the state to which the release has upgraded
     #[arg(id = "state-version", value_name = "VERSION", required_unless_present = "maps")]
     pub(crate) version: Option<u32>,
-    /// The same for the values of a map; only VERSION for the map without a name
+    /// The version to which a map's values were upgraded; only VERSION for the unnamed map
     #[arg(long = "map", value_name = "NAME=VERSION", value_parser = map_version)]
     pub(crate) maps: Vec<(String, u32)>,
-    /// Also the birds that have changed since; the upgraded values lose these changes
+    /// Also restore birds that have changed since the upgrade; upgraded values lose these changes
     #[arg(long)]
     pub(crate) changed: bool,
-    /// Also the birds whose logs or arguments the old build may be unable to read
+    /// Also restore birds whose logs or arguments the old build may be unable to read
     #[arg(long)]
     pub(crate) stranded: bool,
-    /// Also the birds that may have had jobs, messages or transactions since; removes new entries
+    /// Also restore birds that may have had jobs, messages or transactions since the upgrade;
+    /// removes new map entries
     #[arg(long)]
     pub(crate) force: bool,
     /// Don't ask for confirmation
@@ -347,38 +350,38 @@ pub(crate) struct Drain {
 
 #[derive(Subcommand)]
 pub(crate) enum Views {
-    /// Remove the rows of all versions of a view; a nest that still has it fills it again
+    /// Remove the rows of all versions of a view; a nest that still has the view backfills it
     ///
-    /// After 8 s the command returns, and the nest goes on. If that nest stops or the store fails
-    /// before the view is gone, repeat the command.
+    /// The command returns after 8 s at most, and the nest continues in the background. If the nest
+    /// stops or the store fails before the view is gone, run the command again.
     Remove(Confirmed),
 }
 
 #[derive(Subcommand)]
 pub(crate) enum Jobs {
-    /// Begin no further attempt at this type of job, also after restarts
+    /// Start no further attempts at this type of job, even after nests restart
     ///
-    /// Attempts that already run go on. Birds can still start such jobs, and these wait.
+    /// Running attempts continue. Birds can still start jobs of this type, and those jobs wait.
     Pause {
-        /// The type's name
+        /// The name of the job type
         name: String,
     },
-    /// Let the jobs of a paused type begin again
+    /// Let the jobs of a paused type run again
     Resume {
-        /// The type's name
+        /// The name of the job type
         name: String,
     },
 }
 
 #[derive(Subcommand)]
 pub(crate) enum Store {
-    /// Write a snapshot of a store as JSON Lines
+    /// Export a store as JSON Lines, as it was at one moment
     Export(Export),
-    /// Add the flocks of an export to a store: all of it, or nothing
+    /// Add the flocks of an export to a store; imports everything or nothing
     Import(Import),
     /// Print the migrations that a PostgreSQL store lacks, as SQL; change nothing
     ///
-    /// That includes the migrations for views, which add a trigger that each commit pays for.
+    /// The output includes the migrations for views, which add a trigger that slows each commit.
     Schema {
         /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
         #[arg(long, value_name = "URL")]
@@ -386,8 +389,8 @@ pub(crate) enum Store {
     },
     /// Make a copy of production harmless: pause all jobs, reminders, outboxes and inboxes
     ///
-    /// Run this before any nest starts on the copy. It is refused while nests run. Nests still answer
-    /// calls, and wake no bird by themselves.
+    /// Run this command before any nest starts on the copy: it is refused while nests run. Nests on
+    /// a paused store still reply to calls, but wake no bird by themselves.
     Pause(Pause),
     /// Undo `store pause`, for the nests that start from now on
     Resume(Pause),
@@ -395,7 +398,7 @@ pub(crate) enum Store {
 
 #[derive(Args)]
 pub(crate) struct Pause {
-    /// The copy's URL. FLOCK_STORE doesn't count, because it may name production
+    /// The copy's URL. FLOCK_STORE is ignored, because it may name production
     #[arg(long, value_name = "URL")]
     pub(crate) store: String,
     /// Don't ask for confirmation
@@ -413,7 +416,7 @@ pub(crate) struct Export {
     /// Only the flock of this name [default: all in the store]
     #[arg(long, value_name = "NAME")]
     pub(crate) flock: Option<String>,
-    /// Write values as plain JSON for other tools; `import` can't read that
+    /// Write values as plain JSON for other tools; `import` can't read such an export
     #[arg(long)]
     pub(crate) plain: bool,
 }
@@ -425,7 +428,7 @@ pub(crate) struct Import {
     /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
     #[arg(long, value_name = "URL")]
     pub(crate) store: Option<String>,
-    /// Also take records that can't be read, and entries without a bird
+    /// Also import records that can't be read, and entries without a bird
     #[arg(long)]
     pub(crate) accept_damaged: bool,
 }
