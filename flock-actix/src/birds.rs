@@ -1,7 +1,7 @@
-//! What a species implements, and what a bird gets when it hatches.
+//! Making an actor a bird: the traits that it implements, and what it gets when it starts.
 //!
-//! A species is an actix actor that implements [`Bird`], and whose messages are listed in
-//! [`bird!`](crate::bird!). [`#[species]`](macro@crate::species) can write these impls for you.
+//! Implement [`Bird`] on the actor, and list its messages in [`bird!`](crate::bird!).
+//! [`#[species]`](macro@crate::species) can write both for you, from plain methods.
 
 pub use flock_proto::{BirdName, NameError, SpeciesId};
 

@@ -1,4 +1,7 @@
-//! Calling birds: the futures of a [`BirdRef`](crate::BirdRef), their errors, and the [`Router`].
+//! Sending messages to birds.
+//!
+//! Begin with the [`Router`], an actor that takes `Call` and `Cast`, or with a bird's [`BirdRef`](crate::BirdRef). A
+//! call waits for the reply, and a cast has none. `CallError` says whether a failed call may have been handled.
 
 pub use crate::base::error::CallError;
 pub use crate::durable::calls::durable_call::DurableCall;

@@ -1,7 +1,8 @@
-//! A bird's events for followers on every nest, with presence and topics.
+//! Feeds: a bird's events for subscribers on every nest, with presence and topics.
 //!
-//! A species that [`Publishes`] keeps a [`Feed`]. [`BirdRef::follow`](crate::BirdRef::follow) streams a
-//! snapshot and then its events. The manual has a [guide].
+//! Implement [`Publishes`], and give the bird a [`Feed`]. A subscriber, which the API calls a *follower*, calls
+//! [`BirdRef::follow`](crate::BirdRef::follow). It gets the current value (the feed's *snapshot*), and then the events.
+//! The manual has a [guide].
 //!
 #![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/durable/feeds.md")]
 

@@ -1,4 +1,4 @@
-//! Groups of actors and birds under a name, for broadcasts, pools and a worker on each nest.
+//! Named groups of actors and birds, for broadcasts, pools and a worker on each nest.
 //!
 //! ```
 //! use actix::prelude::*;
@@ -32,35 +32,35 @@
 //! }
 //! ```
 //!
-//! A group needs no registration, and exists while it has members. A bird joins through [`BirdGroups`].
+//! A group exists while it has members, and needs no registration. A bird joins through [`BirdGroups`].
 //!
-//! Only its own nest knows a member. So a join takes effect at once, and a member leaves with its actor or its nest. In
-//! a partition, each side sees its own members, and afterwards all again. The price is that a broadcast and a list
-//! take one message to each nest, even if that has no member.
+//! Each nest knows only its own members. So a join takes effect at once, and a membership ends with its actor or its
+//! nest. In a partition, each side sees only its own members. The price is that each broadcast or listing sends a
+//! message to every nest, even to one without members.
 //!
-//! A nest that leaves waits for its members to answer the calls of other nests, for up to a sixth of its
-//! [`leave_timeout`](crate::Builder::leave_timeout). Those nests no longer find members there, so [`Group::call_one`]
-//! turns to the others.
+//! A leaving nest waits for its members to reply to other nests, for up to a sixth of its
+//! [`leave_timeout`](crate::Builder::leave_timeout). Meanwhile, [`Group::call_one`] on those nests picks members
+//! elsewhere.
 //!
-//! Messages travel as those to [recipients](crate::recipient#delivery) do, with the same limits. They are always
-//! encoded, so they needn't be `Clone`.
+//! Messages have the same delivery and limits as those to [recipients](crate::recipient#delivery). They are always
+//! serialized, so they needn't be `Clone`.
 //!
 //! # Several types in one group
 //!
 //! An actor joins once for each type of message that it wants. A `Group<M>` lists and reaches only the members that
 //! have joined for `M`.
 //!
-//! Nests know a type by the name that serde gives it, or else by its name in Rust, without its path and its
-//! parameters. The [wire names and aliases](crate::bird!) that a nest's species have for the type count, too. A nest
-//! uses up to 32 names of a type, and the first 255 bytes of each.
+//! Nests identify a type by the name that serde gives it, or else by its Rust name without path and parameters. They
+//! also accept the type's [wire names and aliases](crate::bird!) in a nest's species. A nest uses up to 32 names of a
+//! type, and the first 255 bytes of each.
 //!
-//! - If you rename a type, keep its name with `#[serde(rename = "…")]`, or as an `alias`.
-//! - serde hides that name for a type with `tag`, `untagged` or `flatten`. Flock knows such a type by its name in Rust, and
-//!   also by its *shape*: its tag and variants, or its required fields if there are several. A nest takes a type from
-//!   another executable for its own type of that shape, unless either nest has used two types of that shape. Each nest of a
-//!   `TestFlock` counts as another executable.
-//! - So keep the shape in a deploy that renames such a type. Wrap the type in a newtype struct, which serde names, if it
-//!   has no shape, or if another type in its group has the same shape.
+//! - If you rename a type, keep its old name with `#[serde(rename = "…")]`, or as an `alias`.
+//! - serde gives no name to a type with `tag`, `untagged` or `flatten`. Flock identifies such a type by its Rust name,
+//!   and also by its *shape*: its tag and variants, or its required fields if there are several. Two executables match
+//!   types of the same shape, unless either nest has used two types of that shape. Each nest of a `TestFlock` counts as
+//!   a separate executable.
+//! - So don't change such a type's shape in the deploy that renames it. If it has no shape, or shares its shape with
+//!   another type in its group, wrap it in a newtype struct, which serde does name.
 //! - `Event<A>` and `Event<B>` have the same name, and so do `a::Event` and `b::Event`. A nest refuses to let actors
 //!   join one group for both.
 

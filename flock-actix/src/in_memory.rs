@@ -1,33 +1,37 @@
-//! For birds without a store: state that moves, checkpoints on another nest, news of lost state, and fencing tokens.
+//! Keeping the state of a bird that has no store.
+//!
+//! By default, a bird loses its state whenever it moves to another nest. Begin with [`Migrate`](trait@Migrate), which
+//! takes the state along. `Standby` keeps a copy on another nest, `Losses` reports lost state, and a [`Fence`] (a
+//! fencing token) lets your own database reject the writes of an outdated instance.
 //!
 //! # Limits of fencing tokens
 //!
-//! A [`Fence`] comes from the nests' clocks, so it has these limits:
+//! A token grows with each move. But tokens come from the nests' clocks, so there are exceptions:
 //!
-//! - If all nests that knew a token are gone, the next one may be lower.
-//! - Only the clocks order the tokens of two sides of a partition. Two from the same microsecond can be equal.
-//! - After a nest's death, clock skew can lower the token. A `fenced` species prevents that: its birds restart 500
-//!   ms later. Set [`clock_skew`](crate::Builder::clock_skew) to at least the largest difference between your
+//! - If all nests that knew a token are gone, the next token may be lower.
+//! - In a partition, only the clocks order the tokens of the two sides. Tokens from the same microsecond can be equal.
+//! - After a nest's death, clock skew can lower the token. The option `fenced` prevents that, by restarting the birds
+//!   500 ms later. Set [`clock_skew`](crate::Builder::clock_skew) to at least the largest difference between your
 //!   clocks.
-//! - Clocks must be within 10 s, unless the wrong one is behind most others. One that was set back is wrong until
-//!   it reaches its old time. A running nest ignores a greater jump until a peer confirms it.
-//! - A nest that *starts* alone with its clock ahead issues tokens that are too high, and the database rejects
-//!   other nests' writes. After the correction, running birds take their tokens along, and so do the next 16,384
-//!   that end or move once a peer has confirmed it.
+//! - Clocks must be within 10 s of each other, unless the wrong one is behind most others. A clock that was set back
+//!   counts as wrong until it reaches its old time. A running nest ignores a larger jump until a peer confirms it.
+//! - A nest that *starts* alone with its clock ahead issues tokens that are too high, so the database rejects other
+//!   nests' writes. After you correct the clock, running birds keep their high tokens. So do the next 16,384 birds that
+//!   end or move once a peer has confirmed the correction.
 //!
 //! # Rare cases
 //!
-//! - A state may be merged twice if both sides of a partition have restored one standby checkpoint, or if the bird
-//!   goes idle within a minute of the heal while a nest fails or is old.
+//! - A state may be merged twice if both sides of a partition have restored the same standby checkpoint. That can also
+//!   happen if the bird goes idle within a minute of the heal, while a nest fails or is old.
 //! - A bird may end as idle just as a partition begins. If it sleeps on the other side, and that side misses 65,536
-//!   starts and stops, it takes the bird for stopped, and deletes its reminders.
-//! - A new bird may get the reminders of an old one, if its name was stopped and started anew while a nest missed
+//!   starts and stops, that side considers the bird stopped, and deletes its reminders.
+//! - A new bird may get the reminders of an old one, if its name was stopped and started again while a nest missed
 //!   65,536 starts and stops. That happens if this nest can't tell the stop from an idle end or a conflict.
-//! - While a nest is unreachable, an idle bird on demand isn't removed, but sleeps with its name and arguments.
-//!   That ends ten seconds after the nest returns or is forgotten, and otherwise after an hour.
+//! - While a nest is unreachable, an idle on-demand bird isn't removed, but sleeps with its name and arguments. That
+//!   lasts until ten seconds after the nest returns or is forgotten, and otherwise for an hour.
 //! - [`before_end`](crate::Bird::before_end) gets only 400 ms on a leaving nest that has run out of time. On a nest
 //!   without a quorum, it shares `drain_timeout` plus 1 s with the last calls.
-//! - If only one nest's clock is set by more than 10 s, that nest keeps the time of the others for its reminders.
+//! - If only one nest's clock jumps by more than 10 s, that nest uses the time of the others for its reminders.
 
 pub use flock_proto::Fence;
 
@@ -38,7 +42,7 @@ pub use crate::engine::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, 
 
 /// Implements [`Migrate`](trait@Migrate), with the actor's fields as its snapshot.
 ///
-/// Mark each field that can't travel, and say where the new nest finds its value:
+/// Mark each field that can't be serialized, and say where the new nest finds its value:
 ///
 /// | attribute | the value after a move |
 /// |---|---|

@@ -1,7 +1,7 @@
-//! The inbox: a table into which SQL inserts calls to birds.
+//! The inbox: a table through which SQL calls durable birds.
 //!
-//! A row that commits in your own transaction becomes one call of a method, and takes effect once. Only a
-//! method with `#[message(inbox)]` can be called like this.
+//! Mark a method with `#[message(inbox)]`, and insert a row in your own transaction. Once that transaction commits, the
+//! row becomes a call of the method, and takes effect once.
 //!
 //! ```
 //! use flock_actix::prelude::*;
@@ -27,8 +27,8 @@
 //!
 //! In Rust, [`into_inbox_row`](crate::calls::Outgoing::into_inbox_row) makes these three values from a typed call.
 //!
-//! In the names of the inbox, the flock's name is spelled as for views. A nest refuses to start if another
-//! flock's inbox has the same spelling.
+//! The inbox's table names spell the flock's name as the names of views do. A nest refuses to start if another flock's
+//! inbox has the same spelling.
 //!
 //! # Arguments
 //!
@@ -45,19 +45,19 @@
 //! | `Vec<u8>` | a `bytea` | |
 //! | a struct, list, map or enum; all of `args` | a text that holds its JSON, as when a driver encodes twice | |
 //!
-//! A float arrives as the nearest one to its digits, so it is exact if the sender writes them all.
-//! SQLite's `json_object` may write only 15: pass `printf('%!.17g', x)` there. Pass a decimal type as a
-//! text.
+//! A number becomes the nearest float, so it is exact only if the sender writes all its digits. SQLite's `json_object`
+//! may write only 15: pass `printf('%!.17g', x)` there. Pass a decimal type as text.
 //!
 //! Inside a type with serde's `flatten`, `tag` or `untagged`, only numbers such as `500.00` are
 //! converted. A type of `serde_bytes` takes any text as its bytes, so use `Vec<u8>` for a `bytea`.
 //!
 //! # `COPY`
 //!
-//! `COPY` needs `flock_calls_<flock>`. On PostgreSQL, it takes about ten times as long for each row as
-//! one `INSERT … SELECT` into `flock_inbox_<flock>`. On SQLite, only `flock_calls_<flock>` tells a
-//! client how many rows a statement has changed. It is a table with ids of its own there, and its column
-//! `inbox_id` has the row's number.
+//! `COPY` must write to `flock_calls_<flock>`. On PostgreSQL, it takes about ten times as long for each row as one
+//! `INSERT … SELECT` into `flock_inbox_<flock>`.
+//!
+//! On SQLite, only `flock_calls_<flock>` tells a client how many rows a statement has changed. There it is a table with
+//! its own ids, and its column `inbox_id` has the inbox row's number.
 //!
 //! # Withdrawing rows
 //!
@@ -72,13 +72,12 @@
 //! RETURNING bird, args;
 //! ```
 //!
-//! Repeat the `DELETE` until it finds no row. It returns the rows that never take effect; the others
-//! already have.
+//! Repeat the `DELETE` until it finds no row. The rows that it returns never take effect, and the others already have.
 //!
-//! A bird may be handling a row just as you delete it. The store then refuses that commit, and other calls
-//! in the same commit fail with `NotStored`. They had no effect, and Flock repeats those that have a key.
+//! If a bird is handling a row just as you delete it, the store rejects that commit. Other calls in the same commit
+//! fail with `NotStored`. They had no effect, and Flock retries those that have an idempotency key.
 //!
-//! Until a `DELETE` commits, the birds of its rows wait for it, and on SQLite all commits do. That is the
-//! reason for the `LIMIT`. On PostgreSQL, you can leave it out, which ends the mistake sooner.
+//! The `LIMIT` keeps each `DELETE` short, because the birds of its rows wait until it commits. On SQLite, all commits
+//! wait. On PostgreSQL, you can omit the `LIMIT`, which stops the mistaken calls sooner.
 
 pub use crate::durable::inbox::row::InboxRow;

@@ -1,33 +1,34 @@
-//! Jobs: work in the outside world that a durable bird starts, and that is never forgotten.
+//! Jobs: work in the outside world, such as a payment, that a durable bird starts and Flock retries.
 //!
-//! A [`Job`] is an `async fn` with its arguments. [`Stored::run`](crate::Stored::run) commits it with
-//! the turn. It then runs apart from the bird until it succeeds or gives up, and its result comes back
-//! once, as [`Done`]. The manual has a [guide].
+//! A [`Job`] is an `async fn` with its arguments. [`Stored::run`](crate::Stored::run) commits it with the bird's state.
+//! The job then runs outside the bird until it succeeds or gives up, and the bird gets the result once, as [`Done`].
+//! The manual has a [guide].
 //!
-//! Jobs run on a multi-threaded tokio runtime of their own, which lasts as long as the process. So they can
-//! share the application's clients and pools, such as those of reqwest and sqlx. Give blocking code to
-//! `spawn_blocking`.
+//! Jobs run on their own multi-threaded tokio runtime, which lasts as long as the process. So they can share your
+//! clients and pools, such as those of reqwest and sqlx. If they do, don't block the thread of `main`: a connection
+//! works only while the runtime that opened it runs.
 //!
-//! A job that blocks its thread keeps its slot beyond its time-out. Don't block the thread of `main` if
-//! jobs share its pools, because a connection works only while the runtime that has opened it runs.
+//! Give blocking code to `spawn_blocking`. A job that blocks its thread keeps its concurrency slot beyond its timeout.
 //!
 //! # Moves, stops and crashes
 //!
-//! | event | what happens to a job |
-//! |---|---|
-//! | a nest joins, or weights change | The bird's move waits for its attempts. |
-//! | the nest leaves | Attempts get some time to finish. The rest begin again elsewhere at once. Those that fail meanwhile with a transient error count as cut off, too. |
-//! | the nest dies, or alone loses the store | Another nest finds the job within 30 s of noticing the death, and tries again after the policy's pause. |
-//! | a partition, or a frozen nest | Another nest may begin the next attempt while the first still runs. A move that follows the heal doesn't wait. |
-//! | the bird's commit waits, as for a locked row | Its slots go to other birds, within about a second. |
-//! | the bird panics | Its attempts go on, unless they have reported. |
-//! | the bird's own `ctx.stop()` in a method, or `Stored::delete` | The turn is undone, and its call fails with `NotEncodable`, unless all jobs have ended or are cancelled. |
-//! | any other stop | The attempt is interrupted, and the job waits for the next bird of this name. It is reported as `Event::JobLeft`, and listed as failing. |
-//! | `Flock::delete` | The job is erased with the bird, and reported as `Event::JobLeft` with its key. |
-//! | a build doesn't know the job's type, or can't read the job | The job waits for another build, and is listed as failing. |
-//!
-//! An attempt that reports has no longest run, so it holds a move up until it ends. A nest that leaves
-//! doesn't wait beyond its deadline.
+//! - **A nest joins, or weights change.** The bird's move waits for its running attempts. An attempt that reports
+//!   progress has no maximum duration, so it delays the move until it ends.
+//! - **The nest leaves.** Attempts get some time to finish, within the leave's deadline. The rest restart elsewhere at
+//!   once. An attempt that fails meanwhile with a transient error also counts as cut off.
+//! - **The nest dies, or is the only one to lose the store.** Another nest finds the job within 30 s of noticing the
+//!   death, and retries it after the policy's pause.
+//! - **The network splits, or a nest freezes.** Another nest may begin the next attempt while the first still runs. A
+//!   move that follows the heal doesn't wait.
+//! - **The bird's commit waits,** as for a locked row. Its slots go to other birds within about a second.
+//! - **The bird panics.** Its attempts continue, unless they have reported progress.
+//! - **A method calls `ctx.stop()` or `Stored::delete`.** Unless all the bird's jobs have ended or are cancelled, the
+//!   turn is undone, and the call fails with `NotEncodable`.
+//! - **The bird is stopped in any other way.** The attempt is interrupted, and the job waits for the next bird of this
+//!   name. It is reported as `Event::JobLeft`, and listed as failing.
+//! - **`Flock::delete` erases the bird.** The job is erased too. `Event::JobLeft` reports its idempotency key.
+//! - **A build doesn't know the job's type, or can't read the job.** The job waits for another build, and is listed as
+//!   failing.
 //!
 #![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/durable/jobs.md")]
 

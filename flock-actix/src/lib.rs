@@ -55,7 +55,7 @@
 //! # A durable bird
 //!
 //! A bird can also keep its state in SQLite or your own PostgreSQL. Write plain methods, and call them by
-//! id. Flock starts the bird, and commits its changes before it answers:
+//! id. Flock starts the bird, and commits its changes before it replies:
 //!
 //! ```no_run
 //! use flock_actix::prelude::*;
@@ -86,40 +86,42 @@
 //!
 //! # What to rely on
 //!
-//! - A call ends once: with the answer, or with a [`CallError`](calls::CallError) that says whether the bird may have
-//!   handled it.
-//! - While no nest dies, each cast is handled once, and in its sender's order.
-//! - A bird hatches again after a panic or the death of its nest. By default, it loses its state then.
-//! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`](nests::Policy) forbids it.
+//! - While no nest dies or is cut off, an accepted message is handled once, and in its sender's order.
+//! - A call ends with the reply, or with a [`CallError`](calls::CallError) that says whether the bird may have handled
+//!   it.
+//! - A bird restarts after a panic or the death of its nest. By default, it loses its state then, and in every move.
+//! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`](nests::Policy) forbids
+//!   it.
 //!
 //! A durable bird gives you more:
 //!
-//! - Each run of a method is a *turn*. Its changes to the state, its reminders, jobs, events and
-//!   outbox messages commit together, or not at all: see [`Stored`].
-//! - Flock repeats only a call with a [key](calls::Outgoing::once). Its method may then run again, but its
+//! - Each run of a method is a *turn*. Its changes to the state, its reminders, jobs, events and outbox messages commit
+//!   together, or not at all: see [`Stored`].
+//! - Flock retries only a call with an [idempotency key](calls::Outgoing::once). The method may then run again, but its
 //!   changes take effect once.
-//! - The store gives the bird one history, even in a partition.
+//! - Even in a partition, no instance can overwrite another's changes.
 //!
-//! The manual lists the [guarantees], each with its test.
+//! The manual lists the [guarantees] and their exceptions.
 //!
 #![doc = concat!("[guarantees]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/reference/guarantees.md")]
 //!
 //! # Where to go on
 //!
+//! ## For a program
+//!
 //! | to | see |
 //! |---|---|
+//! | start and shut down a nest | [`Builder`], [`Flock::leave`] |
 //! | make an actor a bird | [`Bird`], [`bird!`], [`Hatching`] |
 //! | start, find and stop a bird | [`Flock::start`], [`Flock::bird`], [`Flock::by_id`], [`Flock::stop`] |
-//! | call a bird | [`Router`], [`Call`] and [`Cast`], or its [`BirdRef`]; [which to take][sending] |
+//! | call a bird | [`Router`], [`Call`] and [`Cast`], or its [`BirdRef`]; [which to use][sending] |
 //! | keep its state when it moves | [`in_memory`] |
 //! | put an actix `Recipient` into a message | [`recipient`] |
-//! | broadcast to actors, or pool them | [`groups`]; [which to take][broadcasts] |
-//! | do something later | [`reminders`]; [which to take][timers] |
-//! | do something when a bird ends | [`Bird::before_end`]; [which to take][hooks] |
+//! | broadcast to actors, or pool them | [`groups`]; [which to use][broadcasts] |
+//! | do something later | [`reminders`]; [which to use][timers] |
+//! | do something when a bird ends | [`Bird::before_end`]; [which to use][hooks] |
 //! | send events to browsers, and show who is there | [`feeds`] |
 //! | return errors and feeds from an HTTP handler | [`web`] |
-//! | start, configure and shut down a nest | [`Builder`], [`Settings`](nests::Settings), [`Flock::leave`] |
-//! | observe the flock | [`Flock::health`], [`Flock::events`] |
 //! | test with several nests in one process | `testing::TestFlock` (feature `testing`) |
 //!
 //! | with a store, to | see |
@@ -129,7 +131,19 @@
 //! | change several birds together | [`transactions`] |
 //! | query across birds | [`views`] |
 //! | call birds from SQL | [`inbox`] |
+//!
+//! ## For an operator
+//!
+//! | to | see |
+//! |---|---|
+//! | configure a nest from environment variables or a file | [`Settings`](nests::Settings), in the module `nests` |
+//! | monitor the flock | [`Flock::health`], [`Flock::events`], and the module `watching` |
 //! | check a new build against the store | [`Builder::check`] |
+//!
+//! ## For the author of a store
+//!
+//! To keep durable birds in a database other than SQLite or PostgreSQL, implement the trait `Store` in the module
+//! [store].
 //!
 #![doc = concat!("[sending]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/actors/birds.md#ways-to-send")]
 #![doc = concat!("[broadcasts]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/actors/groups.md#ways-to-broadcast")]
@@ -146,7 +160,7 @@
 //! | `postgres` | a [store] in PostgreSQL, for nests on several machines |
 //! | `actix-web`, `axum` | that server's handlers can return Flock's errors and feeds: [web] |
 //! | `actix-ws`, `axum-ws` | WebSockets for that server, with a client for browsers: `web::Socket`; `ws` is what they share |
-//! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
+//! | `http` | the dashboard, a JSON API, health probes and metrics: `Builder::http` |
 //! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
 //! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |
 //! | `uuid`, `chrono`, `jiff`, `time` | the ids and times of these crates as keys and columns of [views], and their times for [`Stored::remind`] |

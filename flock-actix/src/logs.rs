@@ -1,7 +1,7 @@
-//! Logs: lists that grow without limit, for ledgers, histories and audit trails.
+//! Logs: a durable bird's append-only lists, for ledgers, histories and audit trails.
 //!
-//! A bird appends to a [`StoredLog`] in its turns. Anybody reads pages of it with a [`LogReader`], and a
-//! [view](crate::views) of its items makes it a table in SQL.
+//! A bird's methods append to a [`StoredLog`], which can outgrow memory. Any nest reads pages of it with a
+//! [`LogReader`], and a [view](crate::views) of its items makes it a table in SQL.
 //!
 //! ```
 //! use flock_actix::logs::{LogError, LogReader, StoredLog};

@@ -1,6 +1,7 @@
-//! Running a nest: settings, keys, partition policies, rebalancing and leaving.
+//! For operators: a nest's settings, encryption, partition policy, rebalancing and shutdown.
 //!
-//! [`Builder`](crate::Builder) takes most of these.
+//! Begin with [`Builder`](crate::Builder), which takes most of these types. `StartError` says why a *nest* didn't
+//! start; starting a bird fails with `RequestError`.
 
 pub use flock_proto::{Moves, NestName, NestState, Plan, Policy, Rebalancing, Share};
 

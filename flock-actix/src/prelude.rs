@@ -1,7 +1,7 @@
 //! What most files with birds need: `use flock_actix::prelude::*;`.
 //!
-//! It can be imported beside `actix::prelude`. [Jobs](crate::jobs) and [views](crate::views) have their
-//! names in their own modules.
+//! You can import it beside `actix::prelude`. Import the types of [jobs](crate::jobs) and [views](crate::views) from
+//! their own modules.
 
 #[doc(no_inline)]
 pub use crate::birds::Clock;

@@ -1,4 +1,4 @@
-//! Lets actix's [`Recipient`] travel between nests: `#[serde(with = "flock_actix::recipient")]`.
+//! Sends an actix [`Recipient`] to other nests: mark its field with `#[serde(with = "flock_actix::recipient")]`.
 //!
 //! ```
 //! use actix::prelude::*;
@@ -16,9 +16,9 @@
 //! }
 //! ```
 //!
-//! The field may be part of a message, an answer or a [snapshot](crate::in_memory::Migrate::Snapshot). It may also be a
-//! [collection](HoldsRecipients) of recipients. The actor's own nest decodes it as the original. Any other nest gets
-//! the recipient of a proxy, which it can pass on. Two recipients of one actor are equal there, too.
+//! The field may be part of a message, a reply or a bird's [snapshot](crate::in_memory::Migrate::Snapshot). It may also
+//! be a [collection](HoldsRecipients) of recipients. The actor's own nest deserializes the original recipient. Any
+//! other nest gets a proxy, which it can pass on. Two recipients of one actor are equal on every nest.
 //!
 //! The manual has a [guide].
 //!
@@ -29,16 +29,16 @@
 //! The messages of one sender arrive in order, and at most once. While the actor's nest is frozen or cut off, they wait
 //! on the sender's nest. A bird that moves first waits up to 5 s for its messages to arrive.
 //!
-//! Up to 512 MiB may wait for one nest, and half of [`inbox_bytes`](crate::Builder::inbox_bytes) in the mailbox of one
-//! actor. A small process has lower limits. Each message counts with its encoded size plus 128 bytes. Further casts are dropped, logged and [counted](crate::watching::Counters::lost_casts), so
-//! `try_send` never reports a full mailbox. On the actor's own nest it does, as in actix, unless the recipient is from
-//! [`register`].
+//! Up to 512 MiB may wait for one nest, and half of [`inbox_bytes`](crate::Builder::inbox_bytes) in one actor's
+//! mailbox. A small process has lower limits. Each message counts with its serialized size plus 128 bytes. Further
+//! casts are dropped, logged and [counted](crate::watching::Counters::lost_casts). `try_send` reports a full mailbox
+//! only on the actor's own nest, and only if the recipient isn't from [`register`].
 //!
-//! As in actix, `send` has no deadline unless you add a `timeout`. Every other failure is `MailboxError::Closed`, and the
-//! log has the cause. A call that has left its nest is handled even if its caller stops waiting.
+//! As in actix, `send` has no deadline unless you add a `timeout`. Every other failure is `MailboxError::Closed`, and
+//! the log has the cause. A call that has left its nest is handled even if its caller stops waiting.
 //!
-//! A durable bird's message to a recipient leaves at once, even if the turn is undone. A [feed](crate::feeds) waits for
-//! the commit.
+//! A durable bird's message to a recipient is sent at once, even if the bird's changes are then undone. A
+//! [feed](crate::feeds) waits for the commit.
 //!
 //! # The end of a recipient
 //!
@@ -55,8 +55,8 @@
 //! With [`monitor()`], an actor gets a message at that moment.
 //!
 //! A firewall that refuses connections, instead of dropping them, looks like the end of the process. A recipient never
-//! connects again, but its actor can send a new one. A nest that joins after a process has ended doesn't know that,
-//! so it disconnects the recipients of that process only after five minutes.
+//! reconnects, but its actor can send a new one. A nest that joins after a process has ended disconnects that process's
+//! recipients only after five minutes.
 //!
 //! # A recipient that follows its bird
 //!
@@ -86,15 +86,15 @@
 //! - Its messages are the casts and calls of a [`BirdRef`](crate::BirdRef), with their order and limits. But `send`
 //!   begins at once, and waits for up to an hour.
 //! - Two recipients of one bird are equal on a nest.
-//! - It can travel like any other, and doesn't end with the nest that has sent it.
+//! - You can send it like any other recipient, and it outlives the nest that has sent it.
 //! - `connected()` stays true even if the bird is stopped, because the name can be started again.
 //! - Once its own nest has left, its messages are dropped with a warning. So let workers finish before `leave`.
 //!
 //! # Where a recipient is refused
 //!
-//! It ends with its process, so Flock refuses to encode it in all that is kept: arguments, stored state, reminders, jobs,
-//! the outbox, and the answers of keyed calls. The calls of a transaction, feeds, and other formats such as JSON refuse
-//! it too. So a client of your server can't forge one.
+//! A recipient ends with its process, so Flock refuses to serialize it in anything that is kept: arguments, stored
+//! state, reminders, jobs, the outbox, and replies to calls with an idempotency key. It is also refused in a
+//! transaction's calls, in feeds, and in other formats such as JSON. So a client of your server can't forge one.
 
 // For contributors: `delivery::recipients` carries the messages. These files know their types.
 //

@@ -1,7 +1,7 @@
-//! Where [durable](crate::Stored) birds are kept: the [`Store`] trait and its back ends.
+//! For the author of a store: the [`Store`] trait, through which Flock keeps [durable](crate::Stored) birds.
 //!
-//! Most programs only pass a URL to [`Builder::store`](crate::Builder::store). This module is for
-//! those that write a back end of their own. The module `conformance` (feature `testing`) checks one.
+//! A program only passes a URL to [`Builder::store`](crate::Builder::store). To support another database, implement the
+//! trait, and test it with the module `conformance` (feature `testing`).
 
 // For contributors:
 //
@@ -64,7 +64,7 @@ pub use crate::store::source::StoreSource;
 
 /// How long a store keeps a row with [`Status::Deleted`], at least.
 ///
-/// The first commit of a bird is accepted if the name has no row. Without this marker, a repeat of
+/// The first commit of a bird is accepted if the name has no row. Without this marker, a retry of
 /// that commit would bring a deleted bird back.
 pub const MARKER_LIFE: Duration = Duration::from_secs(3600);
 
@@ -74,7 +74,7 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>>
 /// A database that holds one row for each durable bird, and one for each nest. Beside a bird's row
 /// are its [entries and receipts](Changes).
 ///
-/// A store works on bytes and batches. Flock encodes states, groups commits and repeats failed
+/// A store works on bytes and batches. Flock encodes states, groups commits and retries failed
 /// operations. Several flocks may share a store, and none sees the rows of another.
 ///
 /// Flock polls the futures on a tokio runtime, several at a time, and may drop them. They must not

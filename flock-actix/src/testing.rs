@@ -1,5 +1,6 @@
-//! Helpers for tests: several nests in one process, with network partitions. The helpers panic on
-//! failure. Needs the feature `testing`.
+//! For tests: several nests in one process, with network partitions. Needs the feature `testing`.
+//!
+//! Begin with `TestFlock`. Its helpers panic on failure.
 
 mod advance;
 #[cfg(all(feature = "testing", feature = "noise"))]
@@ -263,14 +264,14 @@ impl TestFlock {
     }
 
     /// Returns the store of the durable birds. A test can make it slow, take it away, or let it lose
-    /// the answer to a commit.
+    /// the reply to a commit.
     pub const fn store(&self) -> &MemoryStore {
         &self.store
     }
 
-    /// While `twice` is true, each [keyed call](crate::calls::Outgoing::once) and each message from an
-    /// [outbox](crate::Stored::send) is sent again after it has succeeded, as if its answer had been
-    /// lost. A keyed call returns the second answer, which comes from the store.
+    /// While `twice` is true, each call with an [idempotency key](crate::calls::Outgoing::once) and each message from
+    /// an [outbox](crate::Stored::send) is sent again after it has succeeded, as if its reply had been lost. Such a
+    /// call returns the second reply, which comes from the store.
     pub fn deliver_twice(&self, twice: bool) {
         self.delivers_twice.store(twice, Ordering::Relaxed);
     }

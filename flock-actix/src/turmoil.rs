@@ -1,7 +1,8 @@
-//! Runs nests on the simulated hosts of [turmoil](https://docs.rs/turmoil), in a single thread and
-//! in virtual time. The same random seeds always produce the same run. Needs the feature `turmoil`.
+//! For Flock's own tests: runs nests on the simulated hosts of [turmoil](https://docs.rs/turmoil). Needs the feature
+//! `turmoil`.
 //!
-//! This module is for the tests of this project. It may change at any time.
+//! The nests share one thread and virtual time, so the same random seeds always produce the same run. This module may
+//! change at any time.
 //!
 //! ```
 //! use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Tables and views: queries across durable birds, in Rust and in plain SQL.
 //!
-//! [`#[derive(Table)]`](Table) copies a bird's state into a row, and [`#[view]`](view) computes rows. They
-//! commit with the state, so a change that was answered is in every later [`Query`]. The manual has a [guide].
+//! Begin with [`#[derive(Table)]`](Table), which copies a bird's state into a row. [`#[view]`](view) computes rows
+//! with a function of yours. Rows commit with the state, so once a caller has the reply, every [`Query`] sees the
+//! change. The manual has a [guide].
 //!
 #![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/durable/tables.md")]
 //!
@@ -27,25 +28,24 @@
 //!
 //! # SQL
 //!
-//! In the name of a view's database view, the flock's capitals become small, and all its characters but
-//! ASCII letters and digits become `_`. These three are a stable interface:
+//! Each view is also a database view, whose name begins with the flock's name. That prefix is in lower case, with `_`
+//! for all characters but ASCII letters and digits. These database views are a stable interface:
 //!
-//! | database view | content |
-//! |---|---|
-//! | `shop_orders` | The rows. A query fails while the view isn't complete, and names the number of missing birds. SQLite words that as an error of a JSON path. |
-//! | `shop_orders_partial` | The same without that check. |
-//! | `flock_view_status` | `flock`, `name` and `missing` for each view. It is complete if `missing` is 0. |
+//! - `shop_orders` has the rows. A query fails while the view is incomplete, and names the number of missing birds.
+//!   SQLite words that as an error in a JSON path.
+//! - `shop_orders_partial` has the same rows, without that check.
+//! - `flock_view_status` has `flock`, `name` and `missing` for each view. A view is complete if `missing` is 0.
 //!
 //! # New columns
 //!
-//! A table's new optional column, and that of a view with `extends`, is in SQL once the first new nest has
-//! started. It comes last, and stays after a rollback.
+//! A new optional column of a table, or of a view with `extends`, appears in SQL once the first new nest has started.
+//! It comes last, and stays after a rollback.
 //!
-//! A table's column is filled about 10 s after the last nest with other columns has gone. A removed optional
+//! Flock backfills a table's column about 10 s after the last nest with other columns has gone. A removed optional
 //! column then becomes `NULL`. Raise `version` to drop it, or to change its type other than by widening.
 //!
-//! A row that lacks a column has the field's default in Rust. So the check refuses such a column if birds
-//! have stored other values, as after removing a `skip`.
+//! In Rust, a row that lacks a column has the field's default. So `Builder::check` refuses a new column for which birds
+//! have already stored other values, as after removing a `skip`.
 //!
 //! With `extends`, the old build reads the wider rows, so its row must not have `deny_unknown_fields`.
 //!
@@ -55,21 +55,21 @@
 //! holds all values of the old one, or `f64` for `f32`. That includes keys, a table's id, and numbers in an `Option`
 //! or a list, except for `Vec<u8>`. An integer of 128 bits is stored in a form that narrower types can't read.
 //!
-//! A nest finds the old version by trying up to 100,000 narrower rows, and counts all widenings since the view
-//! was last filled. That covers any two columns, and all in a row with five integers. Beyond that, or if the
-//! function or the state's version changes too, [the check](crate::Builder::check) offers a `continues`.
+//! A nest finds the old version by trying up to 100,000 narrower row types. That covers any two columns widened since
+//! the last backfill, or all columns of a row with five integers. Beyond that, or if the function or the state's
+//! version changes too, [the check](crate::Builder::check) offers a `continues`.
 //!
 //! If the new build stores a value that the old type can't hold, the old build's queries that reach this row
 //! fail with [`ViewError::UnreadableRow`], also after a rollback.
 //!
-//! In PostgreSQL, a `bigint` that becomes `numeric` has the type of the build whose nest has started last. It
-//! gets new indexes. As long as it is `bigint`, a value beyond that type is `NULL`.
+//! In PostgreSQL, a column that widens from `bigint` to `numeric` gets new indexes, and has the type of the build whose
+//! nest started last. While it is `bigint`, a value beyond that type is `NULL`.
 //!
 //! # Changed views in SQL
 //!
-//! SQL changes to a new version when that is complete, or when no nest has the old one. On PostgreSQL, the
-//! database view keeps its rights, owner, options, comments, defaults, triggers and rules. So does each
-//! column that stays. Default privileges apply only when a view is first created, and not in `public`.
+//! SQL switches to a view's new version when its backfill is complete, or when no nest has the old version. On
+//! PostgreSQL, the database view and its remaining columns keep their rights, owner, options, comments, defaults,
+//! triggers and rules. Default privileges apply only when a view is first created, and not in `public`.
 //!
 //! | change of the row | PostgreSQL's view | your objects that depend on it |
 //! |---|---|---|
@@ -78,13 +78,12 @@
 //! | a field is removed or renamed, or gets another SQL type | is made anew, in the order of the fields | must be dropped first |
 //! | a rollback takes a new field away | is made anew, but if objects depend on it, the column stays and is `NULL` | go on working, unless they use that column |
 //!
-//! So the order of the columns depends on the view's history. Name them in your queries. A rollback counts
-//! as one while the store still has the old version, which is for an hour.
+//! So the order of the columns depends on the view's history: name them in your queries. Flock recognizes a rollback
+//! while the store still has the old version, which is for an hour.
 //!
-//! While the change can't be made, SQL keeps the old version. Its queries fail once a bird has changed, unless
-//! the columns are only wider.
-//! Health names the dependent objects, the session that is reading the view, or the missing permission, and
-//! the nest tries again every 5 s. Each attempt can make readers wait for half a second.
+//! While the switch is blocked, SQL keeps the old version, whose queries fail once a bird has changed, unless the
+//! columns are only wider. The nest's health names the cause: dependent objects, a session that is reading the view, or
+//! a missing permission. The nest retries every 5 s, and each attempt can make readers wait for half a second.
 //!
 //! In SQLite, the columns always have the order of the fields. Your triggers on the view are kept, and your
 //! views keep working while the columns that they name exist.

@@ -1,6 +1,8 @@
-//! The health, events and counters of a nest.
+//! For operators: the health, events and counters of a nest.
+//!
+//! Begin with `Flock::health`, which lists the nest's current problems.
 
-pub use flock_proto::Event;
+pub use flock_proto::{Dot, Event};
 /// The version of this crate that `Flock::collector` fits. Needs the feature `metrics`.
 #[cfg(feature = "metrics")]
 pub use prometheus_client;

@@ -1,8 +1,8 @@
 //! Birds behind a web server: errors as HTTP statuses, and feeds as server-sent events or WebSockets.
 //!
-//! With the feature `actix-web` or `axum`, that server's handlers can return these types, and can take an
-//! `IdempotencyKey`. For another server that runs on tokio, convert them by hand. The features `actix-ws`
-//! and `axum-ws` add `Socket`.
+//! Turn on the feature `actix-web` or `axum`. That server's handlers can then return these types, and take an
+//! `IdempotencyKey`. The features `actix-ws` and `axum-ws` add `Socket`. For another server on tokio, convert the types
+//! by hand.
 //!
 //! ```
 //! # #[cfg(feature = "actix-web")] mod handlers {

@@ -7,7 +7,7 @@
 //! - `seeds`: how a nest finds its flock.
 //! - `settings`: settings from outside the program, and where each setting takes effect.
 //! - `hosting`: where and when birds run.
-//! - `http`: health probes, metrics and the live page.
+//! - `http`: health probes, metrics and the dashboard.
 //! - `limits`: threads, memory and load shedding.
 //! - `failures`: restarts after crashes, and network partitions.
 //! - `system`: the actix `System` that birds see.
@@ -121,8 +121,8 @@ const RESOLVE_TIME: Duration = Duration::from_secs(40);
 /// # }
 /// ```
 ///
-/// Nests on several machines also need a key: see `Builder::key`. To take these settings from
-/// environment variables or a file, see [`settings`](Self::settings).
+/// Nests on several machines also need a cluster key: see `Builder::key`. To take these settings from environment
+/// variables or a file, see [`settings`](Self::settings).
 #[derive(Debug)]
 #[must_use = "a builder does nothing until `.join()` or `.local()`"]
 pub struct Builder {

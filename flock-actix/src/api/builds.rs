@@ -7,7 +7,7 @@ use crate::engine::flock::Flock;
 impl Flock {
     /// Returns whether all nests of the flock run this nest's build of the program. Never waits.
     ///
-    /// Use it as the switch for what an old nest must not meet, such as a new variant in an answer:
+    /// Use it to hold back what an old nest can't read, such as a new enum variant in a reply:
     ///
     /// ```
     /// # fn plans(flock: &flock_actix::Flock) -> Vec<&'static str> {

@@ -308,7 +308,7 @@ impl Flock {
         })
     }
 
-    /// Revives all grounded birds that this nest knows of, and returns the outcome of each.
+    /// Restarts all crash-looping (*grounded*) birds that this nest knows of, and returns the outcome of each.
     ///
     /// # Errors
     /// Each bird has an outcome of its own, with the errors of [`revive`](Self::revive).

@@ -130,9 +130,9 @@ impl Flock {
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
     ///
-    /// The bird first handles the casts in its mailbox, including those that this nest has sent before, for up to 5 s. Calls
-    /// behind the last cast fail with [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird).
-    /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
+    /// The bird first handles the casts in its mailbox, including those that this nest has already sent, for up to 5 s.
+    /// Calls behind the last cast fail with [`CallError::NoSuchBird`](crate::calls::CallError::NoSuchBird). Calls in
+    /// progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
     /// [`CallError::Interrupted`](crate::calls::CallError::Interrupted).
     ///
     /// A [durable](crate::Stored) bird loses its reminders, but its state stays in the store for the
@@ -159,7 +159,7 @@ impl Flock {
         })
     }
 
-    /// Restarts a grounded bird now, without waiting for its [pause](crate::Builder::revive_after).
+    /// Restarts a crash-looping (*grounded*) bird now, without waiting for its [pause](crate::Builder::revive_after).
     ///
     /// Await the returned request. It resolves when the bird has hatched and can be called.
     ///

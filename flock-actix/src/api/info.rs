@@ -25,8 +25,7 @@ pub struct BirdInfo {
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
-    /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
-    /// often, and waits for its revival.
+    /// The reason for the last crash, if the bird is crash-looping (*grounded*).
     pub grounded: Option<String>,
 }
 
@@ -40,8 +39,7 @@ pub struct Whereabouts {
     pub species: Option<String>,
     /// The bird's creation id. A later bird of the same name has a different id.
     pub birth: flock_proto::Dot,
-    /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
-    /// often, and waits for its revival.
+    /// The reason for the last crash, if the bird is crash-looping (*grounded*).
     pub grounded: Option<String>,
     /// Why the last attempt to hatch failed, while the nest is still retrying. Only the bird's own
     /// nest knows the reason; other nests report `None`.
@@ -60,8 +58,8 @@ pub struct NestInfo {
     pub address: String,
     /// Whether the nest is joining, up or leaving, as the nest itself reports.
     pub state: NestState,
-    /// Whether the failure detector suspects that the nest is dead. A suspected nest is declared
-    /// down unless it answers within a few seconds.
+    /// Whether the failure detector suspects that the nest is dead. A suspected nest is declared dead unless it replies
+    /// within a few seconds.
     pub suspected: bool,
     /// The nest's [weight](crate::Builder::weight), which determines its share of the birds. This
     /// is 0 while the nest is still waiting to take its share.
@@ -94,14 +92,14 @@ pub struct Counters {
     pub refused: u64,
     /// Incoming connections that were closed because too many other handshakes were in progress.
     pub crowded: u64,
-    /// Casts (messages that need no answer) that this nest has dropped: their bird didn't exist or had ended, they couldn't
-    /// be encoded or decoded, or a limit of memory or time was exceeded. Also the casts that this nest has sent to a nest
-    /// that has died, unless that had reported them as handled.
+    /// Casts that this nest has dropped: their bird didn't exist or had ended, they couldn't be encoded or decoded, or
+    /// a limit of memory or time was exceeded. Casts to a nest that has died count too, unless that nest had reported
+    /// them as handled.
     pub lost_casts: u64,
-    /// Answers that couldn't be sent to other nests, because the waiting messages had used up their memory. Their calls
-    /// time out. Answers to nests that are no longer members don't count.
+    /// Replies that couldn't be sent to other nests, because the waiting messages had used up their memory. Their calls
+    /// time out. Replies to nests that are no longer members don't count.
     pub lost_answers: u64,
-    /// Calls made on this nest that are still waiting for an answer. While this nest
+    /// Calls made on this nest that are still waiting for a reply. While this nest
     /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.
     pub pending_calls: u64,
     /// The [recipients](crate::recipient) that this nest has sent or received. One counts until its actor has ended, and
@@ -118,19 +116,19 @@ pub struct Counters {
     /// How many times this nest's registry (the replicated list of all birds) was repaired. A
     /// repair is needed when two replicas have received the same operations but still differ.
     pub repairs: u64,
-    /// Checkpoints that this nest holds at the moment for birds on other nests (see
+    /// Standby checkpoints that this nest holds at the moment for birds on other nests (see
     /// [`Standby`](crate::in_memory::Standby)).
     pub copies: u64,
     /// The total size in bytes of the checkpoints that this nest holds for birds on other nests.
     pub copy_bytes: u64,
-    /// The number of socket writes on the links that carry calls, casts and answers. Under load,
+    /// The number of socket writes on the links that carry calls, casts and replies. Under load,
     /// one write carries many messages.
     pub call_writes: u64,
-    /// How many bytes were written to links that carry calls, casts and answers.
+    /// How many bytes were written to links that carry calls, casts and replies.
     pub call_bytes: u64,
-    /// How often this nest has suspected a peer, because that had missed a ping.
+    /// How often this nest has suspected a peer that had missed a ping.
     pub suspicions: u64,
-    /// The longest time for which this nest's control thread was busy without a break. It answers no ping meanwhile.
+    /// The longest time for which this nest's control thread was busy without a break, and so ignored pings.
     pub longest_step: Duration,
 }
 
@@ -149,8 +147,8 @@ impl fmt::Display for NestInfo {
 impl Flock {
     /// Whether a bird of this name is in this nest's copy of the registry.
     ///
-    /// A durable bird that sleeps is only in the store, so the answer for it is `false`, although a call
-    /// would wake it. [`Flock::stored_birds`] lists those.
+    /// A sleeping durable bird is only in the store, so this returns `false` for it, although a call would wake it.
+    /// [`Flock::stored_birds`] lists sleeping birds, too.
     ///
     /// # Errors
     /// The text isn't a valid name.
@@ -161,8 +159,8 @@ impl Flock {
     /// Returns where a bird is, as far as this nest knows. `None` if no bird of this name exists,
     /// if it is durable and sleeps, or if this nest is shut down.
     ///
-    /// A durable bird may just have woken elsewhere. So a nest with such species asks the owner of a name
-    /// that it doesn't know, and waits for up to 250 ms.
+    /// A durable bird may just have woken elsewhere. So if this nest has durable species and doesn't know the name, it
+    /// asks the nest that owns the name, and waits for up to 250 ms.
     ///
     /// # Errors
     /// The text isn't a valid name.
@@ -242,7 +240,7 @@ impl Flock {
 
 /// # Inspecting nests
 impl Flock {
-    /// Returns the name of this nest.
+    /// Returns the name of this nest, not that of the flock.
     pub fn name(&self) -> &str {
         self.plane().name.as_str()
     }
@@ -307,7 +305,7 @@ impl Flock {
     /// Returns the threads that run the birds of this nest (see [`Builder::workers`](crate::Builder::workers)).
     /// They accept no tasks once the nest is shut down.
     ///
-    /// Calls are faster from these threads, because each answer arrives directly on the calling
+    /// Calls are faster from these threads, because each reply arrives directly on the calling
     /// thread. Don't block these threads, or you block the birds too.
     pub fn arbiters(&self) -> Vec<ArbiterHandle> {
         self.parts().threads.arbiters()

@@ -26,11 +26,11 @@ impl Flock {
     /// and the waiting calls follow it to its new nest. Each bird moves as soon as it can, so a
     /// slow bird doesn't delay the others.
     ///
-    /// The last nest of a flock has nowhere to send its birds, and neither does a
-    /// [local](crate::Builder::local) nest. Their birds get the [drain timeout](crate::Builder::drain_timeout) to handle
-    /// their waiting casts, and then to finish the calls in progress. They then [save their state](crate::Bird::before_end)
-    /// and end. A bird that gets a message from another bird after that hatches once more, as after a move. Other calls
-    /// fail with [`Leaving`](crate::calls::CallError::Leaving).
+    /// The last nest of a flock has nowhere to send its birds, and neither does a [local](crate::Builder::local) nest.
+    /// Their birds get the [drain timeout](crate::Builder::drain_timeout) to handle their waiting casts, and then to
+    /// finish the calls in progress. They then [save their state](crate::Bird::before_end) and end. If another bird
+    /// sends one of them a message after that, it hatches once more, as after a move. Other calls fail with
+    /// [`Leaving`](crate::calls::CallError::Leaving).
     ///
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these

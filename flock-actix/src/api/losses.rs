@@ -10,9 +10,9 @@ use crate::engine::flock::Flock;
 impl Flock {
     /// Returns a stream with an item whenever the bird of this name may have lost its state, on any nest.
     ///
-    /// Make the stream first, then register with the bird, and register again at each item. Registering
-    /// twice must be harmless. For an actor that registers its `Recipient`, [`register`](crate::recipient::register)
-    /// does all this.
+    /// Use it to keep a registration with the bird alive: create the stream, register, and register again at each item.
+    /// Registering twice must be harmless. For an actor that registers its `Recipient`,
+    /// [`register`](crate::recipient::register) does all this.
     ///
     /// ```
     /// # use actix::prelude::*;
@@ -35,8 +35,8 @@ impl Flock {
     /// }
     /// ```
     ///
-    /// - Every loss is followed by an item. Losses in quick succession may share one, and a heal may have
-    ///   several. A move with the state has none.
+    /// - Every loss is followed by an item. Losses in quick succession may share one, and a heal may cause several. A
+    ///   move that keeps the state causes none.
     /// - The bird needn't exist yet. The stream neither wakes it nor keeps it awake, and ends only when this
     ///   nest shuts down. It can miss a bird that starts and is gone before this nest has heard of it.
     /// - [`Loss::Unknown`](crate::in_memory::Loss::Unknown) comes every 15 s while no nest confirms the state, for

@@ -40,9 +40,10 @@ impl Flock {
     /// # fn main() {}
     /// ```
     ///
-    /// The key makes it safe to run this again, but only until [keys expire](crate::Builder::keep_keys_for). To go on
-    /// later than that, save each name when its bird is done, and pass the last to [`after`](EachBird::after). The
-    /// call to the next bird may have been under way, so check that one yourself.
+    /// The idempotency key makes it safe to run this again, but only until
+    /// [keys expire](crate::Builder::keep_keys_for). To resume later than that, save each name when its bird is done,
+    /// and pass the last to [`after`](EachBird::after). The call to the next bird may have been under way, so check
+    /// that bird yourself.
     pub fn each<B: Durable>(&self) -> EachBird<B> {
         EachBird {
             flock: self.without_shutdown_guard(),
@@ -56,22 +57,24 @@ impl Flock {
 
     /// Merges JSON into the state of a bird, as `flockctl patch` does. Returns whether that has changed anything.
     ///
-    /// An object changes only the fields that it names, and any other value replaces the old one. `null` sets a
-    /// field's `Option` to `None`, or removes a key of a map, as in RFC 7396. To change an enum's variant that has fields, set the old
-    /// variant to `null`. The JSON can have 64 KiB and 256 fields.
+    /// An object changes only the fields that it names, and any other value replaces the old one. `null` sets a field's
+    /// `Option` to `None`, or removes a key of a map, as in RFC 7396. To replace an enum variant that has fields, set
+    /// the old variant to `null`. The JSON can have 64 KiB and 256 fields.
     ///
-    /// A running bird first finishes its calls in progress, as before a [move](crate::birds::Ending::Move). Unlike a move, a
-    /// patch doesn't wait for jobs: an attempt that has reported progress is interrupted, and the others go on.
+    /// A running bird first finishes its calls in progress, as before a [move](crate::birds::Ending::Move). Unlike a
+    /// move, a patch doesn't wait for jobs: an attempt that has reported progress is interrupted, and the others
+    /// continue.
     ///
     /// Tables change in the same commit, which also keeps a copy of the old state with the `reason`. The bird then
-    /// hatches again, and its followers get a new snapshot. No method runs, so claims, reminders, jobs and logs stay
-    /// as they are. It never creates a bird, and takes effect [once](crate::calls::Outgoing::once) for each `key`.
+    /// hatches again, and its subscribers get a new snapshot. No method runs, so claims, reminders, jobs and logs stay
+    /// as they are. A patch never creates a bird, and takes effect [once](crate::calls::Outgoing::once) for each
+    /// idempotency `key`.
     ///
     /// # Errors
     /// - [`NotEncodable`](CallError::NotEncodable): the JSON or the reason is invalid, or the state can't be stored.
     /// - [`NotDecodable`](CallError::NotDecodable): a field is misspelt or has the wrong type, or the species
     ///   [hides its state](crate::Bird::SHOWS_STATE).
-    /// - The errors of a keyed call with [`if_exists`](DurableCall::if_exists).
+    /// - The errors of a call with an idempotency key and [`if_exists`](DurableCall::if_exists).
     pub async fn patch<B: Durable>(
         &self,
         bird: &BirdRef<B>,

@@ -105,7 +105,7 @@ settings! {
         tls: Tls as secrets::Certificates,
         /// See [`Builder::insecure`](crate::Builder::insecure).
         insecure: bool as kinds::Switch,
-        /// The address of the live page and the probes: see [`Builder::http`](crate::Builder::http).
+        /// The address of the dashboard and the probes: see [`Builder::http`](crate::Builder::http).
         #[cfg(feature = "http")]
         page: String as kinds::HttpAddress,
         /// See [`Builder::http_token`](crate::Builder::http_token).

@@ -32,12 +32,13 @@ const AT_ONCE: usize = 256;
 
 /// # Deleting and reading stored birds
 impl Flock {
-    /// Stops a bird as [`stop`](Self::stop) does, and erases its state, maps, view rows and kept copies.
-    /// The claims that it owns are freed.
-    /// That includes a [durable](crate::Stored) bird that was stopped before, or whose row can't be
-    /// read. The answers of its keyed calls stay until they expire: see [`erase`](Self::erase).
+    /// Stops a bird as [`stop`](Self::stop) does, and erases its state, maps, view rows and kept copies. The unique
+    /// values (*claims*) that it owns are freed.
     ///
-    /// One request erases once, and doesn't begin to do so after its deadline.
+    /// This also works for a [durable](crate::Stored) bird that was stopped before, or whose row can't be read. The
+    /// replies to its calls with an idempotency key stay until they expire: see [`erase`](Self::erase).
+    ///
+    /// One request deletes at most once, and doesn't begin to do so after its deadline.
     ///
     /// # Errors
     /// - [`NoSuchBird`](RequestError::NoSuchBird): neither a bird nor a state has this name.
@@ -59,22 +60,22 @@ impl Flock {
         })
     }
 
-    /// [Deletes](Self::delete) a bird, also one that was deleted before, and erases the stored answers
-    /// of its [keyed calls](crate::calls::Outgoing::once) and its rows in the [inbox](crate::inbox). Use it when a person asks to be forgotten.
+    /// [Deletes](Self::delete) a bird, and also erases its stored replies and its rows in the [inbox](crate::inbox)
+    /// table. Use it when a person asks to be forgotten. It also works for a bird that was deleted before.
     ///
-    /// The keys still prevent a second effect: a repeat fails with
-    /// [`CallError::Erased`](crate::calls::CallError::Erased). So they and the bird's name stay in the store
-    /// until they expire. Backups and the database's own files may keep more.
+    /// [Idempotency keys](crate::calls::Outgoing::once) still prevent a second effect: a retry fails with
+    /// [`CallError::Erased`](crate::calls::CallError::Erased). So the keys and the bird's name stay in the store until
+    /// the keys expire. Backups and the database's own files may keep more.
     ///
-    /// A sleeping bird is woken first, so that the nests can refuse the calls and transactions that began
-    /// before the erasure. If it must not hatch, delete it first.
+    /// A sleeping bird is woken first, so that the nests can refuse the calls and transactions that began before the
+    /// erasure. If it must not hatch, delete it first.
     ///
-    /// It frees the [claims](crate::transactions::Transaction::claim) that the bird owns. It can't free those that
-    /// have its id as their owner, because another species may have the same ids. The log then has a warning. For
-    /// that, the erasure reads up to 10,240 claims, for up to 2 s. It skips the rest of a kind once 256 in a row belong
-    /// to birds, so it can miss the last few that haven't been handed over.
+    /// The bird's unique values ([claims](crate::transactions::Transaction::claim)) are freed. Claims whose owner is
+    /// only the bird's id stay, because another species may have the same ids. Flock logs a warning for those, after
+    /// reading up to 10,240 claims for up to 2 s. It skips the rest of a kind once 256 in a row belong to birds, so it
+    /// can miss the last few that an id owns.
     ///
-    /// After an error, repeat the request. It goes on where it has stopped.
+    /// After an error, retry the request. It continues where it has stopped.
     ///
     /// # Errors
     /// - [`MessagesLeft`](RequestError::MessagesLeft): its outbox isn't empty by the deadline.

@@ -28,13 +28,13 @@ use crate::engine::flock::shutdown_guard::ShutdownGuard;
 /// thread and under any async runtime.
 ///
 /// # Dropping the last handle
-/// The nest then [leaves](Flock::leave) its flock. The drop blocks its thread until that is done, or until the leave
-/// [runs out of time](crate::Builder::leave_timeout). On a thread that runs birds or jobs, it doesn't block, and the nest
-/// leaves in the background. The handles that birds get don't count.
+/// Dropping the last handle makes the nest [leave](Flock::leave) its flock. The drop blocks its thread until the leave
+/// is done or [runs out of time](crate::Builder::leave_timeout). On a thread that runs birds or jobs, the nest leaves
+/// in the background instead. The handles that birds get don't count.
 ///
-/// **End `main` with `flock.leave().await?` nevertheless.** A blocked thread can't run its `SystemService`s, its actors or
-/// its connection pools, which the birds may need to finish. And the process doesn't wait for a drop on another thread,
-/// such as a worker of a web server. A signal that the program doesn't handle, and `std::process::exit`, drop nothing.
+/// **End `main` with `flock.leave().await?` nevertheless.** A blocked thread can't run its `SystemService`s, its actors
+/// or its connection pools, which the birds may need to finish. And the process doesn't wait for a drop on another
+/// thread, such as a worker of a web server. An unhandled signal and `std::process::exit` drop nothing.
 ///
 /// # Example
 ///

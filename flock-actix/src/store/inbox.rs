@@ -1,7 +1,7 @@
-//! The part of a store that keeps the [inbox](crate::inbox): the [`InboxStore`] trait and its values.
+//! For the author of a store: the [`InboxStore`] trait, which keeps the [inbox](crate::inbox) table.
 //!
-//! Users add rows, each of which is a call to a bird. A bird's oldest row is its *head*, and only a head
-//! is delivered. The bird removes it in its own commit: see [`Changes::taken_rows`](super::Changes::taken_rows).
+//! Users insert rows, each of which is a call to a bird. Flock delivers only a bird's oldest row, its *head*. The bird
+//! removes that row in its own commit: see [`Changes::taken_rows`](super::Changes::taken_rows).
 
 pub(super) mod encoding;
 #[cfg(any(feature = "postgres", feature = "sqlite-system"))]

@@ -1,13 +1,13 @@
-//! The part of a store that keeps [views](crate::views): the [`ViewStore`] trait and its values.
+//! For the author of a store: the [`ViewStore`] trait, which keeps [views](crate::views).
 //!
 //! A view's rows are grouped by bird, and within a bird by their *source*: the key of an entry, or no bytes for the
-//! state. A *gap* is a stored mark that a bird's rows may be wrong. A new view has no gaps. Instead, it has a *scan*:
-//! a cursor that must pass the names of all birds once, in their order. The rule that a store must keep is this:
+//! state. A *gap* is a stored mark that a bird's rows may be wrong. A new view has no gaps. Instead, it is backfilled
+//! by a *scan*: a cursor that passes the names of all birds once, in order. A store must keep this rule:
 //!
 //! > If the scan has passed a bird, and the bird has no gap, its rows are right.
 //!
-//! So every write of a bird either updates its rows in a view, or leaves a gap: see [`ViewChanges`]. That includes
-//! the writes of builds that know nothing of views.
+//! So every write of a bird either updates its rows in a view, or leaves a gap: see [`ViewChanges`]. That includes the
+//! writes of builds that know nothing of views.
 
 mod catalog;
 mod changes;

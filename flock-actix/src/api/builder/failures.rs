@@ -8,24 +8,23 @@ use crate::api::builder::Builder;
 
 /// # Restarts after crashes
 impl Builder {
-    /// Sets how many times a bird may be restarted `within` a time span. One more crash in this
-    /// span grounds the bird: it isn't restarted until its [pause](Self::revive_after) is over, or
-    /// [`Flock::revive`](crate::Flock::revive) is called. Default: 5 restarts within 30 s.
+    /// Sets how many times a bird may be restarted `within` a time span. After one more crash, the bird counts as
+    /// crash-looping (*grounded*): it restarts only after a [pause](Self::revive_after), or on
+    /// [`Flock::revive`](crate::Flock::revive). Default: 5 restarts within 30 s.
     pub const fn restarts(mut self, restarts: u32, within: Duration) -> Self {
         self.chosen.restarts = Some(restarts);
         self.chosen.restart_window = Some(within);
         self
     }
 
-    /// Sets a fixed pause after which a grounded bird revives. With zero, it stays grounded until
-    /// [`Flock::revive`](crate::Flock::revive) is called. Calls to a grounded bird fail, and its casts wait for up to
-    /// an hour.
+    /// Sets a fixed pause after which a crash-looping (*grounded*) bird restarts. With zero, it waits for
+    /// [`Flock::revive`](crate::Flock::revive). Meanwhile, calls to the bird fail, and casts wait for up to an hour.
     ///
-    /// By default, the pause is 5 s, and doubles with each further grounding, up to 5 minutes. It begins at 5 s again
-    /// once the bird has run for 5 minutes, and on a nest that has just joined.
+    /// By default, the pause is 5 s, and doubles each time, up to 5 minutes. It begins at 5 s again once the bird has
+    /// run for 5 minutes, and on a nest that has just joined.
     ///
-    /// Set this on all nests: the one that owns the bird by then revives it, within about a second. A nest that
-    /// has joined meanwhile counts from its join. Each nest revives up to 1,024 birds a second.
+    /// Set this on all nests, because the nest that owns the bird after the pause restarts it, within about a second. A
+    /// nest that has joined meanwhile counts the pause from its join. Each nest revives up to 1,024 birds a second.
     pub const fn revive_after(mut self, pause: Duration) -> Self {
         self.chosen.revive_after = Some(pause);
         self

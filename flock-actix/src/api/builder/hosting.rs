@@ -14,64 +14,61 @@ use crate::{Bird, Builder};
 
 /// # Idle birds
 impl Builder {
-    /// Sets the idle timeout of this species. A bird ends once it has been idle for `time`. It is
-    /// idle while it receives no messages and has no replies pending. The timeout may fire up to
-    /// 25% late. Default: 60 s for a [durable](crate::Stored) species whose birds start
-    /// [on demand](crate::birds::OnDemand), and never for all others. For a durable species,
-    /// `Duration::MAX` means never. See also [`stay_awake`](Self::stay_awake).
+    /// Sets how long a bird of this species may be idle before it ends. A bird is idle while it receives no messages
+    /// and has no replies pending. The timeout may fire up to 25% late.
     ///
-    /// The next call or [reminder](crate::reminders::Reminders) hatches the bird again. Its state is lost,
-    /// unless it is durable or [`Bird::before_end`] saves it. So a bird with [`Migrate`](crate::in_memory::Migrate)
-    /// stays awake unless it has `before_end` or [`Bird::before_idle_end`]. If such a bird is supervised and keeps
-    /// restarting, it also stays awake until its nest has seen another idle end of the species.
+    /// Default: 60 s for a [durable](crate::Stored) species whose birds start [on demand](crate::birds::OnDemand), and
+    /// never for all others. For a durable species, `Duration::MAX` means never. See also
+    /// [`stay_awake`](Self::stay_awake).
     ///
-    /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the
-    /// items of its streams, timers and spawned futures don't keep a bird awake. Call
-    /// [`Awake::touch`](crate::birds::Awake::touch) in their handlers, or hold a guard from
-    /// [`Awake::keep`](crate::birds::Awake::keep). The bird still handles the messages that wait at its `Addr` before it sleeps.
+    /// The next call or [reminder](crate::reminders::Reminders) hatches the bird again. Its state is lost, unless it is
+    /// durable or [`Bird::before_end`] saves it. So a bird with [`Migrate`](crate::in_memory::Migrate) stays awake
+    /// unless it has `before_end` or [`Bird::before_idle_end`]. If such a bird is supervised and keeps restarting, it
+    /// also stays awake until another bird of its species has ended as idle on its nest.
     ///
-    /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
-    /// checkpoint restarts right away. A bird without one hatches only when it is next needed.
+    /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the items of its streams,
+    /// timers and spawned futures don't keep a bird awake. Call [`Awake::touch`](crate::birds::Awake::touch) in their
+    /// handlers, or hold a guard from [`Awake::keep`](crate::birds::Awake::keep). The bird still handles the messages
+    /// that wait at its `Addr` before it sleeps.
+    ///
+    /// If its nest dies, a bird with an idle timeout hatches only when it is next needed. With a standby checkpoint, it
+    /// restarts at once.
     pub fn idle_after<B: Bird>(mut self, time: Duration) -> Self {
         self.idle_times.push((B::SPECIES, time));
         self
     }
 
-    /// Keeps durable birds awake until memory is short, so that they answer reads without the store.
+    /// Keeps idle durable birds in memory until memory is short, so that they serve reads without the store.
     ///
-    /// This applies to the species that would otherwise sleep after 60 s: those that are durable, start on
-    /// demand, and have no [`idle_after`](Self::idle_after). Nests with and without it can share a flock.
+    /// This applies to the species that would otherwise sleep after 60 s: those that are durable, start on demand, and
+    /// have no [`idle_after`](Self::idle_after). Nests with and without this setting can share a flock.
+    ///
+    /// An idle bird stays [`alive`](crate::Flock::alive), counts in [`count`](crate::Flock::count), and keeps its actix
+    /// timers.
     ///
     /// # Limits
-    /// Idle birds sleep when the nest exceeds its [budget of memory](Self::memory_bytes). In a container with a
-    /// limit, the default is half of that. Otherwise it is an eighth of the machine's memory, or 1 GiB on other
-    /// systems than Linux.
+    /// Idle birds sleep when the nest exceeds its [memory budget](Self::memory_bytes). The default budget is half of
+    /// the container's limit. Without a limit, it is an eighth of the machine's memory on Linux, and 1 GiB elsewhere.
     ///
-    /// Birds that were visited only once sleep first, so a scan doesn't push the busy ones out. Up to three
-    /// quarters of the room are kept for birds that were used repeatedly, and within the last five minutes.
+    /// Birds that were used only once sleep first, so a scan doesn't evict the busy ones. Up to three quarters of the
+    /// space are reserved for birds that were used repeatedly, and within the last five minutes.
     ///
-    /// Birds also sleep after the usual 60 s in these cases:
+    /// A bird still sleeps after 60 s in these cases:
     ///
-    /// - The nest has more than its equal share of the flock's awake birds, whose names every nest must know.
-    ///   The flock may have one for each 512 bytes of this nest's budget, and at most a million. A nest may
-    ///   have 250,000.
-    /// - The bird's jobs wait for a slot.
+    /// - Its nest has more than 250,000 awake birds, or more than an equal share of the flock's limit. Every nest must
+    ///   know their names, so that limit is one bird for each 512 bytes of this nest's budget, and at most a million.
+    /// - Its jobs wait for a concurrency slot.
+    /// - A request has [started](crate::Flock::start) it, and it hasn't slept since.
     ///
     /// # Deploys and failures
-    /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle bird,
-    /// but ends even if they fail. It counts towards [`moves_per_second`](Self::moves_per_second). A leaving nest
-    /// spends up to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds. The birds of a dead nest
-    /// hatch only when they are needed.
+    /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle bird, but
+    /// ends even if they fail. It counts towards [`moves_per_second`](Self::moves_per_second). A leaving nest spends up
+    /// to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds. The birds of a dead nest hatch only when
+    /// they are needed.
     ///
-    /// Every 10 s the nest compares 256 of its awake birds with their rows. If one differs, as after a restore
-    /// beneath running nests, all birds on the nest check their rows before their next message. The nest also looks
-    /// for its own newest commits. But if only one row changes behind its back, the nest may notice only after it
-    /// has compared all its birds: seven minutes for each 10,000 birds.
-    ///
-    /// # What programs see
-    /// An idle bird stays [`alive`](crate::Flock::alive), counts in [`count`](crate::Flock::count), and keeps
-    /// its actix timers. A bird that was [started](crate::Flock::start) by a request still sleeps after 60 s,
-    /// and stays awake from its next wake on.
+    /// Every 10 s, the nest revalidates 256 of its awake birds against the store, and checks that its newest commits
+    /// are still there. If a row differs, as after a restore under running nests, all its birds revalidate before their
+    /// next message. Noticing a single changed row can take seven minutes for each 10,000 birds.
     pub fn stay_awake(mut self) -> Self {
         self.settings.stays_awake = true;
         self.settings.memory_bytes = memory::default_budget_to_fill();
@@ -98,8 +95,8 @@ impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
     /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::requests::Request::on).
     ///
-    /// Labels are compared exactly. The nest's health names one that birds have needed in the last
-    /// minute and that no nest has, for up to 64 combinations of species and labels.
+    /// Labels are compared exactly. If birds have needed a label in the last minute and no nest has it, the nest's
+    /// health reports that, for up to 64 combinations of species and labels.
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.chosen.labels.get_or_insert_default().push(label.into());
         self
@@ -117,9 +114,8 @@ impl Builder {
     ///
     /// Each nest follows its own setting, so use the same setting for all nests of a flock.
     ///
-    /// A passive nest also stops waiting when another nest leaves. So after a rolling restart, only the
-    /// last nest stays empty. A nest that waits does run the birds for which no other nest has the
-    /// species and labels.
+    /// A waiting nest also takes its share when another nest leaves. So after a rolling restart, only the last nest
+    /// stays empty. While it waits, a nest runs only the birds for which no other nest has the species and labels.
     pub const fn rebalancing(mut self, when: Rebalancing) -> Self {
         self.chosen.rebalancing = Some(when);
         self
@@ -142,11 +138,10 @@ impl Builder {
     ///
     /// This limit applies only to rebalancing, which happens when a nest takes its share of the
     /// birds or changes its weight. It doesn't apply when this nest leaves, or when birds move
-    /// after a partition has healed. A bird keeps running and answering calls while it waits to
-    /// move.
+    /// after a partition has healed. A bird keeps handling calls while it waits to move.
     ///
-    /// A bird whose move waits for long calls or for jobs already counts. So with a low limit, a few
-    /// such birds delay the moves of all others.
+    /// A bird whose move waits for long calls or for jobs counts as moving. So with a low limit, a few such birds delay
+    /// the moves of all others.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
         self.chosen.moves_at_once = Some(most);
         self
@@ -165,25 +160,25 @@ impl Builder {
     /// Sets how long this nest may take to hand its birds over when it
     /// [leaves](crate::Flock::leave). Default: 30 s.
     ///
-    /// A nest with so many birds that they take turns to move goes on beyond this time, for as long as they keep moving.
-    /// Dropping the last handle blocks until the leave has ended, or has run out of time.
+    /// If the nest has so many birds that they queue to move, it continues beyond this time for as long as they keep
+    /// moving. Dropping the last handle blocks until the leave has ended, or has run out of time.
     pub const fn leave_timeout(mut self, wait: Duration) -> Self {
         self.chosen.leave_timeout = Some(wait);
         self
     }
 
-    /// Sets how long a bird has to finish its in-flight calls before it stops or moves. Calls that
-    /// take longer fail with [`CallError::Interrupted`](crate::calls::CallError::Interrupted). A bird
-    /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
-    /// time. Default: 5 s.
+    /// Sets how long a bird has to finish its calls in progress before it stops or moves. Default: 5 s.
     ///
-    /// A move waits for calls in up to three rounds of this length. Together they get at most two
-    /// thirds of the [leave timeout](Self::leave_timeout), but never less than one round. In the second
-    /// round, quick calls can overtake slow ones. Nothing overtakes a cast. The bird's
-    /// [own work](Bird#futures-tasks-and-children) gets the time of all three rounds.
+    /// Calls that take longer fail with [`CallError::Interrupted`](crate::calls::CallError::Interrupted).
+    /// [`Bird::before_end`] then gets the same time again.
     ///
-    /// A bird takes no further message if it is stopped or superseded, loses the quorum, ends with the
-    /// last nest, or moves within a minute after a partition.
+    /// A moving bird keeps handling other calls, and the move waits for up to three periods of this length. Together
+    /// they get at most two thirds of the [leave timeout](Self::leave_timeout), but never less than one period. In the
+    /// second period, quick calls can overtake slow ones. Nothing overtakes a cast. The bird's
+    /// [own work](Bird#futures-tasks-and-children) gets all three periods.
+    ///
+    /// A bird takes no further message if it is stopped or superseded, loses the quorum, ends with the last nest, or
+    /// moves within a minute after a partition.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
         self.chosen.drain_timeout = Some(wait);
         self

@@ -1,4 +1,4 @@
-//! The settings for health probes, metrics and the live page over HTTP.
+//! The settings for health probes, metrics and the dashboard over HTTP.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -24,33 +24,31 @@ pub(super) struct PreparedHttp {
     listener: Option<TcpListener>,
 }
 
-/// # Health probes, metrics and the live page
+/// # Health probes, metrics and the dashboard
 impl Builder {
-    /// Serves `/alive`, `/ready`, `/metrics` and the live page at this address, given as `ip:port`
-    /// or `localhost:port`. The server starts before the nest has joined, and ends with the nest.
-    /// Needs the feature `http`.
+    /// Serves `/alive`, `/ready`, `/metrics` and the dashboard at this address, given as `ip:port` or `localhost:port`.
+    /// The server starts before the nest has joined, and ends with the nest. Needs the feature `http`.
     ///
-    /// Without a [token](Self::http_token), the page is read-only, and is served only if the address
-    /// is a loopback address. On Linux, its API then answers only this process's user and root. To use your own
-    /// server instead, see [`Flock::http_scope`].
+    /// Without an [access token](Self::http_token), the dashboard is read-only, and is served only on a loopback
+    /// address. On Linux, its API then serves only this process's user and root. To use your own server instead, see
+    /// [`Flock::http_scope`].
     pub fn http(mut self, address: impl Into<String>) -> Self {
         self.chosen.page = Some(address.into());
         self
     }
 
-    /// Protects the live page and its API with a token of at least 16 characters. Whoever has the
-    /// token can also stop, revive and delete birds, and drain and forget nests.
-    /// Needs the feature `http`.
+    /// Protects the dashboard and its API with an access token of at least 16 characters. Whoever has the token can
+    /// also stop, revive and delete birds, and drain and forget nests. Needs the feature `http`.
     pub fn http_token(mut self, token: impl AsRef<str>) -> Self {
         self.chosen.token = Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
         self
     }
 
-    /// Sets the host names that may appear in the live page's URL. `localhost` and IP addresses are
-    /// always allowed. Needs the feature `http`.
+    /// Sets the host names that may appear in the dashboard's URL. `localhost` and IP addresses are always allowed.
+    /// Needs the feature `http`.
     ///
-    /// An entry may also be the page's URL, such as `https://flock.example.com`. Pages of exactly
-    /// that origin may then use the API, even if a proxy replaces the header `Host`.
+    /// An entry may also be the dashboard's URL, such as `https://flock.example.com`. Pages of exactly that origin may
+    /// then use the API, even if a proxy replaces the header `Host`.
     pub fn http_hosts(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.chosen.page_hosts = Some(names.into_iter().map(Into::into).collect());
         self

@@ -20,67 +20,63 @@ impl Builder {
     }
 
     /// Sets how long code may block a worker thread before this nest no longer counts as
-    /// [alive](crate::watching::Health::alive). `/alive` then fails, so that your platform restarts the process. Nothing
-    /// else can end a handler that is deadlocked, and the other birds of its thread don't answer meanwhile.
+    /// [alive](crate::watching::Health::alive). `/alive` then fails, so that your platform restarts the process.
+    /// Nothing else can end a deadlocked handler, which also blocks the other birds of its thread.
     ///
-    /// Default: 30 s. The least is 1 s, and zero turns the check off.
+    /// Default: 30 s. The minimum is 1 s, and zero turns the check off.
     ///
-    /// Only one uninterrupted run of a handler or a task counts. A backlog of messages doesn't, nor does the time that a
-    /// handler awaits something, or for which the process is suspended. The nest is alive again when the code returns.
+    /// Only one uninterrupted run of a handler or a task counts. A backlog of messages, time spent in `await` and a
+    /// suspended process don't. The nest is alive again when the code returns.
     pub const fn stuck_after(mut self, time: Duration) -> Self {
         self.chosen.stuck_after = Some(time);
         self
     }
 
-    /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events
-    /// and snapshots that wait for followers. Beyond it, durable birds that are idle sleep before their
-    /// [time](Self::idle_after). No call fails because of the budget.
+    /// Sets this nest's memory budget for its awake [durable](crate::Stored) birds, and for the feed events and
+    /// snapshots that wait for subscribers. Beyond the budget, idle durable birds sleep before their
+    /// [idle timeout](Self::idle_after). No call fails because of the budget.
     ///
-    /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
-    /// other systems have no budget unless you set one. The upper limit is 1 TiB.
-    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container. The default follows a limit that
-    /// changes while the nest runs, and `memory.high` counts as a limit.
+    /// Default on Linux: half of the container's limit, or of the machine's memory. The default follows changes of the
+    /// limit, and `memory.high` counts as one. Other systems have no budget unless you set one.
+    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container. The upper limit is 1 TiB.
     ///
-    /// The budget counts estimates, which miss spare capacity and plain fields. So on Linux the nest also measures
-    /// its process. When that holds three quarters of what it may use, the nest lowers the budget until the process
-    /// stops growing, and reports [`ShortOfMemory`](crate::watching::Problem::ShortOfMemory).
+    /// The budget counts estimates, which miss spare capacity and fields that aren't stored. So on Linux the nest also
+    /// measures its process. When the process uses three quarters of its limit, the nest lowers the budget until the
+    /// growth stops, and reports [`ShortOfMemory`](crate::watching::Problem::ShortOfMemory).
     pub const fn memory_bytes(mut self, budget: usize) -> Self {
         self.chosen.memory_bytes = Some(budget);
         self
     }
 
-    /// Turns on load shedding. Once the durable birds of any nest wait longer than this for the store or for their
-    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail at
-    /// once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
+    /// Turns on load shedding: in an overload, some calls fail at once, so that the others stay fast.
     ///
-    /// A transaction that queues for a busy bird may fail only after it has waited: for this time if the queue is
-    /// long, and otherwise for five times as long, but at least a second.
+    /// An overload begins when the durable birds of any nest wait longer than `wait` for the store or for their
+    /// threads. This nest then admits only enough calls to those birds to keep their wait near that time. The other
+    /// calls fail with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
     ///
-    /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
-    /// Zero, the default, turns shedding off.
+    /// Choose a fifth of the time within which you want to reply, such as 200 ms. The minimum is 50 ms. Zero, the
+    /// default, turns shedding off.
     ///
-    /// Calls from birds and jobs are never refused, nor are those with
-    /// [`wait_when_full`](crate::calls::Outgoing::wait_when_full).
-    /// Neither are casts, waits for an outcome, or the repeats that Flock makes of a keyed call. A task
-    /// that a job spawns counts as a new caller.
+    /// # What is never refused
+    /// - Calls from birds and jobs. A task that a job spawns counts as a new caller.
+    /// - Calls with [`wait_when_full`](crate::calls::Outgoing::wait_when_full), casts, and waits for an outcome.
+    /// - Flock's own retries of a call with an idempotency key.
+    /// - Calls that arrive before the overload is noticed. So some replies in its first seconds are late.
     ///
-    /// The calls that arrive before an overload is noticed are all accepted. So some answers in its first seconds
-    /// are late.
-    ///
-    /// These cases aren't treated as a general overload:
-    ///
-    /// - **A slow `hatch` or handler** that awaits something refuses no call.
-    /// - **One hot bird** can't crowd out the others. If calls must be refused, those to birds that
-    ///   already have one are refused first.
-    /// - **A short outage** of the store or of a nest is waited out. About a thousand calls can wait in
-    ///   the flock, shared evenly among its nests. Only further ones are refused.
+    /// # Special cases
+    /// - **A slow `hatch` or handler** that awaits something causes no refusals.
+    /// - **One hot bird** can't crowd out the others. Calls to birds that already have a call are refused first.
+    /// - **In a short outage** of the store or of a nest, about a thousand calls can wait, shared evenly among the
+    ///   nests. Only further calls are refused.
+    /// - **A transaction** that queues for a busy bird may fail only after it has waited: for `wait` if the queue is
+    ///   long, and otherwise for five times as long, but at least a second.
     pub const fn shed_after(mut self, wait: Duration) -> Self {
         self.chosen.shed_after = Some(wait);
         self
     }
 
-    /// Sets the size limit for the encoded state of a [durable](crate::Stored) bird, which undoes a change that makes
-    /// its state larger. Default: 1 MiB. The upper limit is 4 MiB.
+    /// Limits the serialized state of a [durable](crate::Stored) bird. A change that exceeds the limit is undone.
+    /// Default: 1 MiB. The upper limit is 4 MiB.
     ///
     /// The snapshot of a bird that [migrates](crate::in_memory::Migrate) has no limit.
     pub const fn snapshot_bytes(mut self, most: usize) -> Self {
@@ -88,8 +84,8 @@ impl Builder {
         self
     }
 
-    /// Limits the memory of the messages that wait for one bird. Default: 512 MiB, which holds about two million small
-    /// messages, but at most an eighth of what the process may use.
+    /// Limits the memory of one bird's mailbox. Default: 512 MiB, which holds about two million small messages, but at
+    /// most an eighth of what the process may use.
     ///
     /// Beyond the limit, calls fail with [`CallError::Overloaded`](crate::calls::CallError::Overloaded), `try_send` refuses,
     /// and `do_send` loses its cast. An empty mailbox accepts a message of any size.
@@ -101,8 +97,8 @@ impl Builder {
         self
     }
 
-    /// Limits the memory for checkpoints that this nest holds for birds on other nests (see
-    /// [`Standby`](crate::in_memory::Standby)). Beyond the limit, new checkpoints fail with
+    /// Limits the memory for the [`Standby`](crate::in_memory::Standby) checkpoints that this nest holds for birds on
+    /// other nests. Beyond the limit, new checkpoints fail with
     /// [`CheckpointError::Full`](crate::in_memory::CheckpointError::Full). Default: 256 MiB.
     pub const fn standby_bytes(mut self, most: usize) -> Self {
         self.chosen.standby_bytes = Some(most);

@@ -35,20 +35,18 @@ impl Builder {
         self
     }
 
-    /// Sets the flock's key. Links are encrypted with it, and only nests with the same key can
-    /// connect. A nest with a key and a nest without one refuse each other.
+    /// Sets the cluster key, which encrypts the connections between nests. Only nests with the same key can connect.
     /// Needs the feature `noise`.
     ///
-    /// Without a key or certificates, nests use only loopback addresses, and link only with processes of the same
+    /// Without a key or certificates, nests use only loopback addresses, and connect only to processes of the same
     /// user, unless they are [`insecure`](Self::insecure).
     #[cfg(feature = "noise")]
     pub fn key(self, key: ClusterKey) -> Self {
         self.keys([key])
     }
 
-    /// Sets up to eight keys, so that a key can be replaced while the flock runs. This nest
-    /// connects to others with the first key, and accepts connections with any of them.
-    /// Needs the feature `noise`.
+    /// Sets up to eight cluster keys, so that a key can be replaced while the flock runs. This nest connects to others
+    /// with the first key, and accepts connections with any of them. Needs the feature `noise`.
     ///
     /// To replace a key, restart all nests one by one, three times:
     ///
@@ -61,9 +59,8 @@ impl Builder {
         self
     }
 
-    /// Sets certificates instead of a key. Links are encrypted with TLS 1.3, and only nests with a
-    /// certificate from the same authority can connect. A nest with a certificate and a nest
-    /// without one refuse each other. Needs the feature `tls`.
+    /// Sets certificates instead of a cluster key. Connections are encrypted with TLS 1.3, and only nests with a
+    /// certificate from the same authority can connect. Needs the feature `tls`.
     ///
     /// The nest's [name](Self::name) must be in its certificate. If you set no name and the
     /// certificate contains exactly one name, the nest uses that one. If you set both a key and

@@ -23,9 +23,9 @@ impl Builder {
         self
     }
 
-    /// Makes [`join`](Self::join) fail with [`StartError::NotJoined`] if no seed accepts this nest
-    /// in time, even if the nest is among its seeds. That time is [`form_after`](Self::form_after) if you
-    /// set it. Otherwise it is 60 s without a store, and 2 s with one.
+    /// Makes [`join`](Self::join) fail with [`StartError::NotJoined`] instead of founding a flock, if no seed accepts
+    /// this nest in time. That time is [`form_after`](Self::form_after) if you set it. Otherwise it is 60 s without a
+    /// store, and 2 s with one.
     ///
     /// Use it for nests that are added to a running flock, and for tools that connect to one. Nests
     /// that start at the same moment and reach each other can still form a new flock together.
@@ -49,12 +49,12 @@ impl Builder {
     /// If the name belongs to a live nest that isn't leaving, `join` doesn't wait. It fails with
     /// [`StartError::NameTaken`].
     ///
-    /// Of several new processes with one name, one joins. Two cases remain:
+    /// If several new processes have the same name, only one joins, with two exceptions:
     ///
-    /// - Processes that reach no common member can both join. When they meet, one runs on as a flock of
-    ///   its own until you stop it.
-    /// - If a duplicate first reaches a joining nest, the running one may be taken for dead for a
-    ///   moment. It rejoins, and the duplicate fails.
+    /// - Processes that reach no common member can both join. When they meet, one continues as a flock of its own until
+    ///   you stop it.
+    /// - If a duplicate first reaches a joining nest, the running nest of that name may briefly be considered dead. It
+    ///   rejoins, and the duplicate fails.
     pub const fn wait_for_name(mut self, wait: Duration) -> Self {
         self.chosen.wait_for_name = Some(wait);
         self

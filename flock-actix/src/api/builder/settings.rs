@@ -25,8 +25,8 @@ const MIN_SHED_AFTER: Duration = Duration::from_millis(50);
 
 /// # Settings from the deployment
 impl Builder {
-    /// Takes over every field of `settings` that is set. It replaces what was set before, also if
-    /// it is a list. So call this after the methods that set your program's defaults:
+    /// Applies every field of `settings` that is set. Each replaces the earlier value, even a list. So call this after
+    /// the methods that set your program's defaults:
     ///
     /// ```no_run
     /// # use flock_actix::Flock; use flock_actix::nests::Settings;
@@ -37,17 +37,17 @@ impl Builder {
     /// # }
     /// ```
     ///
-    /// A program that never calls this can't [`join`](Self::join) while it ignores a variable that protects its
-    /// data, such as that for its store, its key or its policy. To ignore them on purpose, pass `Settings::default()`.
+    /// If a program never calls this, [`join`](Self::join) fails while an environment variable that protects its data
+    /// is set, such as that for the store, the cluster key or the policy. To ignore the variables on purpose, pass
+    /// `Settings::default()`.
     pub fn settings(mut self, settings: Settings) -> Self {
         self.has_taken_settings = true;
         self.chosen.overlay(settings);
         self
     }
 
-    /// Sets the version of your application, such as `env!("CARGO_PKG_VERSION")` or a commit. The live
-    /// page and the metric `flock_app_info` show it, so that one can follow a rolling deploy. They show
-    /// its first 255 characters.
+    /// Sets the version of your application, such as `env!("CARGO_PKG_VERSION")` or a commit. The dashboard and the
+    /// metric `flock_app_info` show its first 255 characters, so that you can follow a rolling deploy.
     pub fn app_version(mut self, version: impl Into<String>) -> Self {
         self.chosen.app_version = Some(version.into());
         self

@@ -45,7 +45,7 @@ impl Builder {
     }
 
     /// Makes the nest end at once when its last handle is dropped, as if its process had been killed. By default, it
-    /// [leaves in order](Flock#dropping-the-last-handle). This is mainly for tests.
+    /// [leaves gracefully](Flock#dropping-the-last-handle). This is mainly for tests.
     pub const fn kill_on_drop(mut self) -> Self {
         self.kills_on_drop = true;
         self
@@ -77,19 +77,19 @@ impl Builder {
     /// Dropping the future ends the nest at once. Dropping the last [`Flock`] handle later makes it leave.
     ///
     /// # With a store
-    /// A nest founds a flock if no seed answers within 2 s, or within 40 s while a host name doesn't resolve.
+    /// A nest founds a flock if no seed replies within 2 s, or within 40 s while a host name doesn't resolve.
     ///
-    /// The addresses in the store serve as seeds until they are 6 s old. If nothing answers there, this
-    /// nest waits at most 10 s. If it is refused there, it founds a flock, keeps dialling, and isn't
-    /// ready. So nests that start together with different keys may wait for each other.
+    /// The addresses in the store serve as seeds until they are 6 s old. This nest waits at most 10 s for a reply from
+    /// them. If they refuse this nest, it founds a flock, keeps dialling, and isn't ready. So nests that start together
+    /// with different cluster keys may wait for each other.
     ///
-    /// A nest that can't reach its store keeps its members, but admits no new nest with a store.
-    /// After 10 s, `join` takes that as a refusal.
+    /// A nest that can't reach its store keeps its members, but admits no new nest with a store. After 10 s, `join`
+    /// treats that as a refusal.
     ///
     /// # Errors
-    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and it may not found a flock, or a
-    ///   seed refused its key, certificate, flock name or clock. Or a nest of an incompatible version of Flock runs at a
-    ///   seed, or on the store. If such a nest was killed, `join` waits up to 6 s to see that it is dead.
+    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and it may not found a flock, or a seed
+    ///   refused its cluster key, certificate, flock name or clock. Or a nest with an incompatible version of Flock
+    ///   runs at a seed or uses the store. If that nest was killed, `join` waits up to 6 s to see that it is dead.
     /// - [`NameTaken`](StartError::NameTaken): another nest of the flock has this nest's name.
     /// - [`TooFewNests`](StartError::TooFewNests): the flock's [policy](Self::policy) doesn't allow
     ///   a new nest at the moment.

@@ -47,9 +47,9 @@ impl Builder {
         self
     }
 
-    /// Sets how long the birds on this nest remember the [key](crate::calls::Outgoing::once) and the answer
-    /// of a call. A call that is repeated later takes effect again, so choose much more than the time
-    /// for which your clients retry. Default: 24 h. The upper limit is 100 years.
+    /// Sets how long the birds on this nest remember a call's [idempotency key](crate::calls::Outgoing::once) and
+    /// reply. A later retry takes effect again, so choose much more than the time for which your clients retry.
+    /// Default: 24 h. The upper limit is 100 years.
     pub fn keep_keys_for(mut self, time: Duration) -> Self {
         self.chosen.keep_keys_for = Some(time);
         self
@@ -63,10 +63,9 @@ impl Builder {
         self
     }
 
-    /// Sets how long the birds on this nest try to deliver a message in their
-    /// [outbox](crate::Stored::send), if the receiver is grounded, full, can't hatch or can't be reached.
-    /// The message then returns as [`Undelivered`](crate::state::Undelivered). Default: 1 h. The upper limit
-    /// is 7 days.
+    /// Sets how long the birds on this nest try to deliver a message in their [outbox](crate::Stored::send), if the
+    /// receiver is crash-looping, full or unreachable, or can't hatch. The message then returns as
+    /// [`Undelivered`](crate::state::Undelivered). Default: 1 h. The upper limit is 7 days.
     pub fn deliver_within(mut self, time: Duration) -> Self {
         self.chosen.deliver_within = Some(time);
         self
@@ -116,7 +115,7 @@ impl Builder {
     /// Each migration is one transaction, which fails if it waits 3 s for a lock, or if the store
     /// already has it.
     ///
-    /// | what is missing | a nest that may not create it |
+    /// | what is missing | a nest without the right to create it |
     /// |---|---|
     /// | a migration for views | doesn't start if it has a view, or if only the triggers are missing |
     /// | a migration for the inbox, or the flock's inbox | doesn't start if it has an inbox method |
@@ -124,7 +123,7 @@ impl Builder {
     /// | a database view, or an index of one | starts, and does without |
     ///
     /// # Errors
-    /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.
+    /// The store isn't a PostgreSQL URL, it can't be reached, or a view is invalid.
     pub async fn pending_ddl(mut self) -> Result<String, StartError> {
         self.apply_settings();
         let mut views = self.check_views(true)?;
@@ -146,8 +145,8 @@ impl Builder {
         Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 
-    /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
-    /// the species with this wire name. The old field is then dropped, and the new one gets its default. In a
+    /// Turns off this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for the
+    /// species with this wire name. The old field is then dropped, and the new one gets its default. In a bird's
     /// [snapshot](crate::in_memory::Migrate::Snapshot), a new field without a default gets its value from `hatch`.
     pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
         self.chosen.allow_renames.get_or_insert_default().push(species.into());

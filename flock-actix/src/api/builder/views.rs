@@ -18,9 +18,9 @@ const MAX_VIEWS_OF_SPECIES: usize = 32;
 
 /// # Views
 impl Builder {
-    /// Keeps a [view](crate::views) up to date with each commit of this nest, and fills it from the stored birds if
-    /// it is new. Call this on every nest that runs the view's species. A [table](crate::views::Table) comes with
-    /// its species, and needs no call.
+    /// Keeps a [view](crate::views) up to date with each commit of this nest, and backfills it if it is new. Call this
+    /// on every nest that runs the view's species. A [table](crate::views::Table) comes with its species, and needs no
+    /// call.
     pub fn view<V: View>(mut self) -> Self {
         self.views.push(V::definition);
         self
