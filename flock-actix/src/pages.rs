@@ -26,6 +26,6 @@ pages! {
     #[cfg(feature = "testing")] DurableLogs "../../docs/durable/logs.md"
     #[cfg(feature = "testing")] DurableInbox "../../docs/durable/inbox.md"
     DurableReleases "../../docs/durable/releases.md"
-    #[cfg(all(feature = "http", feature = "otel"))] OperateWatching "../../examples/starter/operations/traces.md"
+    #[cfg(all(feature = "http", feature = "otel"))] StarterTraces "../../examples/starter/operations/traces.md"
     ReferenceConfiguration "../../docs/reference/configuration.md"
 }
