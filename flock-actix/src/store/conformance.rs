@@ -1,4 +1,5 @@
-//! Checks that a [`Store`] keeps the promises on which durable birds rely. Needs the feature `testing`.
+//! For the author of a store: checks that a [`Store`] keeps the promises on which durable birds rely. Needs the feature
+//! `testing`.
 //!
 //! ```
 //! use flock_actix::store::conformance;
