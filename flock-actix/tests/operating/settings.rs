@@ -258,6 +258,8 @@ async fn only_a_nest_that_knows_the_size_of_its_flock_may_found_one_with_a_major
     let majority = || Settings::from_vars([("FLOCK_POLICY", "majority")]).unwrap();
     let unsized_flock = lone("sizes").settings(majority()).join().await;
     assert!(matches!(unsized_flock, Err(StartError::MajorityWithoutSize)), "{unsized_flock:?}");
+    let empty_flock = lone("sizes").settings(majority()).expect(0).join().await;
+    assert!(matches!(empty_flock, Err(StartError::MajorityWithoutSize)), "{empty_flock:?}");
     let first = lone("sizes").settings(majority()).expect(1).join().await.unwrap();
     let second = Flock::builder("sizes").settings(majority()).seeds([seed(&first)]).join_only();
     second.join().await.unwrap();

@@ -76,7 +76,7 @@ impl Builder {
     /// nests meet.
     pub(super) fn check_policy(&self) -> Result<(), StartError> {
         let Settings { policy, expect, join_only, .. } = self.chosen;
-        let lacks_size = policy == Some(Policy::Majority) && expect.is_none();
+        let lacks_size = policy == Some(Policy::Majority) && matches!(expect, None | Some(0));
         if lacks_size && join_only != Some(true) && !self.is_in_test() {
             return Err(StartError::MajorityWithoutSize);
         }
