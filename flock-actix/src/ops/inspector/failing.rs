@@ -53,7 +53,8 @@ impl FailingSummary {
 fn with_remedies(mut work: Value, awaited: Option<&Awaited>) -> Value {
     if let Some(fields) = work.as_object_mut() {
         fields.insert("can_retry".into(), matches!(awaited, None | Some(Awaited::Repeat)).into());
-        fields.insert("can_drop".into(), (awaited != Some(&Awaited::Bird)).into());
+        let can_drop = !matches!(awaited, Some(Awaited::Bird | Awaited::Resume));
+        fields.insert("can_drop".into(), can_drop.into());
     }
     work
 }
@@ -104,6 +105,12 @@ impl Inspector {
 #[cfg(test)]
 mod tests {
     use crate::ops::inspector::failing::*;
+
+    #[test]
+    fn a_parked_message_is_offered_neither_a_retry_nor_a_drop() {
+        let offered = with_remedies(json!({}), Some(&Awaited::Resume));
+        assert_eq!(offered, json!({ "can_retry": false, "can_drop": false }));
+    }
 
     #[test]
     fn what_work_waits_for_keeps_its_spelling() {
