@@ -170,15 +170,15 @@ impl Builder {
 
     /// Whether a key or certificates restrict who can connect.
     pub(super) const fn has_credentials(&self) -> bool {
-        #[cfg(feature = "noise")]
-        if self.chosen.key.is_some() {
-            return true;
-        }
-        #[cfg(feature = "tls")]
-        if self.chosen.tls.is_some() {
-            return true;
-        }
-        false
+        let has_key = cfg_select! {
+            feature = "noise" => self.chosen.key.is_some(),
+            _ => false,
+        };
+        let has_certificates = cfg_select! {
+            feature = "tls" => self.chosen.tls.is_some(),
+            _ => false,
+        };
+        has_key || has_certificates
     }
 
     pub(super) fn cant_bind(&self, source: std::io::Error) -> StartError {
