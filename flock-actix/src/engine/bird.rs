@@ -186,12 +186,11 @@ pub use crate::engine::bird::wire_name::{all_distinct, last_segment};
 /// them. If it blocks for a second, the nest logs a warning with the bird and the message. Run
 /// blocking code in `tokio::task::spawn_blocking`.
 ///
-/// A future spawned by `actix::spawn` runs on the bird's own thread. Each nest has its own actix
-/// `System`, which all its birds share. Services from actix's registry (`SystemService`) run on the
-/// first thread of that `System`. Any `Arbiter` started by a bird stops when the nest shuts down.
-/// To share services with the program instead, see [`Builder::system`](crate::Builder::system).
+/// A future spawned by `actix::spawn` runs on the bird's own thread. Birds share the actix `System` in which the
+/// builder was made, and its services (`SystemService`): see [`Builder::system`](crate::Builder::system). If there
+/// was none, the nest has its own `System`, whose arbiters stop when the nest shuts down.
 ///
-/// If a bird stops the nest's `System` or its own thread's `Arbiter`, the whole nest shuts down at once,
+/// If a bird stops its own thread's `Arbiter`, or a `System` of the nest's own, the whole nest shuts down at once,
 /// as if the process had been killed. The nest logs an error, and the birds hatch on other nests.
 ///
 /// # Timers

@@ -26,10 +26,11 @@ impl Builder {
     /// unless it has `before_end` or [`Bird::before_idle_end`]. If such a bird is supervised and keeps restarting, it
     /// also stays awake until another bird of its species has ended as idle on its nest.
     ///
-    /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the items of its streams,
-    /// timers and spawned futures don't keep a bird awake. Call [`Awake::touch`](crate::birds::Awake::touch) in their
-    /// handlers, or hold a guard from [`Awake::keep`](crate::birds::Awake::keep). The bird still handles the messages
-    /// that wait at its `Addr` before it sleeps.
+    /// **Only calls, casts and reminders count as messages.** The futures and timers that their handlers start keep the
+    /// bird awake for up to an hour. Messages to the actor's `Addr`, the items of its streams, and the timers of
+    /// `started` don't keep it awake. Call [`Awake::touch`](crate::birds::Awake::touch) in their handlers, or hold a
+    /// guard from [`Awake::keep`](crate::birds::Awake::keep). The bird still handles the messages that wait at its
+    /// `Addr` before it sleeps.
     ///
     /// If its nest dies, a bird with an idle timeout hatches only when it is next needed. With a standby checkpoint, it
     /// restarts at once.
@@ -133,8 +134,8 @@ impl Builder {
     }
 
     /// Limits how many birds move from this nest to others at the same time. The minimum is 1.
-    /// Default: no overall limit. Whatever the setting, at most 256 birds move to any one nest at a
-    /// time.
+    /// Default: no overall limit. Whatever the setting, this nest sends a joining nest at most 256
+    /// birds at a time.
     ///
     /// This limit applies only to rebalancing, which happens when a nest takes its share of the
     /// birds or changes its weight. It doesn't apply when this nest leaves, or when birds move
