@@ -50,7 +50,7 @@ impl Row {
     }
 
     /// Whether the row is a deletion marker that may expire.
-    #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
+    #[cfg(feature = "sqlite-system")]
     pub(super) fn is_expirable_marker(&self) -> bool {
         self.status == Status::Deleted && self.wake_at.is_none()
     }
