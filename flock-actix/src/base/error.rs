@@ -511,7 +511,7 @@ pub enum CallError {
     /// The bird's nest can't decode the message, or this nest can't decode the reply. In the
     /// second case, the bird has handled the call. A call also fails with this error if a field of the message or the
     /// reply seems to have been [renamed](crate::Bird::REFUSES_RENAMES).
-    #[error("the message or its reply is not decodable (do all nests run compatible builds?): {}", Shown(.0))]
+    #[error("not decodable (do all nests run compatible builds?): {}", Shown(.0))]
     NotDecodable(String),
     /// Flock has refused a value or a change. The text says why. There are three cases:
     ///
