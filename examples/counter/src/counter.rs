@@ -5,7 +5,9 @@ use flock_actix::{Bird, Hatching, bird, in_memory::Migrate};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Serialize, Deserialize, Migrate)]
-pub struct Counter(u64);
+pub struct Counter {
+    total: u64,
+}
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
@@ -18,8 +20,8 @@ impl Actor for Counter {
 impl Handler<Add> for Counter {
     type Result = u64;
     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 {
-        self.0 += n;
-        self.0
+        self.total += n;
+        self.total
     }
 }
 
@@ -28,7 +30,7 @@ bird!(Counter as "counter", migrates { Add });
 impl Bird for Counter {
     type Args = u64;
     async fn hatch(total: u64, _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Counter(total))
+        Ok(Counter { total })
     }
 }
 

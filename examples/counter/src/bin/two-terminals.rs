@@ -5,7 +5,9 @@ use flock_actix::{nests::Settings, prelude::*};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Serialize, Deserialize, Migrate)] // `Migrate`: the count moves with the bird
-struct Counter(u64);
+struct Counter {
+    count: u64,
+}
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
@@ -21,8 +23,8 @@ impl Actor for Counter {
 impl Handler<Add> for Counter {
     type Result = u64;
     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 {
-        self.0 += n;
-        self.0
+        self.count += n;
+        self.count
     }
 }
 
@@ -31,7 +33,7 @@ bird!(Counter as "counter" { Add }); // the species' name, and its messages
 impl Bird for Counter {
     type Args = u64;
     async fn hatch(count: u64, _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Counter(count)) // at the start, and whenever the state was lost
+        Ok(Counter { count }) // at the start, and whenever the state was lost
     }
 }
 
