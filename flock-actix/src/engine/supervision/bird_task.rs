@@ -13,7 +13,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, BirdState, EndWhy, Input, Suspension, Why};
 use tokio::time::timeout;
 
-use crate::base::runtime::activity::RunningBird;
+use crate::base::runtime::activity::{self, RunningBird};
 use crate::base::runtime::panics::caught;
 use crate::base::runtime::time_slice::IoYield;
 use crate::cluster::delivery::DataPlane;
@@ -88,6 +88,8 @@ impl Future for BirdTask {
                     }
                 }
                 Self::Waiting(next) => {
+                    // In a large leave, thousands of these polls come in a row, and most run none of a bird's code.
+                    activity::note_progress();
                     *task = ready!(next.as_mut().poll(cx)).map_or(Self::Ended, Self::Running);
                 }
                 Self::Ended => return Poll::Ready(()),
