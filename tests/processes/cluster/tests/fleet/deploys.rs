@@ -2,7 +2,6 @@
 //!
 //! Each rolling restart prints its CPU time. The long tests begin with one that changes nothing, for comparison.
 
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -10,7 +9,7 @@ use flock_tests::fleet::meters::Build;
 use flock_tests::fleet::{Order, Report};
 use harness::Postgres;
 
-use crate::{Fleet, keep_busy};
+use crate::{Fleet, LARGE_FLEET, keep_busy};
 
 const NESTS: usize = 3;
 
@@ -73,8 +72,7 @@ mod optimised {
 }
 
 fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock();
+    let _turn = LARGE_FLEET.lock();
     let _busy = keep_busy(4);
     assert_eq!(deploy_and_roll_back(birds, store, RESTARTS), 0, "a nest was suspected");
 }

@@ -5,7 +5,7 @@ mod messages;
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{fs, hint, thread};
 
@@ -15,6 +15,9 @@ use flock_tests::fleet::nest_program::Launch;
 use flock_tests::fleet::tally::{self, Faults};
 use flock_tests::fleet::{Order, Report, Way};
 use harness::{PATIENCE, Process, TempDir, reserve_address};
+
+/// Each long test holds this while it runs, so that its nests compete only with its own busy loops.
+static LARGE_FLEET: Mutex<()> = Mutex::new(());
 
 /// Starts busy loops. They end when the result is dropped.
 fn keep_busy(threads: usize) -> Arc<()> {
