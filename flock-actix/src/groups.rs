@@ -1,4 +1,4 @@
-//! Named groups of actors and birds, for broadcasts, pools and a worker on each nest.
+//! Named groups of actors and birds. A group can broadcast to its members, or serve as a pool of workers.
 //!
 //! ```
 //! use actix::prelude::*;

@@ -20,7 +20,8 @@
 //!   death, and retries it after the policy's pause.
 //! - **The network splits, or a nest freezes.** Another nest may begin the next attempt while the first still runs. A
 //!   move that follows the heal doesn't wait.
-//! - **The bird's commit waits,** as for a locked row. Its slots go to other birds within about a second.
+//! - **The bird's commit waits,** as for a locked row. The bird's concurrency slots go to other birds within about a
+//!   second.
 //! - **The bird panics.** Its attempts continue, unless they have reported progress.
 //! - **A method calls `ctx.stop()` or `Stored::delete`.** Unless all the bird's jobs have ended or are cancelled, the
 //!   turn is undone, and the call fails with `NotEncodable`.

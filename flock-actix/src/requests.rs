@@ -20,7 +20,7 @@
 //!
 //! A call from before the stop doesn't start the bird again. To ensure that, `stop` makes two round trips to every
 //! nest, of at most 1 s each. A call during the second trip may already start a new bird. If a nest doesn't reply, even
-//! its later calls can fail with `NoSuchBird` until it is reachable.
+//! that nest's later calls can fail with `NoSuchBird` until it is reachable.
 //!
 //! # Long partitions
 //!

@@ -19,10 +19,11 @@
 //! outdated state, whatever the clocks and the policy, and the rejected instance reloads its row. That is slow if both
 //! keep writing; `Policy::Majority` avoids it.
 //!
-//! A nest can't rule out a second instance while a member is unreachable, and for 5 s after a heal or a freeze. Its
-//! birds then revalidate their state before they handle messages, which costs one read of the store. If a machine is
-//! gone for good, this lasts for an hour, or until `Flock::forget`. Nests that don't know of each other at all notice
-//! that within 3 s, and may serve stale reads until then.
+//! While a second instance is possible, a bird checks that its state is still current before it handles messages. The
+//! check costs one read of the store. It runs while any nest is unreachable, and for 5 s after a partition has healed
+//! or the bird's own nest was frozen. If a machine is gone for good, the checks go on for an hour, or until you call
+//! `Flock::forget`. Nests that share the store but have never met find each other within 3 s, and may serve stale
+//! reads until then.
 //!
 //! # Starts and stops
 //!

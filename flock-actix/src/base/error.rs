@@ -571,8 +571,8 @@ pub enum CallError {
     /// restored the bird to values from before that call. So the earlier call's effect may be gone. This call wasn't
     /// handled.
     ///
-    /// A retry also gets this error if the earlier call was handled in the last second before the restored copy was
-    /// made, because the times of the call and the copy come from different clocks.
+    /// Flock compares the time of the earlier call with the time of the restored copy. These times come from different
+    /// clocks, so a call from the last second before the copy also counts as possibly undone.
     #[error(
         "a call with this idempotency key was handled before, but a restore of the bird may have undone it; check \
          the bird's state"
@@ -594,8 +594,9 @@ pub enum CallError {
     /// - a job or a message, while the jobs or messages of earlier turns take up room
     /// - a reminder or an expected user, while an earlier reminder that fires only once takes up room
     ///
-    /// To make such a refusal final, let the method return something like `Ok(false)`. The reply of a hand-written
-    /// handler is always final, because its changes are kept.
+    /// If a retry with the same idempotency key should get the same refusal, let the method return something like
+    /// `Ok(false)`, which Flock stores. Flock always stores the reply of a hand-written handler, because that handler's
+    /// changes are kept.
     #[error("nothing has changed, and the call can be retried later: {}", Shown(reason))]
     #[non_exhaustive]
     TryLater {
