@@ -61,6 +61,21 @@ impl Drop for LeaveDelay {
     }
 }
 
+impl DataPlane {
+    /// Resolves when a leave has used three quarters of the time that it had left. If the core has postponed the
+    /// leave's deadline meanwhile, the wait begins again.
+    pub(crate) async fn leave_runs_short(&self) {
+        self.shutdown.work_until.wait_for(Option::is_some).await;
+        loop {
+            let deadline = *lock(&self.shutdown.leave_deadline);
+            tokio::time::sleep(deadline.since(self.now()) / 4 * 3).await;
+            if deadline == *lock(&self.shutdown.leave_deadline) {
+                return;
+            }
+        }
+    }
+}
+
 impl Shutdown {
     pub(crate) fn limit_work(&self, until: Instant) {
         self.work_until.set(Some(until));

@@ -92,7 +92,7 @@ impl Handover {
         while recipients.memberships.with_bird(self.id, |bird| bird.follows_another)? {
             sleep(LOOK_AGAIN).await;
         }
-        let reached = self.reach_bird().await;
+        let reached = self.step(self.reach_bird()).await.unwrap_or(Err(CallError::TimedOut));
         let has_rival = self.flush().await;
         let (bird, last) = recipients.memberships.end_departed(self.id)?;
         let BirdState { held, successors, .. } = *bird;
@@ -111,9 +111,8 @@ impl Handover {
         if held.len() > 0 {
             self.cast(&held.take());
             // The broadcasts that the new nest holds must come after these.
-            self.plane
-                .await_casts(std::slice::from_ref(&self.membership.bird), self.time_for_step())
-                .await;
+            let bird = std::slice::from_ref(&self.membership.bird);
+            self.step(self.plane.await_casts(bird, STEP_WITHIN)).await;
         }
         let last = encode(&last);
         successors.into_iter().for_each(|caller| caller.finish(&self.plane, Ok(last.clone())));
@@ -149,7 +148,7 @@ impl Handover {
 
     /// Waits until an instance of the bird has started, and has taken the earlier messages of this nest.
     async fn reach_bird(&self) -> Result<(), CallError> {
-        let until = Instant::now() + self.time_for_step();
+        let until = Instant::now() + STEP_WITHIN;
         loop {
             let within = until.saturating_duration_since(Instant::now());
             match self.method.chirp(&self.plane, &self.membership.bird, within).await {
@@ -167,7 +166,7 @@ impl Handover {
     /// Waits for the broadcasts that any nest has sent so far. Returns whether the bird has a rival.
     async fn flush(&self) -> bool {
         let asked = Asked::all(&self.plane, &GroupQuestion::Flush(self.membership.clone()));
-        self.answers(asked, self.time_for_step()).await.contains(&true)
+        self.answers(asked, STEP_WITHIN).await.contains(&true)
     }
 
     /// Leaves out the nests that are gone or late.
@@ -175,19 +174,19 @@ impl Handover {
         let until = Instant::now() + within;
         let mut answers = Vec::new();
         for asked in asked {
-            if let Some(Ok(answer)) = asked.answer(&self.plane, until).await {
+            if let Some(Some(Ok(answer))) = self.step(asked.answer(&self.plane, until)).await {
                 answers.extend(rmp_serde::from_slice::<T>(&answer));
             }
         }
         answers
     }
 
-    /// A leave must have time left to deliver what is held.
-    fn time_for_step(&self) -> Duration {
-        if self.plane.recipients.member_calls.is_draining() {
-            STEP_WITHIN.min(self.plane.settings.leave_timeout / 3)
-        } else {
-            STEP_WITHIN
+    /// Returns `None` if this nest leaves, and needs the rest of its time to deliver what is held.
+    async fn step<T>(&self, step: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = step => Some(result),
+            () = self.plane.leave_runs_short() => None,
         }
     }
 
