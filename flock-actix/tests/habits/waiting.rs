@@ -157,6 +157,28 @@ async fn short_work_may_outlast_the_first_half_of_a_leave() {
     assert_eq!(poll.votes().await, Ok(1));
 }
 
+#[simulated::test(virtual_only)]
+async fn a_bird_whose_thread_misses_the_start_of_the_last_pause_still_gets_all_of_it() {
+    for leaves in [false, true] {
+        let (flock, poll) = poll_on_first().await;
+        poll.vote_later(17 * WORK).await.unwrap();
+        let moves = async {
+            if leaves {
+                flock.nest(0).leave().await.unwrap();
+            } else {
+                move_away(&flock, 1).await;
+            }
+        };
+        // The pause is due from 11.25 s to 15 s. Nothing runs in that time.
+        let stall = async {
+            sleep(11 * WORK).await;
+            tokio::time::advance(9 * WORK / 2).await;
+        };
+        tokio::join!(moves, stall);
+        assert_eq!(poll.votes().await, Ok(1), "leaves: {leaves}");
+    }
+}
+
 /// Takes half a second to save, so that many diaries move in turns. A few write a last line just after they learn of their end.
 #[derive(Clone, Hatch, Serialize, Deserialize, Migrate)]
 struct Diary {

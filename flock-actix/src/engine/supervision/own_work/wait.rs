@@ -37,6 +37,8 @@ pub(in crate::engine::supervision) struct WorkWait<'a> {
     why: Ending,
     /// From the beginning of the instance's end until the bound of the wait.
     time: Range<Instant>,
+    /// When the last pause has begun. Before that, the beginning of `time`.
+    paused_at: Instant,
     /// What the last look has found.
     pending: Pending,
     /// The reason to end that has arrived since the instance began to end.
@@ -56,6 +58,7 @@ impl<'a> WorkWait<'a> {
             instance,
             commands,
             why,
+            paused_at: time.start,
             time,
             pending: Pending::Nothing,
             next_ending: None,
@@ -130,6 +133,8 @@ impl<'a> WorkWait<'a> {
             let has_changed =
                 |this: &mut Self, _: &Context<'_>| this.pending != before || !this.may_answer();
             self.wait(Admits::Everything, self.end() - longest_pause, has_changed).await?;
+            // An overloaded or frozen thread returns late. The work that the bird has accepted still needs the pause.
+            self.time.end = self.time.end.max(Instant::now() + longest_pause);
         }
         Ok(())
     }
@@ -144,7 +149,8 @@ impl<'a> WorkWait<'a> {
 
     async fn pause(&mut self, is_urgent: bool) -> Result<(), Ended> {
         let longest_pause = self.entry().home.settings.longest_pause();
-        let full_pause = Instant::now() + longest_pause;
+        self.paused_at = Instant::now();
+        let full_pause = self.paused_at + longest_pause;
         let mut latest = is_urgent.then_some(full_pause);
         while !self.is_over() {
             let end = self.end().max(full_pause).min(latest.unwrap_or(self.time.end));
@@ -213,7 +219,7 @@ impl<'a> WorkWait<'a> {
         }
         // In a large leave, a bird's turn may come when the time for work is over. Short work still ends then.
         let settings = &commands.entry.home.settings;
-        let full_pause = self.time.start + settings.longest_pause();
+        let full_pause = self.paused_at + settings.longest_pause();
         let no_time_for_work = async {
             shutdown.no_time_for_work().await;
             let left = shutdown.time_to_leave(commands.entry.home.now());
@@ -239,9 +245,10 @@ impl<'a> WorkWait<'a> {
                 }
                 return done;
             }
-            () = no_time_for_work => {}
             () = shutdown.cut_short() => {}
+            // On a late thread, both times may have passed. The next step must still run.
             () = tokio::time::sleep_until(until) => return Ok(()),
+            () = no_time_for_work => {}
         }
         self.is_out_of_time = true;
         Ok(())
