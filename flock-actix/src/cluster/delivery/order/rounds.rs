@@ -1,25 +1,30 @@
 //! Lets many tasks share one run of a job, such as a question to another nest.
 
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 
-use tokio::sync::Mutex;
+use tokio::sync::OnceCell;
+
+use crate::base::runtime::lock;
 
 #[derive(Default)]
 pub(crate) struct Rounds<T> {
-    begun: AtomicU64,
-    /// The number and the result of the last round that has ended. The lock is held during a round.
-    last: Mutex<(u64, T)>,
+    /// The result of the round that hasn't begun yet. A cell wakes all its waiters at once. Behind a lock, only one
+    /// would go on in each pass over the thread's tasks, and thousands of moving birds would wait for seconds.
+    next: Mutex<Arc<OnceCell<T>>>,
+    /// Held during a round.
+    running: tokio::sync::Mutex<()>,
 }
 
 impl<T: Copy> Rounds<T> {
     /// Returns the result of a round that has begun after this call. `job` runs only if no other caller has begun one.
     pub(super) async fn join(&self, job: impl Future<Output = T>) -> T {
-        let wanted = self.begun.load(SeqCst) + 1;
-        let mut last = self.last.lock().await;
-        if last.0 < wanted {
-            *last = (self.begun.fetch_add(1, SeqCst) + 1, job.await);
-        }
-        last.1
+        let result = lock(&self.next).clone();
+        let round = async || {
+            let _running = self.running.lock().await;
+            *lock(&self.next) = Arc::default();
+            job.await
+        };
+        *result.get_or_init(round).await
     }
 }
 
@@ -40,5 +45,22 @@ mod tests {
             })
         };
         assert_eq!(tokio::join!(biased; ask(), ask(), ask()), (1, 2, 2));
+    }
+
+    #[tokio::test]
+    async fn all_who_share_a_round_go_on_at_once() {
+        let rounds = Arc::new(Rounds::default());
+        let ask = |_| {
+            let rounds = rounds.clone();
+            tokio::spawn(async move { rounds.join(tokio::task::yield_now()).await })
+        };
+        let tasks: Vec<_> = (0..20).map(ask).collect();
+        // This task is ready in each pass, as other tasks of a busy thread are.
+        let mut passes = 0;
+        while !tasks.iter().all(|task| task.is_finished()) {
+            tokio::spawn(async {}).await.unwrap();
+            passes += 1;
+        }
+        assert!(passes < 10, "{passes}");
     }
 }
