@@ -204,6 +204,14 @@ async fn a_leave_waits_for_a_slow_hatch_and_passes_on_more_broadcasts_than_a_mai
 }
 
 #[simulated::test(virtual_only)]
+async fn a_leave_uses_most_of_its_time_to_wait_for_a_member() {
+    let (flock, shared) = rooms(2).await;
+    shared.hatch_millis.store(20_000, Relaxed);
+    let sent = broadcast_during(&[flock.nest(0).clone()], 100 * MS, flock.nest(1).leave()).await;
+    shared.all_hear(0, sent).await;
+}
+
+#[simulated::test(virtual_only)]
 async fn a_leave_that_cannot_wait_for_a_hatch_warns_and_passes_on_what_it_has() {
     let log = Warnings::install();
     let (mut flock, shared) = rooms(2).await;
