@@ -36,8 +36,9 @@ use crate::recipient::mailbox_key::mailbox_key;
 /// | the death of its nest | It misses them until it has hatched on another nest, which needs no call. |
 /// | a partition | Each instance gets those of its side. A move during a heal or another fault may lose or repeat some. |
 ///
-/// A move waits a minute for the new instance, or a third of [`leave_timeout`](crate::Builder::leave_timeout) in a leave.
-/// Then the nest warns, and the bird misses the broadcasts until it has started.
+/// A move waits up to a minute for the new instance. A leaving nest gives up earlier if its
+/// [`leave_timeout`](crate::Builder::leave_timeout) is nearly over. The nest then warns, and the bird misses the
+/// broadcasts until it has started.
 ///
 /// A member doesn't fall asleep. But after all nests were down, a durable bird joins only when something wakes it.
 /// The same holds if its nest dies or is cut off within moments of the join, before another nest has heard of that.
