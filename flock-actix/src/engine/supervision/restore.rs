@@ -50,7 +50,10 @@ pub(super) fn recover<B: Bird>(
 pub(super) fn keep_snapshot(end: InstanceEnd) -> InstanceEnd {
     match end {
         InstanceEnd::Crashed(why) | InstanceEnd::NotHatched(why) => {
-            InstanceEnd::NotHatched(format!("its snapshot is kept, but can't be restored: {why}"))
+            InstanceEnd::NotHatched(format!(
+                "its snapshot is kept, but can't be restored: {why}; if the bird's fields have changed, \
+                 roll back, or deploy a build that can read the old ones"
+            ))
         }
         end => end,
     }
