@@ -6,18 +6,23 @@
 //!
 //! # Limits of fencing tokens
 //!
-//! A token grows with each move. But tokens come from the nests' clocks, so there are exceptions:
+//! In a move, the old nest passes the bird's token on, and the new nest issues a higher one. When no nest can pass the
+//! token on, the new nest has only its own clock to go by. The new token can then be lower than the old one:
 //!
-//! - If all nests that knew a token are gone, the next token may be lower.
-//! - In a partition, only the clocks order the tokens of the two sides. Tokens from the same microsecond can be equal.
-//! - After a nest's death, clock skew can lower the token. The option `fenced` prevents that, by restarting the birds
-//!   500 ms later. Set [`clock_skew`](crate::Builder::clock_skew) to at least the largest difference between your
-//!   clocks.
-//! - Clocks must be within 10 s of each other, unless the wrong one is behind most others. A clock that was set back
-//!   counts as wrong until it reaches its old time. A running nest ignores a larger jump until a peer confirms it.
-//! - A nest that *starts* alone with its clock ahead issues tokens that are too high, so the database rejects other
-//!   nests' writes. After you correct the clock, running birds keep their high tokens. So do the next 16,384 birds that
-//!   end or move once a peer has confirmed the correction.
+//! - **After all nests that knew the token have ended.**
+//! - **In a partition.** Each side issues tokens by its own clocks. Tokens from the same microsecond can be equal.
+//! - **After a nest's death,** if that nest's clock was ahead. To prevent this, give the species the option `fenced`.
+//!   Its birds then wait for [`clock_skew`](crate::Builder::clock_skew) (500 ms) before they restart. Set that to at
+//!   least the largest difference between your clocks.
+//!
+//! Keep the clocks within 10 s of each other. If one is wrong by more, the effect depends on the case:
+//!
+//! - **The clock is behind most others.** Flock tolerates that. A clock that was set back counts as wrong until it
+//!   reaches its old time again.
+//! - **The clock jumps while its nest runs.** The nest ignores the jump until another nest's clock confirms it.
+//! - **The clock is ahead when its nest starts alone.** That nest's tokens are too high, so your database rejects the
+//!   later writes of other nests. Correcting the clock doesn't lower the tokens of running birds. Once another nest has
+//!   confirmed the correction, the next 16,384 birds that end or move also keep their high tokens.
 //!
 //! # Rare cases
 //!

@@ -38,16 +38,19 @@
 //!
 //! # New columns
 //!
-//! A new optional column of a table, or of a view with `extends`, appears in SQL once the first new nest has started.
-//! It comes last, and stays after a rollback.
+//! You can add an optional column to a table, or to a view with `extends`. The column appears in SQL, after all others,
+//! as soon as the first nest of the new build has started. A rollback doesn't remove it.
 //!
-//! Flock backfills a table's column about 10 s after the last nest with other columns has gone. A removed optional
-//! column then becomes `NULL`. Raise `version` to drop it, or to change its type other than by widening.
+//! A table's existing rows get their values about 10 s after the last nest of the old build has gone. If you have
+//! removed an optional field instead, its column becomes `NULL` at that time. To drop the column, raise `version`. Do
+//! the same to change a column's type, unless the type only [gets wider](#wider-columns).
 //!
-//! In Rust, a row that lacks a column has the field's default. So `Builder::check` refuses a new column for which birds
-//! have already stored other values, as after removing a `skip`.
+//! Until a row has the new column, a query in Rust returns the field's default for it. That would be wrong if birds
+//! had already stored other values in the field, for example because it had `skip` before. `Builder::check` refuses
+//! such a column.
 //!
-//! With `extends`, the old build reads the wider rows, so its row must not have `deny_unknown_fields`.
+//! With `extends`, the old build reads rows that have the new column. Its row type must therefore not have
+//! `deny_unknown_fields`.
 //!
 //! # Wider columns
 //!
@@ -55,9 +58,10 @@
 //! holds all values of the old one, or `f64` for `f32`. That includes keys, a table's id, and numbers in an `Option`
 //! or a list, except for `Vec<u8>`. An integer of 128 bits is stored in a form that narrower types can't read.
 //!
-//! A nest finds the old version by trying up to 100,000 narrower row types. That covers any two columns widened since
-//! the last backfill, or all columns of a row with five integers. Beyond that, or if the function or the state's
-//! version changes too, [the check](crate::Builder::check) offers a `continues`.
+//! To recognize the stored version, a nest tries up to 100,000 narrower variants of the row type. That is enough for
+//! any two columns widened since the last backfill, or for all columns of a row with five integers. If you widen more,
+//! or also change the view's function or the state's version, [the check](crate::Builder::check) tells you which
+//! `continues` to add.
 //!
 //! If the new build stores a value that the old type can't hold, the old build's queries that reach this row
 //! fail with [`ViewError::UnreadableRow`], also after a rollback.
