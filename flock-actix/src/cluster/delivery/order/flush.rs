@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use crate::base::collections::SortedMap;
 use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
+use crate::cluster::delivery::order::rounds::RoundsByNest;
 use crate::cluster::delivery::order::{ASK_AGAIN, LOOK_AGAIN, PATIENCE};
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::cluster::delivery::service::answer;
@@ -56,6 +57,7 @@ pub(crate) struct Flushes {
     forwards: Mutex<SortedMap<NestId, (u64, Time)>>,
     /// For each depth, the nests that wait for the next run. `None` while nothing runs.
     askers: Mutex<[Option<Vec<ReplyTo>>; DEPTH]>,
+    shared: RoundsByNest<()>,
 }
 
 impl Flushes {
@@ -67,6 +69,7 @@ impl Flushes {
 
     pub(crate) fn sweep(&self, now: Time) {
         lock(&self.forwards).retain(|_, (_, at)| now < *at + PATIENCE);
+        self.shared.sweep();
     }
 
     /// The replies hold the data plane.
@@ -101,6 +104,12 @@ impl DataPlane {
         while !self.is_closed() && !self.flush(nest, 0).await.holds_for(&self.view()) {
             sleep(ASK_AGAIN).await;
         }
+    }
+
+    /// Like [`Self::flush_in_own_view`], for the queues of single birds. Thousands of these may wait at a time, so they
+    /// share their questions.
+    pub(super) async fn join_flush(self: &Arc<Self>, nest: NestId) {
+        self.flushes.shared.join(nest, self.flush_in_own_view(nest)).await;
     }
 
     /// `depth` is the number of flushes that wait for this one.

@@ -157,9 +157,12 @@ impl BirdEntry {
     }
 
     /// If the entry has messages that aren't in a mailbox yet: the species that the first is for.
+    ///
+    /// A gated entry counts as a mailbox once its bird is to hatch here, because its messages then stay with the bird.
     pub(super) fn held_species(&self) -> Option<SpeciesId> {
         self.with(|state| {
-            let is_held = state.phase.awaits_bird() || state.is_gated();
+            let is_held =
+                state.phase.awaits_bird() || (state.is_gated() && state.instance.is_none());
             let first = state.inbox.first().filter(|_| is_held)?;
             Some(first.info().species)
         })

@@ -4,16 +4,14 @@
 //! then changed, the rest would take another way and could overtake the first. So the messages wait until the nests from
 //! which they came have the same view, and have delivered all that they had sent. They then all go to one nest.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use flock_proto::{MessageId, NestId, View};
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::base::collections::SortedMap;
-use crate::base::runtime::lock;
 use crate::cluster::delivery::DataPlane;
-use crate::cluster::delivery::order::rounds::Rounds;
+use crate::cluster::delivery::order::rounds::RoundsByNest;
 use crate::cluster::delivery::order::{ASK_AGAIN, PATIENCE};
 use crate::cluster::delivery::reply::ReplyTo;
 use crate::cluster::delivery::service::answer;
@@ -23,14 +21,7 @@ use crate::cluster::delivery::service::answer;
 pub(crate) const VIEW: MessageId = MessageId::of("flock.view");
 
 /// For each nest that is being asked, the fingerprint that it has agreed on.
-#[derive(Default)]
-pub(crate) struct Agreements(Mutex<SortedMap<NestId, Arc<Rounds<Option<u64>>>>>);
-
-impl Agreements {
-    pub(crate) fn sweep(&self) {
-        lock(&self.0).retain(|_, rounds| Arc::strong_count(rounds) > 1);
-    }
-}
+pub(crate) type Agreements = RoundsByNest<Option<u64>>;
 
 impl DataPlane {
     /// Returns this nest's view as soon as these nests have the same, or are no members.
@@ -38,10 +29,8 @@ impl DataPlane {
         let agree = async {
             loop {
                 let view = self.view();
-                let agreed = join_all(nests.iter().map(|nest| async {
-                    let rounds = lock(&self.agreements.0).entry(*nest).or_default().clone();
-                    rounds.join(self.agree_with(*nest)).await
-                }));
+                let agree = |nest: &NestId| self.agreements.join(*nest, self.agree_with(*nest));
+                let agreed = join_all(nests.iter().map(agree));
                 if agreed.await.into_iter().flatten().all(|agreed| agreed == view.fingerprint().0) {
                     return view;
                 }

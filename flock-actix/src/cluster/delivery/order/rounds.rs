@@ -2,8 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
+use flock_proto::NestId;
 use tokio::sync::OnceCell;
 
+use crate::base::collections::SortedMap;
 use crate::base::runtime::lock;
 
 #[derive(Default)]
@@ -13,6 +15,22 @@ pub(crate) struct Rounds<T> {
     next: Mutex<Arc<OnceCell<T>>>,
     /// Held during a round.
     running: tokio::sync::Mutex<()>,
+}
+
+/// Separate rounds for each nest that is being asked.
+#[derive(Default)]
+pub(crate) struct RoundsByNest<T>(Mutex<SortedMap<NestId, Arc<Rounds<T>>>>);
+
+impl<T: Copy + Default> RoundsByNest<T> {
+    /// See [`Rounds::join`].
+    pub(super) async fn join(&self, nest: NestId, job: impl Future<Output = T>) -> T {
+        let rounds = lock(&self.0).entry(nest).or_default().clone();
+        rounds.join(job).await
+    }
+
+    pub(crate) fn sweep(&self) {
+        lock(&self.0).retain(|_, rounds| Arc::strong_count(rounds) > 1);
+    }
 }
 
 impl<T: Copy> Rounds<T> {

@@ -81,7 +81,7 @@ impl DataPlane {
                     plane.ping(link, PATIENCE).await;
                     if ring != Some(nest) {
                         // The nest's own messages will take another way.
-                        let _ = timeout(PATIENCE, plane.flush_in_own_view(nest)).await;
+                        let _ = timeout(PATIENCE, plane.join_flush(nest)).await;
                     }
                     plane.queues.change(|state| {
                         state
