@@ -9,7 +9,7 @@ use flock_tests::fleet::meters::Build;
 use flock_tests::fleet::{Order, Report};
 use harness::Postgres;
 
-use crate::{Fleet, LARGE_FLEET, keep_busy};
+use crate::Fleet;
 
 const NESTS: usize = 3;
 
@@ -37,24 +37,26 @@ fn a_deploy_and_a_rollback_of_2000_durable_birds_lose_nothing() {
     }
 }
 
-#[test]
-#[ignore = "long: ten times the birds, beside busy loops"]
-fn large_deploys_of_20000_birds_suspect_no_nest() {
-    beside_busy_loops(20_000, None);
-}
-
-#[test]
-#[ignore = "long: ten times the birds, beside busy loops"]
-fn large_deploys_of_20000_durable_birds_suspect_no_nest() {
-    if Postgres::is_installed() {
-        beside_busy_loops(20_000, Some(&Postgres::start_for_nests().unwrap()));
-    }
-}
-
-/// Without optimisation, these leaves would run out of time.
+/// Only an optimised build runs these. Beside the busy loops, one step of an unoptimised nest can take longer than
+/// the 500 ms after which its peers suspect it.
 #[cfg(not(debug_assertions))]
 mod optimised {
     use super::*;
+    use crate::{LARGE_FLEET, keep_busy};
+
+    #[test]
+    #[ignore = "long: ten times the birds, beside busy loops"]
+    fn large_deploys_of_20000_birds_suspect_no_nest() {
+        beside_busy_loops(20_000, None);
+    }
+
+    #[test]
+    #[ignore = "long: ten times the birds, beside busy loops"]
+    fn large_deploys_of_20000_durable_birds_suspect_no_nest() {
+        if Postgres::is_installed() {
+            beside_busy_loops(20_000, Some(&Postgres::start_for_nests().unwrap()));
+        }
+    }
 
     #[test]
     #[ignore = "long: a hundred times the birds, beside busy loops"]
@@ -69,12 +71,12 @@ mod optimised {
             beside_busy_loops(200_000, Some(&Postgres::start_for_nests().unwrap()));
         }
     }
-}
 
-fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
-    let _turn = LARGE_FLEET.lock();
-    let _busy = keep_busy(4);
-    assert_eq!(deploy_and_roll_back(birds, store, RESTARTS), 0, "a nest was suspected");
+    fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
+        let _turn = LARGE_FLEET.lock();
+        let _busy = keep_busy(4);
+        assert_eq!(deploy_and_roll_back(birds, store, RESTARTS), 0, "a nest was suspected");
+    }
 }
 
 /// Returns how often a nest has suspected another.
