@@ -117,7 +117,9 @@ impl NestParts {
         let lost_before = self.plane.losses.lost_casts();
 
         let timeout = self.plane.settings.leave_timeout.min(ANSWER_DEADLINE);
-        self.plane.shutdown.extend_leave(self.plane.now() + timeout);
+        // The core's time is shorter by the time for eviction, and may begin at once.
+        let time_of_core = timeout.saturating_sub(self.plane.settings.time_to_evict());
+        self.plane.shutdown.extend_leave(self.plane.now() + time_of_core);
         self.plane.shutdown.limit_work(began + timeout / 2);
         self.flush_router(CLOSING_TIMEOUT).await;
         self.put_unused_birds_to_sleep().await;

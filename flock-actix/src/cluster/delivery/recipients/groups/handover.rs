@@ -123,8 +123,13 @@ impl Handover {
     /// The new nest's part.
     async fn take_over(self, asked: Vec<Asked>) {
         let memberships = &self.plane.recipients.memberships;
-        // The old nest may need several steps.
-        let delivered = self.answers::<Vec<Id>>(asked, 3 * STEP_WITHIN).await.concat();
+        // The old nest may need several steps. A leave doesn't shorten this wait, because without the answer, both nests
+        // would deliver the same broadcasts.
+        let until = Instant::now() + 3 * STEP_WITHIN;
+        let mut delivered = Vec::new();
+        for asked in asked {
+            delivered.extend(self.answer::<Vec<Id>>(asked, until).await.unwrap_or_default());
+        }
         if !delivered.is_empty() {
             self.flush().await;
         }
@@ -165,20 +170,17 @@ impl Handover {
 
     /// Waits for the broadcasts that any nest has sent so far. Returns whether the bird has a rival.
     async fn flush(&self) -> bool {
-        let asked = Asked::all(&self.plane, &GroupQuestion::Flush(self.membership.clone()));
-        self.answers(asked, STEP_WITHIN).await.contains(&true)
+        let until = Instant::now() + STEP_WITHIN;
+        let mut has_rival = false;
+        for asked in Asked::all(&self.plane, &GroupQuestion::Flush(self.membership.clone())) {
+            has_rival |= self.step(self.answer(asked, until)).await.flatten().unwrap_or(false);
+        }
+        has_rival
     }
 
-    /// Leaves out the nests that are gone or late.
-    async fn answers<T: DeserializeOwned>(&self, asked: Vec<Asked>, within: Duration) -> Vec<T> {
-        let until = Instant::now() + within;
-        let mut answers = Vec::new();
-        for asked in asked {
-            if let Some(Some(Ok(answer))) = self.step(asked.answer(&self.plane, until)).await {
-                answers.extend(rmp_serde::from_slice::<T>(&answer));
-            }
-        }
-        answers
+    /// Returns `None` if the asked nest is gone or late.
+    async fn answer<T: DeserializeOwned>(&self, asked: Asked, until: Instant) -> Option<T> {
+        rmp_serde::from_slice(&asked.answer(&self.plane, until).await?.ok()?).ok()
     }
 
     /// Returns `None` if this nest leaves, and needs the rest of its time to deliver what is held.
