@@ -123,6 +123,7 @@ impl<'a> WorkWait<'a> {
         };
         self.wait(Admits::Nothing, self.time.end, is_needed).await?;
         self.time = Instant::now()..Instant::now() + length;
+        self.paused_at = self.time.start;
         Ok(())
     }
 
