@@ -49,6 +49,9 @@ impl<T: Copy> Rounds<T> {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::task::Poll;
+
+    use tokio::task::JoinHandle;
 
     use crate::cluster::delivery::order::rounds::*;
 
@@ -70,15 +73,21 @@ mod tests {
         let rounds = Arc::new(Rounds::default());
         let ask = |_| {
             let rounds = rounds.clone();
-            tokio::spawn(async move { rounds.join(tokio::task::yield_now()).await })
+            let job = async { tokio::spawn(async {}).await.unwrap() };
+            tokio::spawn(async move { rounds.join(job).await })
         };
         let tasks: Vec<_> = (0..20).map(ask).collect();
         // This task is ready in each pass, as other tasks of a busy thread are.
         let mut passes = 0;
-        while !tasks.iter().all(|task| task.is_finished()) {
-            tokio::spawn(async {}).await.unwrap();
+        let count_passes = std::future::poll_fn(move |task| {
+            if tasks.iter().all(JoinHandle::is_finished) {
+                return Poll::Ready(passes);
+            }
             passes += 1;
-        }
+            task.waker().wake_by_ref();
+            Poll::Pending
+        });
+        let passes = tokio::spawn(count_passes).await.unwrap();
         assert!(passes < 10, "{passes}");
     }
 }
