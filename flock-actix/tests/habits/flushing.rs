@@ -10,10 +10,16 @@ use flock_actix::in_memory::Migrate;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, Hatching, bird};
 use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::actors::*;
 use super::trial::*;
+
+/// Starts a timer for which a move waits.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct StartTimer;
 
 macro_rules! biller {
     ($name:ident as $species:literal, $(#[$option:meta])?) => {
@@ -25,7 +31,7 @@ macro_rules! biller {
             world: Arc<World>,
         }
 
-        bird!($name as $species { Order });
+        bird!($name as $species { Order, StartTimer });
 
         impl Bird for $name {
             type Args = ();
@@ -48,6 +54,14 @@ macro_rules! biller {
 
             fn handle(&mut self, _: Order, _: &mut Context<Self>) {
                 self.orders += 1;
+            }
+        }
+
+        impl Handler<StartTimer> for $name {
+            type Result = ();
+
+            fn handle(&mut self, _: StartTimer, ctx: &mut Context<Self>) {
+                ctx.run_later(10 * WORK, |_, _| {});
             }
         }
     };
@@ -112,6 +126,17 @@ async fn a_stop_that_meets_the_bird_on_its_way_flushes_once() {
         drained.unwrap();
         assert_eq!(world.done.load(SeqCst) as usize, birds.len());
     }
+}
+
+#[simulated::test(virtual_only)]
+async fn a_stop_that_ends_the_wait_of_a_move_flushes_once() {
+    let (flock, world, birds) = billers::<Biller>(1).await;
+    birds[0].send(StartTimer).await.unwrap();
+    flock.nest(0).set_weight(0).await.unwrap();
+    sleep(WORK).await;
+    flock.nest(1).stop(birds[0].name().as_str()).await.unwrap();
+    sleep(WORK).await;
+    assert_eq!(world.done.load(SeqCst), 1);
 }
 
 #[simulated::test(virtual_only)]

@@ -246,6 +246,9 @@ impl Restarter {
         let why = self.latest_ending(&instance, self.ending(&instance, &end)).await;
         let defers_hooks =
             ended.is_none() && matches!(state, Some(Ok(_))) && self.defers_stop_hooks(&end, why);
+        // A stop may have overtaken the move. The hooks then flush the state here, and must not flush its snapshot again.
+        let state =
+            state.filter(|_| why != Ending::Stop || self.blueprint.run_stop_hooks.is_none());
         let fault = match ended {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
