@@ -57,13 +57,14 @@ impl Handler<Work> for Clerk {
 }
 
 impl Handler<AskLater> for Clerk {
-    type Result = ResponseFuture<String>;
+    type Result = ResponseActFuture<Self, String>;
 
     fn handle(&mut self, AskLater(other): AskLater, _: &mut Context<Self>) -> Self::Result {
-        Box::pin(async move {
+        let ask = async move {
             tokio::time::sleep(Duration::from_millis(200)).await;
             format!("{:?}", other.send(Work(Duration::ZERO)).await)
-        })
+        };
+        Box::pin(ask.into_actor(self))
     }
 }
 
@@ -102,20 +103,18 @@ async fn all_birds_of_a_nest_alone_finish_their_calls_and_stop_before_its_leave_
     let clerks = names("clerk", 100).into_iter().map(|name| (name, 0));
     let clerks = nest.start_many::<Clerk>(clerks).await.into_result().expect("all start");
     let work = clerks[0].send(Work(Duration::from_millis(500))).at_once();
-    let asks = clerks[1].send(AskLater(clerks[2].clone())).at_once();
+    // This one hatches again for the call, so it counts its stops elsewhere.
+    let asked = nest.start::<Clerk>("asked", 1).await.expect("it starts");
+    let asks = clerks[1].send(AskLater(asked)).at_once();
     for clerk in &clerks[..2] {
         have_begun(clerk).await;
     }
     let left = in_time(nest.leave()).await.expect("it leaves");
-    assert_eq!(left.left_behind.len(), 100, "no other nest took the birds");
+    assert_eq!(left.left_behind.len(), 101, "no other nest took the birds");
     assert_eq!(STOPPED[0].load(Ordering::SeqCst), 100);
     assert_eq!(work.await, Ok(()), "calls in progress are finished");
-    let refused: Result<(), _> = Err(CallError::Leaving);
-    assert_eq!(
-        asks.await,
-        Ok(format!("{refused:?}")),
-        "a call made after the leave started fails at once"
-    );
+    assert_eq!(asks.await, Ok("Ok(())".into()), "birds can call each other until all have ended");
+    assert_eq!(clerks[2].send(Work(Duration::ZERO)).await, Err(CallError::Leaving));
 }
 
 #[actix::test]
