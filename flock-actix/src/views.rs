@@ -41,7 +41,7 @@
 //! You can add an optional column to a table, or to a view with `extends`. The column appears in SQL, after all others,
 //! as soon as the first nest of the new build has started. A rollback doesn't remove it.
 //!
-//! A table's existing rows get their values about 10 s after the last nest with other columns has gone. If you have
+//! A table's existing rows get their values about 10 s after all nests have the same columns. If you have
 //! removed an optional field instead, its column becomes `NULL` at that time. To drop the column, raise `version`. Do
 //! the same to change a column's type, unless the type only [gets wider](#wider-columns).
 //!

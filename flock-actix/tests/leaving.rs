@@ -103,7 +103,7 @@ async fn all_birds_of_a_nest_alone_finish_their_calls_and_stop_before_its_leave_
     let clerks = names("clerk", 100).into_iter().map(|name| (name, 0));
     let clerks = nest.start_many::<Clerk>(clerks).await.into_result().expect("all start");
     let work = clerks[0].send(Work(Duration::from_millis(500))).at_once();
-    // This one hatches again for the call, so it counts its stops elsewhere.
+    // The late call makes this bird hatch and stop a second time, so it doesn't count in `STOPPED[0]`.
     let asked = nest.start::<Clerk>("asked", 1).await.expect("it starts");
     let asks = clerks[1].send(AskLater(asked)).at_once();
     for clerk in &clerks[..2] {

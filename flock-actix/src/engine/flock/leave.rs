@@ -117,7 +117,8 @@ impl NestParts {
         let lost_before = self.plane.losses.lost_casts();
 
         let timeout = self.plane.settings.leave_timeout.min(ANSWER_DEADLINE);
-        // The core's time is shorter by the time for eviction, and may begin at once.
+        // The core gets `leave_timeout` minus the time reserved for eviction. If eviction ends at once, the core's
+        // deadline is that much earlier than `timeout`.
         let time_of_core = timeout.saturating_sub(self.plane.settings.time_to_evict());
         self.plane.shutdown.extend_leave(self.plane.now() + time_of_core);
         self.plane.shutdown.limit_work(began + timeout / 2);

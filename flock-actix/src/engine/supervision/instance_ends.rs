@@ -246,7 +246,8 @@ impl Restarter {
         let why = self.latest_ending(&instance, self.ending(&instance, &end)).await;
         let defers_hooks =
             ended.is_none() && matches!(state, Some(Ok(_))) && self.defers_stop_hooks(&end, why);
-        // A stop may have overtaken the move. The hooks then flush the state here, and must not flush its snapshot again.
+        // If a stop has overtaken the move, `stopped` runs here. Drop the snapshot, or the next nest would restore it and
+        // run `stopped` again.
         let state =
             state.filter(|_| why != Ending::Stop || self.blueprint.run_stop_hooks.is_none());
         let fault = match ended {

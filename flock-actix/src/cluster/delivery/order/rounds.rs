@@ -10,8 +10,8 @@ use crate::base::runtime::lock;
 
 #[derive(Default)]
 pub(crate) struct Rounds<T> {
-    /// The result of the round that hasn't begun yet. A cell wakes all its waiters at once. Behind a lock, only one
-    /// would go on in each pass over the thread's tasks, and thousands of moving birds would wait for seconds.
+    /// The result of the round that hasn't begun yet. A `OnceCell` wakes all its waiters at once. A mutex would
+    /// release one in each pass over the thread's run queue, so thousands of moving birds would wait for seconds.
     next: Mutex<Arc<OnceCell<T>>>,
     /// Held during a round.
     running: tokio::sync::Mutex<()>,
@@ -77,7 +77,7 @@ mod tests {
             tokio::spawn(async move { rounds.join(job).await })
         };
         let tasks: Vec<_> = (0..20).map(ask).collect();
-        // This task is ready in each pass, as other tasks of a busy thread are.
+        // The counting task wakes itself, so the scheduler polls it once in each pass over its run queue.
         let mut passes = 0;
         let count_passes = std::future::poll_fn(move |task| {
             if tasks.iter().all(JoinHandle::is_finished) {

@@ -247,7 +247,8 @@ impl<'a> WorkWait<'a> {
                 return done;
             }
             () = shutdown.cut_short() => {}
-            // On a late thread, both times may have passed. The next step must still run.
+            // On an overloaded thread, this deadline and the next may both have passed. This one comes first, so that
+            // the bird still gets its last pause.
             () = tokio::time::sleep_until(until) => return Ok(()),
             () = no_time_for_work => {}
         }
