@@ -200,6 +200,21 @@ fn the_work_to_send_a_bird_to_another_build_does_not_grow_with_the_number_of_bir
 }
 
 #[test]
+fn a_bird_that_waits_for_another_build_overtakes_the_birds_of_a_rebalancing() {
+    let mut flock = two_builds_with(MANY);
+    let instances: Vec<_> =
+        flock.nest(1).instances().map(|(name, _, fence)| (name.clone(), fence)).collect();
+    let (name, fence) = instances[MANY / 2].clone();
+    flock.weigh(1, 0);
+    flock.pass(Duration::from_secs(1));
+    assert!(flock.departing.iter().all(|(_, other, _)| *other != name));
+    flock.feed(1, Input::Divert { name: name.clone(), fence, to: vec![BuildId(0)] });
+    flock.depart();
+    flock.bring();
+    assert!(flock.departing.iter().any(|(_, other, _)| *other == name));
+}
+
+#[test]
 fn the_last_moves_of_a_long_leave_may_take_long_too() {
     let mut flock = flock_with(FEW, 1);
     let req = flock.req();

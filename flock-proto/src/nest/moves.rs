@@ -10,6 +10,7 @@
 //! wait. Large states don't count, because they are sent in parts. `moves/large.rs` limits them.
 
 mod large;
+mod queue;
 
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
 use crate::nest::moves::large::LargeMoves;
+use crate::nest::moves::queue::MoveQueue;
 use crate::nest::owners::owner_of;
 use crate::registry::Registry;
 use crate::{BirdName, NestId, NestState, Time};
@@ -73,7 +75,7 @@ const MAX_WINDOWS: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
     /// Birds that will move once the limits on moves allow it, grouped by new owner.
-    queue: NestMap<NameSet>,
+    queue: NestMap<MoveQueue>,
     in_flight: NestMap<NameSet>,
     /// When and why each bird in `in_flight` began to move.
     moving: NameMap<(Time, MoveReason)>,
@@ -102,8 +104,13 @@ impl Departures {
     }
 
     pub(super) fn move_counts(&self) -> (usize, usize) {
-        let queues = self.queue.values().chain([&self.large.waiting]);
-        (self.moving.len(), queues.map(NameSet::len).sum())
+        let queued: usize = self.queue.values().map(MoveQueue::len).sum();
+        (self.moving.len(), queued + self.large.waiting.len())
+    }
+
+    /// Whether this bird is queued as a paused one.
+    pub(super) fn has_paused(&self, name: &BirdName) -> bool {
+        self.queue.values().any(|queue| queue.has_paused(name))
     }
 
     pub(super) fn count_done(&self, io: &mut Io, name: &BirdName) {
@@ -117,10 +124,17 @@ impl Departures {
     }
 
     /// Whether a bird may begin to move to `owner` now. If not, it is queued, and
-    /// [`next_queued`](Self::next_queued) returns it later.
-    pub(super) fn begin(&mut self, io: &Io, name: &BirdName, owner: NestId) -> bool {
+    /// [`next_queued`](Self::next_queued) returns it later. `is_paused` says that the bird takes no
+    /// messages until it has moved.
+    pub(super) fn begin(
+        &mut self,
+        io: &Io,
+        name: &BirdName,
+        owner: NestId,
+        is_paused: bool,
+    ) -> bool {
         if !self.may_depart(io, owner) {
-            self.queue.entry(owner).or_default().insert(name.clone());
+            self.queue.entry(owner).or_default().push(name, is_paused);
             return false;
         }
         if !self.large.admit(name, self.limit_of_large(io)) {
@@ -143,7 +157,12 @@ impl Departures {
         }
         let owners = self.queue.keys().copied().filter(|&owner| self.may_depart(io, owner));
         self.turn = owners.min_by_key(|&owner| (owner <= self.turn, owner))?;
-        pop(&mut self.queue, self.turn)
+        let queue = self.queue.get_mut(&self.turn)?;
+        let name = queue.pop();
+        if queue.len() == 0 {
+            self.queue.remove(&self.turn);
+        }
+        name
     }
 
     /// Forgets the birds that wait, because they may have new owners.
@@ -265,7 +284,11 @@ impl Departures {
 
     /// Removes the bird that [`first_held_back`](Self::first_held_back) has returned.
     pub(super) fn release_held_back(&mut self, owner: NestId) {
-        pop(&mut self.held_back, owner);
+        let Some(names) = self.held_back.get_mut(&owner) else { return };
+        names.pop_first();
+        if names.is_empty() {
+            self.held_back.remove(&owner);
+        }
     }
 }
 
@@ -293,16 +316,6 @@ fn window(io: &Io) -> usize {
     io.config.depart_window.saturating_mul((1 + seconds).min(MAX_WINDOWS))
 }
 
-/// Removes and returns the first name in `names[of]`. Drops that set if it becomes empty.
-fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
-    let its = names.get_mut(&of)?;
-    let name = its.pop_first();
-    if its.is_empty() {
-        names.remove(&of);
-    }
-    name
-}
-
 #[cfg(test)]
 mod tests {
     use crate::Config;
@@ -313,8 +326,8 @@ mod tests {
     fn a_bird_over_the_rate_limit_waits_for_its_time() {
         let mut io = Io::with_peers(1, Config { moves_per_second: Some(2), ..Config::default() });
         let mut moves = Departures::default();
-        assert!(moves.begin(&io, &bird("a"), NestId(1)));
-        assert!(!moves.begin(&io, &bird("b"), NestId(1)));
+        assert!(moves.begin(&io, &bird("a"), NestId(1), false));
+        assert!(!moves.begin(&io, &bird("b"), NestId(1), false));
         assert_eq!(moves.next_queued(&io), None);
         assert_eq!(moves.next_queued_move(&io), io.now() + (Duration::from_millis(500) - LATE));
         io.pass(Duration::from_millis(500));
@@ -326,7 +339,7 @@ mod tests {
         let io = Io::with_peers(2, Config { moves_at_once: 1, ..Config::default() });
         let mut moves = Departures::default();
         for (name, owner) in [("a", 1), ("b", 1), ("c", 1), ("d", 2)] {
-            moves.begin(&io, &bird(name), NestId(owner));
+            moves.begin(&io, &bird(name), NestId(owner), false);
         }
         assert_eq!(moves.next_queued(&io), None);
         moves.finish(&bird("a"));
@@ -335,16 +348,32 @@ mod tests {
     }
 
     #[test]
+    fn paused_birds_move_first_in_the_order_in_which_they_began_to_wait() {
+        let io = Io::with_peers(1, Config { moves_at_once: 1, ..Config::default() });
+        let mut moves = Departures::default();
+        let running = ["moving", "a", "b"].map(|name| (name, false));
+        for (name, is_paused) in
+            running.into_iter().chain(["c", "b", "d", "c"].map(|name| (name, true)))
+        {
+            moves.begin(&io, &bird(name), NestId(1), is_paused);
+        }
+        moves.finish(&bird("moving"));
+        let order: Vec<_> = std::iter::from_fn(|| moves.next_queued(&io)).collect();
+        assert_eq!(order, ["c", "b", "d", "a"].map(bird));
+    }
+
+    #[test]
     fn large_birds_take_turns_until_a_leave_runs_short_of_time() {
         let mut io = Io::with_peers(1, Config { large_moves_bytes: 10, ..Config::default() });
         io.leave_began = Some(io.now());
         let mut moves = Departures::default();
         ["a", "b", "c"].iter().for_each(|name| moves.large.note_size(bird(name), 11));
-        let begun = ["a", "b", "c", "small"].map(|name| moves.begin(&io, &bird(name), NestId(1)));
+        let begun =
+            ["a", "b", "c", "small"].map(|name| moves.begin(&io, &bird(name), NestId(1), false));
         assert_eq!((begun, moves.next_queued(&io)), ([true, false, false, true], None));
         moves.finish(&bird("a"));
         let next = moves.next_queued(&io).expect("a bird");
-        assert!(moves.begin(&io, &next, NestId(1)) && moves.next_queued(&io).is_none());
+        assert!(moves.begin(&io, &next, NestId(1), false) && moves.next_queued(&io).is_none());
         io.pass(io.config.leave_for / 3);
         assert!(moves.next_queued(&io).is_some());
     }
@@ -357,6 +386,6 @@ mod tests {
         );
         let mut moves = Departures::default();
         moves.on_partition_ended();
-        assert!(["a", "b", "c"].iter().all(|name| moves.begin(&io, &bird(name), NestId(1))));
+        assert!(["a", "b", "c"].iter().all(|name| moves.begin(&io, &bird(name), NestId(1), false)));
     }
 }

@@ -55,7 +55,7 @@ impl Birds {
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
         }
-        if self.moves.begin(io, name, owner) {
+        if self.moves.begin(io, name, owner, self.diversions.asked.contains_key(name)) {
             self.suspend(io, name);
         }
     }

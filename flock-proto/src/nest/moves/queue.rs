@@ -1,0 +1,44 @@
+//! The order in which birds move to one nest.
+
+use std::collections::VecDeque;
+
+use crate::BirdName;
+use crate::collections::name_sets::NameSet;
+
+/// Birds that wait for their turn to move. Paused birds go first, the longest waiting one at the
+/// front, because their callers wait too. The other birds keep answering, so their order doesn't matter.
+#[derive(Debug, Default)]
+pub(super) struct MoveQueue {
+    running: NameSet,
+    paused: NameSet,
+    /// The names in `paused`, in the order of their arrival.
+    paused_order: VecDeque<BirdName>,
+}
+
+impl MoveQueue {
+    pub(super) fn push(&mut self, name: &BirdName, is_paused: bool) {
+        if self.has_paused(name) {
+            return;
+        }
+        if is_paused {
+            self.running.remove(name);
+            self.paused.insert(name.clone());
+            self.paused_order.push_back(name.clone());
+        } else {
+            self.running.insert(name.clone());
+        }
+    }
+
+    pub(super) fn pop(&mut self) -> Option<BirdName> {
+        let paused = self.paused_order.pop_front().inspect(|name| _ = self.paused.remove(name));
+        paused.or_else(|| self.running.pop_first())
+    }
+
+    pub(super) fn has_paused(&self, name: &BirdName) -> bool {
+        self.paused.contains(name)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.running.len() + self.paused.len()
+    }
+}
