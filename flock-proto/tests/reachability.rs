@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Config, Member, Rebalancing, Via};
 
-use crate::common::{SECOND, assert_left_with_all, flock, flock_on, names};
+use crate::common::{SECOND, assert_left_with_all, flock, flock_on, frames, names};
 use crate::seeds::seeded;
 
 const BIRDS: usize = 30;
@@ -171,5 +171,23 @@ seeded!(
             assert_gets_birds(&mut world, joiner, seed);
             assert_heals(&mut world, seed);
         }
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 3)]
+    fn many_dials_that_succeed_at_last_change_the_card_once(seed: u64) {
+        const JOINERS: u64 = 12;
+        const ROSTER: u8 = 12;
+        let mut world = flock(seed, 2, &[]);
+        (0..JOINERS).for_each(|_| _ = add_undialable(&mut world, &[0]));
+        world.run(10 * SECOND);
+        let (before, _) = frames(&world, ROSTER);
+        assert_heals(&mut world, seed);
+        // Each other nest gets the card directly, and passes it on.
+        let for_one_card = (JOINERS + 1) * (1 + Config::default().pass_cards_to as u64);
+        let sent = frames(&world, ROSTER).0 - before;
+        assert!((1..2 * for_one_card).contains(&sent), "seed {seed}: {sent} frames");
     }
 );

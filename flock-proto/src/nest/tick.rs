@@ -121,8 +121,9 @@ impl Nest {
         );
         self.seeds.dial_missing(&mut self.io);
         self.announce_to_unknown_peers();
-        self.check_dial_backs();
+        // In this order, changes of both lists share one card.
         self.gossip.note_unlinked(&mut self.io, &self.balance);
+        self.check_dial_backs();
         self.io.notify_suspects(|_| true);
         self.birds.drop_late(&self.io);
         self.birds.ask_missing_seals(&mut self.io);

@@ -74,6 +74,8 @@ impl Io {
         match (result, peers.dial_backs.get(&peer)) {
             (_, Some(DialBack::Succeeded)) => {}
             (Ok(()), _) => {
+                // Calls to the peer may have gone through a relay.
+                peers.changed |= peers.dial_back_error(peer).is_some();
                 peers.dial_backs.insert(peer, DialBack::Succeeded);
             }
             // The peer may be dead or cut off, which says nothing about its address.

@@ -5,8 +5,13 @@ use crate::nest::Nest;
 
 impl Nest {
     pub(crate) fn on_dialled_back(&mut self, peer: NestId, result: Result<(), String>) {
+        // A joining nest must know of a failure before this nest confirms its join. A success is published by
+        // `check_dial_backs`, or an overloaded flock would gossip a card for each of its many late dials.
+        let has_failed = result.is_err();
         self.io.note_dial_back(peer, result);
-        self.publish_undialable();
+        if has_failed {
+            self.publish_undialable();
+        }
         self.io.confirm_dial_back(peer);
         self.send_held(peer);
     }
@@ -32,9 +37,8 @@ impl Nest {
         }
     }
 
-    /// Sends this nest's card at once if the list of the peers that it can't dial has changed. A joining nest must
-    /// have that list before this nest confirms its join.
-    pub(super) fn publish_undialable(&mut self) {
+    /// Sends this nest's card at once if the list of the peers that it can't dial has changed.
+    fn publish_undialable(&mut self) {
         let peers = self.io.peers();
         if peers.roster.card(peers.id).is_some_and(|card| card.undialable != peers.undialable()) {
             self.publish_profile();

@@ -40,7 +40,6 @@ impl Nest {
         }
         if dialled.as_ref() == Some(&address) {
             self.io.note_dial_back(id, Ok(()));
-            self.publish_undialable();
         }
         for address in dialled.into_iter().chain([address]) {
             self.seeds.on_reached(&mut self.io, address, name.clone());
