@@ -23,9 +23,9 @@ mod walk;
 
 pub use crate::wire::carried::{CarriedSnapshots, InstanceId, Saved, Snapshot, SnapshotId};
 pub use crate::wire::control::{
-    Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,
-    Header, Heartbeat, InstanceKey, JoinAck, KeptOut, Listed, MAX_HOPS, Ops, OpsWanted, Probe,
-    Probed, Ready, Refused, Roster, Seal, SealPart, Suffrage, Suspected, Swim, SystemClock,
+    Acked, Card, CardsWanted, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError,
+    HEADER, Header, Heartbeat, InstanceKey, JoinAck, KeptOut, Listed, MAX_HOPS, Ops, OpsWanted,
+    Probe, Probed, Ready, Refused, Roster, Seal, SealPart, Suffrage, Suspected, Swim, SystemClock,
     WIRE_VERSION,
 };
 pub(crate) use crate::wire::control::{is_about_liveness, is_replication};

@@ -97,6 +97,11 @@ impl Roster {
         self.digest
     }
 
+    /// The digest of each card, in the order of [`Self::cards`].
+    pub(crate) fn digests(&self) -> impl Iterator<Item = u64> {
+        self.cards().map(digest)
+    }
+
     /// Removes the metadata of the nest with this name, whatever its incarnation.
     pub(crate) fn forget(&mut self, name: &NestName) {
         if let Some(&id) = self.ids.get(name) {

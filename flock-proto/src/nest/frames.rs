@@ -3,6 +3,7 @@
 
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::wire::{Frame, Header, Seal};
 use crate::{Effect, NestId};
 
@@ -10,7 +11,8 @@ impl Nest {
     pub(super) fn on_frame(&mut self, header: &Header, frame: Frame) {
         let from = header.author;
         match frame {
-            Frame::Heartbeat(heartbeat) => self.gossip.on_heartbeat(&mut self.io, from, heartbeat),
+            Frame::Heartbeat(heartbeat) => Gossip::on_heartbeat(&mut self.io, from, heartbeat),
+            Frame::CardsWanted(wanted) => self.gossip.on_cards_wanted(&mut self.io, from, wanted),
             Frame::Swim(swim) => self.on_swim(from, &swim),
             Frame::Roster(roster) => self.on_roster(from, roster),
             Frame::Probe(probe) => self.probes.on_probe(&mut self.io, from, probe.target),

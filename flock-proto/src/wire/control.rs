@@ -146,6 +146,8 @@ frames! {
     24 RangesWanted(RangesWanted),
     /// Requests registry operations that the sender lacks.
     25 OpsWanted(OpsWanted),
+    /// Requests the members' metadata that the sender lacks. The answer is `Roster`.
+    26 CardsWanted(CardsWanted),
     /// Part of a list of birds to hand over. Sent ahead of a `Seal` frame if the list is too long
     /// for that frame.
     29 SealPart(SealPart),
@@ -286,7 +288,7 @@ impl Header {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// A digest of all the member metadata that the sender has. If the receiver's own digest
-    /// differs, it replies with a `Roster` message.
+    /// differs, it replies with a `CardsWanted` message.
     pub cards: u64,
 }
 
@@ -408,9 +410,19 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// The body of [`Frame::Roster`], which gossips members' metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The metadata of the sender alone, of the members that changed, or of all known members.
+    /// The metadata of the sender alone, of the members that changed, or of those that the receiver lacks.
     #[serde(deserialize_with = "without_preallocation")]
     pub cards: Vec<Card>,
+}
+
+/// The body of [`Frame::CardsWanted`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CardsWanted {
+    /// The digest of each card that the sender has.
+    #[serde(deserialize_with = "without_preallocation")]
+    pub have: Vec<u64>,
+    /// Whether this request answers one of the receiver, who then doesn't ask again.
+    pub is_answer: bool,
 }
 
 /// The body of [`Frame::Probe`], which asks whether a nest accepts connections.

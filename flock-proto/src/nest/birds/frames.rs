@@ -56,6 +56,7 @@ impl Birds {
             Frame::Heartbeat(_)
             | Frame::Swim(_)
             | Frame::Roster(_)
+            | Frame::CardsWanted(_)
             | Frame::Probe(_)
             | Frame::Probed(_)
             | Frame::DialledBack(_)

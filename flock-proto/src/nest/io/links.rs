@@ -25,7 +25,7 @@ pub(crate) struct Link {
     /// Until this time, silence doesn't close the link, because this nest has stalled.
     pub(crate) grace_until: Time,
     pub(crate) last_sent: Time,
-    /// When this nest last sent the metadata of all nests to the peer.
+    /// When this nest last asked the peer for the cards that it lacks.
     pub(crate) cards_at: Option<Time>,
     pings: Pings,
 }

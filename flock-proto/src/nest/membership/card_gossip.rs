@@ -3,20 +3,21 @@
 //!
 //! A nest sends a change of its own card to all neighbours at once. Changed cards of other nests
 //! are collected for a moment, and then passed on to a few neighbours (gossip). Heartbeats carry a
-//! digest of all cards, so missing cards are noticed: if two digests differ, both nests send all
-//! their cards.
+//! digest of all cards, so missing cards are noticed: if two digests differ, the nests list the
+//! digest of each card, and send each other the cards that the lists lack. The digests differ on
+//! nearly every link while a hundred nests start, so sending all cards would overload them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::collections::nest_map::without;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::membership::rebalance::Balance;
-use crate::wire::{Card, Frame, Heartbeat, Roster};
+use crate::wire::{Card, CardsWanted, Frame, Heartbeat, Roster};
 use crate::{Answer, NestId, NestName, ReqId, Time};
 
-/// The minimum time between two full exchanges of nest metadata with the same peer. Without it, two
-/// nests whose metadata stays different would exchange it in a tight loop.
+/// The minimum time between two requests for cards to the same peer.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The burst allowance of the rate limit
@@ -32,9 +33,8 @@ pub(crate) struct Gossip {
     card_version: u64,
     /// Members without a link to this nest at the last check, sorted.
     unlinked: Vec<NestId>,
-    /// The rate limiter for `Config::cards_per_second`. Each metadata entry that is sent in a full
-    /// exchange pushes this time further out. Exchanges are skipped while it is too far in the
-    /// future.
+    /// The rate limiter for `Config::cards_per_second`. Each card that a peer gets on request pushes
+    /// this time further out. Requests get no cards while it is too far in the future.
     cards_free_at: Time,
 }
 
@@ -71,27 +71,39 @@ impl Gossip {
         io.send_to_all(to, &Frame::Roster(Roster { cards }));
     }
 
-    pub(crate) fn on_heartbeat(&mut self, io: &mut Io, from: NestId, heartbeat: Heartbeat) {
-        let (now, free_at) = (io.now(), self.cards_free_at);
-        let differs = heartbeat.cards != io.peers().roster.digest();
-        let Some(link) = io.peers_mut().links.get_mut(&from).filter(|_| differs) else {
-            return;
-        };
-
-        // Skip the full metadata exchange if it would exceed a rate limit. A later heartbeat
-        // triggers it again, unless gossip has delivered the missing entries by then, as it usually
-        // does.
-        if link.cards_at.is_some_and(|at| now < at + AGAIN_AFTER) || now + BURST < free_at {
-            return;
+    pub(crate) fn on_heartbeat(io: &mut Io, from: NestId, heartbeat: Heartbeat) {
+        if heartbeat.cards != io.peers().roster.digest() {
+            Self::ask_for_cards(io, from, false);
         }
-        link.cards_at = Some(now);
-        let cards: Vec<Card> = io.peers().roster.cards().cloned().collect();
-        let each = Duration::from_secs(1) / io.config.cards_per_second.max(1);
-        let units = |card: &Card| 1 + (card.profile.species.len() / SPECIES_PER_UNIT) as u32;
-        self.cards_free_at = free_at.max(now) + each * cards.iter().map(units).sum::<u32>();
-        io.send(from, &Frame::Roster(Roster { cards }));
-        let beat = io.heartbeat_frame();
-        io.send(from, &beat);
+    }
+
+    fn ask_for_cards(io: &mut Io, peer: NestId, is_answer: bool) {
+        let now = io.now();
+        let Some(link) = io.peers_mut().links.get_mut(&peer) else { return };
+        if link.cards_at.is_none_or(|at| now >= at + AGAIN_AFTER) {
+            link.cards_at = Some(now);
+            let have = io.peers().roster.digests().collect();
+            io.send(peer, &Frame::CardsWanted(CardsWanted { have, is_answer }));
+        }
+    }
+
+    /// Sends the cards that a peer lacks, and asks for those that only the peer has.
+    pub(crate) fn on_cards_wanted(&mut self, io: &mut Io, from: NestId, wanted: CardsWanted) {
+        let mut theirs = BTreeSet::from_iter(wanted.have);
+        let roster = &io.peers().roster;
+        let lacking = roster.cards().zip(roster.digests()).filter(|(_, own)| !theirs.remove(own));
+        let cards: Vec<Card> = lacking.map(|(card, _)| card.clone()).collect();
+        // Beyond the rate limit, the peer gets the cards by gossip, or after a later heartbeat.
+        if !cards.is_empty() && self.cards_free_at <= io.now() + BURST {
+            let each = Duration::from_secs(1) / io.config.cards_per_second.max(1);
+            let units = |card: &Card| 1 + (card.profile.species.len() / SPECIES_PER_UNIT) as u32;
+            self.cards_free_at =
+                self.cards_free_at.max(io.now()) + each * cards.iter().map(units).sum::<u32>();
+            io.send(from, &Frame::Roster(Roster { cards }));
+        }
+        if !theirs.is_empty() && !wanted.is_answer {
+            Self::ask_for_cards(io, from, true);
+        }
     }
 
     /// Publishes a new version of this nest's metadata.
@@ -174,19 +186,37 @@ mod tests {
     use crate::nest::membership::card_gossip::*;
 
     #[test]
-    fn differing_digests_exchange_all_cards_at_most_once_a_second() {
-        let (mut io, mut gossip) = (Io::with_peers(2, Config::default()), Gossip::default());
+    fn differing_digests_cause_a_request_at_most_once_a_second() {
+        let mut io = Io::with_peers(2, Config::default());
         let (same, other) = (io.peers().roster.digest(), 1);
-        for (pause, cards, exchanges) in [
+        for (pause, cards, asks) in [
             (Duration::ZERO, same, false),
             (Duration::ZERO, other, true),
             (AGAIN_AFTER / 2, other, false),
             (AGAIN_AFTER / 2, other, true),
         ] {
             io.pass(pause);
-            gossip.on_heartbeat(&mut io, NestId(1), Heartbeat { cards });
-            let is_roster = |(_, frame): &(NestId, Frame)| matches!(frame, Frame::Roster(roster) if roster.cards.len() == 3);
-            assert_eq!(io.sent().iter().any(is_roster), exchanges, "{pause:?} {cards}");
+            Gossip::on_heartbeat(&mut io, NestId(1), Heartbeat { cards });
+            let have = io.peers().roster.digests().collect();
+            let request = (NestId(1), Frame::CardsWanted(CardsWanted { have, is_answer: false }));
+            assert_eq!(io.sent(), Vec::from_iter(asks.then_some(request)), "{pause:?} {cards}");
+        }
+    }
+
+    #[test]
+    fn a_peer_gets_only_the_cards_that_it_lacks_and_an_exchange_ends_after_one_request_each() {
+        for (has_news, is_answer, asks) in
+            [(false, false, false), (true, false, true), (true, true, false)]
+        {
+            let mut io = Io::with_peers(2, Config::default());
+            let roster = &io.peers().roster;
+            let cards = roster.cards().take(1).cloned().collect();
+            let all = CardsWanted { have: roster.digests().collect(), is_answer: true };
+            let have = roster.digests().skip(1).chain(has_news.then_some(7)).collect();
+            Gossip::default().on_cards_wanted(&mut io, NestId(1), CardsWanted { have, is_answer });
+            let mut expected = vec![(NestId(1), Frame::Roster(Roster { cards }))];
+            expected.extend(asks.then_some((NestId(1), Frame::CardsWanted(all))));
+            assert_eq!(io.sent(), expected, "{has_news} {is_answer}");
         }
     }
 }

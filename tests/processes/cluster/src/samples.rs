@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::FirstCall;
 use flock_proto::wire::{
-    Acked, Action, Card, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims, Depart,
-    Ended, Forget, Frame, Heartbeat, InstanceId, InstanceKey, JoinAck, KeptOut, Listed, Ops,
-    OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
+    Acked, Action, Card, CardsWanted, CarriedSnapshots, Checkpoint, Checkpointed, Claimed, Claims,
+    Depart, Ended, Forget, Frame, Heartbeat, InstanceId, InstanceKey, JoinAck, KeptOut, Listed,
+    Ops, OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
     Roster, Seal, SealPart, Snapshot, SnapshotId, Suspected, Swim, SystemClock, TransferAck,
     TransferEnd, TransferPart,
 };
@@ -148,6 +148,7 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::Heartbeat(Heartbeat { cards: 0x1122_3344_5566_7788 }),
         Frame::Swim(Swim { packet: Bytes::from_static(b"\x01"), clock: None }),
         Frame::Roster(Roster { cards: vec![Card { due: 0, rebalances: 0, ..card }, other_card] }),
+        Frame::CardsWanted(CardsWanted { have: vec![0x1122_3344_5566_7788], is_answer: false }),
         Frame::Probe(Probe { target: NestId(7) }),
         Frame::Probed(Probed { target: NestId(7), refused: true }),
         Frame::Goodbye(()),
