@@ -151,10 +151,6 @@ pub struct Config {
     /// With a fan-out of 4, an update reaches a hundred nests in four rounds. With 3, one nest in
     /// twenty misses the update until the next heartbeat.
     pub pass_cards_to: usize,
-    /// Rate limit for sending member metadata to neighbours that are out of sync, in cards per
-    /// second. A card is the metadata of one member. With the default, a joining nest gets a
-    /// hundred cards within 20 ms, and a seed can serve a hundred nests that dial it at once.
-    pub cards_per_second: u32,
     /// How often a nest compares the digest of its registry with that of another nest. The
     /// comparison detects any lost registry operation, and costs a hundred bytes.
     pub sync_every: Duration,
@@ -326,7 +322,6 @@ impl Default for Config {
             heartbeats: 3,
             pass_cards_after: Duration::from_millis(10),
             pass_cards_to: 4,
-            cards_per_second: 5000,
             sync_every: Duration::from_secs(1),
             ask_every: Duration::from_millis(200),
             compare_for: Duration::from_secs(5),

@@ -25,9 +25,10 @@ pub(crate) struct Roster {
     digest: u64,
 }
 
-/// Hashes a nest's metadata by incarnation and version, which together identify its content.
+/// Hashes a nest's metadata by name, incarnation and version, which together identify its content.
 fn digest(card: &Card) -> u64 {
-    xxh3_64_with_seed(&card.id.0.to_le_bytes(), card.version)
+    let seed = xxh3_64_with_seed(&card.id.0.to_le_bytes(), card.version);
+    xxh3_64_with_seed(card.name.as_str().as_bytes(), seed)
 }
 
 impl Roster {

@@ -12,7 +12,7 @@ impl Nest {
         let from = header.author;
         match frame {
             Frame::Heartbeat(heartbeat) => Gossip::on_heartbeat(&mut self.io, from, heartbeat),
-            Frame::CardsWanted(wanted) => self.gossip.on_cards_wanted(&mut self.io, from, wanted),
+            Frame::CardsWanted(wanted) => Gossip::on_cards_wanted(&mut self.io, from, wanted),
             Frame::Swim(swim) => self.on_swim(from, &swim),
             Frame::Roster(roster) => self.on_roster(from, roster),
             Frame::Probe(probe) => self.probes.on_probe(&mut self.io, from, probe.target),

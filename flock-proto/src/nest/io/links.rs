@@ -25,7 +25,7 @@ pub(crate) struct Link {
     /// Until this time, silence doesn't close the link, because this nest has stalled.
     pub(crate) grace_until: Time,
     pub(crate) last_sent: Time,
-    /// When this nest last asked the peer for the cards that it lacks.
+    /// When this nest last asked the peer for missing cards.
     pub(crate) cards_at: Option<Time>,
     pings: Pings,
 }
@@ -102,7 +102,7 @@ impl Io {
         self.send(id, &beat);
     }
 
-    pub(crate) const fn heartbeat_frame(&self) -> Frame {
+    const fn heartbeat_frame(&self) -> Frame {
         Frame::Heartbeat(Heartbeat { cards: self.peers.roster.digest() })
     }
 

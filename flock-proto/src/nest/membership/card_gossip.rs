@@ -15,27 +15,16 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::membership::rebalance::Balance;
 use crate::wire::{Card, CardsWanted, Frame, Heartbeat, Roster};
-use crate::{Answer, NestId, NestName, ReqId, Time};
+use crate::{Answer, NestId, NestName, ReqId};
 
 /// The minimum time between two requests for cards to the same peer.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-/// The burst allowance of the rate limit
-/// [`Config::cards_per_second`](crate::Config::cards_per_second), so that a few nests that join
-/// together needn't wait.
-const BURST: Duration = Duration::from_millis(100);
-
-/// In that rate limit, a card counts once more for each so many species, which take about 1 kB.
-const SPECIES_PER_UNIT: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     card_version: u64,
     /// Members without a link to this nest at the last check, sorted.
     unlinked: Vec<NestId>,
-    /// The rate limiter for `Config::cards_per_second`. Each card that a peer gets on request pushes
-    /// this time further out. Requests get no cards while it is too far in the future.
-    cards_free_at: Time,
 }
 
 impl Gossip {
@@ -88,17 +77,12 @@ impl Gossip {
     }
 
     /// Sends the cards that a peer lacks, and asks for those that only the peer has.
-    pub(crate) fn on_cards_wanted(&mut self, io: &mut Io, from: NestId, wanted: CardsWanted) {
+    pub(crate) fn on_cards_wanted(io: &mut Io, from: NestId, wanted: CardsWanted) {
         let mut theirs = BTreeSet::from_iter(wanted.have);
         let roster = &io.peers().roster;
         let lacking = roster.cards().zip(roster.digests()).filter(|(_, own)| !theirs.remove(own));
         let cards: Vec<Card> = lacking.map(|(card, _)| card.clone()).collect();
-        // Beyond the rate limit, the peer gets the cards by gossip, or after a later heartbeat.
-        if !cards.is_empty() && self.cards_free_at <= io.now() + BURST {
-            let each = Duration::from_secs(1) / io.config.cards_per_second.max(1);
-            let units = |card: &Card| 1 + (card.profile.species.len() / SPECIES_PER_UNIT) as u32;
-            self.cards_free_at =
-                self.cards_free_at.max(io.now()) + each * cards.iter().map(units).sum::<u32>();
+        if !cards.is_empty() {
             io.send(from, &Frame::Roster(Roster { cards }));
         }
         if !theirs.is_empty() && !wanted.is_answer {
@@ -213,7 +197,7 @@ mod tests {
             let cards = roster.cards().take(1).cloned().collect();
             let all = CardsWanted { have: roster.digests().collect(), is_answer: true };
             let have = roster.digests().skip(1).chain(has_news.then_some(7)).collect();
-            Gossip::default().on_cards_wanted(&mut io, NestId(1), CardsWanted { have, is_answer });
+            Gossip::on_cards_wanted(&mut io, NestId(1), CardsWanted { have, is_answer });
             let mut expected = vec![(NestId(1), Frame::Roster(Roster { cards }))];
             expected.extend(asks.then_some((NestId(1), Frame::CardsWanted(all))));
             assert_eq!(io.sent(), expected, "{has_news} {is_answer}");

@@ -174,6 +174,7 @@ fn false_lengths_and_random_bytes_take_little_memory() {
         b"\xdb\xff\xff\xff\xffx".to_vec(),
         b"\xc6\xff\xff\xff\xffx".to_vec(),
         b"\x81\xa5cards\xdd\xff\xff\xff\xff".to_vec(),
+        b"\x81\xa4have\xdd\xff\xff\xff\xff".to_vec(),
         [&b"\x81\xa5cards\xdd\x00\x00\x22\x22"[..], &[0xc0; 0x2222]].concat(),
         [&b"\x81\xa7listing\xdd\x00\x01\x00\x00"[..], &[0xc0; 0x1_0000]].concat(),
         vec![0xc0; 1 << 20],
@@ -183,7 +184,7 @@ fn false_lengths_and_random_bytes_take_little_memory() {
         bodies.push(std::iter::repeat_with(|| chance.next_u64() as u8).take(length).collect());
     }
     for body in bodies {
-        for kind in [10, 12, 16, 20, 21, 23, 24, 25, 30, 32, 42, 43, 45] {
+        for kind in [10, 12, 16, 20, 21, 23, 24, 25, 26, 30, 32, 42, 43, 45] {
             check(&with_body(kind, &body), decode_control, "a bomb");
         }
         check(&body, |body| _ = payload::<IgnoredAny>(body), "a payload");
