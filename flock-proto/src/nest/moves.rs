@@ -104,13 +104,16 @@ impl Departures {
     }
 
     pub(super) fn move_counts(&self) -> (usize, usize) {
-        let queued: usize = self.queue.values().map(MoveQueue::len).sum();
-        (self.moving.len(), queued + self.large.waiting.len())
+        (self.moving.len(), self.queues().map(MoveQueue::len).sum())
     }
 
     /// Whether this bird is queued as a paused one.
     pub(super) fn has_paused(&self, name: &BirdName) -> bool {
-        self.queue.values().any(|queue| queue.has_paused(name))
+        self.queues().any(|queue| queue.has_paused(name))
+    }
+
+    fn queues(&self) -> impl Iterator<Item = &MoveQueue> {
+        self.queue.values().chain([&self.large.waiting])
     }
 
     pub(super) fn count_done(&self, io: &mut Io, name: &BirdName) {
@@ -137,7 +140,7 @@ impl Departures {
             self.queue.entry(owner).or_default().push(name, is_paused);
             return false;
         }
-        if !self.large.admit(name, self.limit_of_large(io)) {
+        if !self.large.admit(name, is_paused, self.limit_of_large(io)) {
             return false;
         }
         self.in_flight.entry(owner).or_default().insert(name.clone());
@@ -159,7 +162,7 @@ impl Departures {
         self.turn = owners.min_by_key(|&owner| (owner <= self.turn, owner))?;
         let queue = self.queue.get_mut(&self.turn)?;
         let name = queue.pop();
-        if queue.len() == 0 {
+        if queue.is_empty() {
             self.queue.remove(&self.turn);
         }
         name
@@ -169,7 +172,7 @@ impl Departures {
     pub(super) fn clear_queues(&mut self) {
         self.queue.clear();
         self.held_back.clear();
-        self.large.waiting = NameSet::default();
+        self.large.waiting = MoveQueue::default();
     }
 
     /// Forgets all moves, before this nest rejoins the flock.

@@ -3,7 +3,7 @@
 
 use crate::BirdName;
 use crate::collections::name_map::NameMap;
-use crate::collections::name_sets::NameSet;
+use crate::nest::moves::queue::MoveQueue;
 
 #[derive(Debug, Default)]
 pub(crate) struct LargeMoves {
@@ -11,7 +11,7 @@ pub(crate) struct LargeMoves {
     sizes: NameMap<usize>,
     /// The same for those that have begun to move.
     moving: NameMap<usize>,
-    pub(super) waiting: NameSet,
+    pub(super) waiting: MoveQueue,
 }
 
 impl LargeMoves {
@@ -26,13 +26,13 @@ impl LargeMoves {
     }
 
     /// Whether a bird may begin to move, if `limit` bytes may move at a time. If not, it waits for its turn.
-    pub(super) fn admit(&mut self, name: &BirdName, limit: usize) -> bool {
+    pub(super) fn admit(&mut self, name: &BirdName, is_paused: bool, limit: usize) -> bool {
         let Some(&bytes) = self.sizes.get(name) else { return true };
         let has_room = self.has_room(name, limit);
         if has_room {
             self.moving.insert(name.clone(), bytes);
         } else {
-            self.waiting.insert(name.clone());
+            self.waiting.push(name, is_paused);
         }
         has_room
     }
@@ -40,7 +40,7 @@ impl LargeMoves {
     /// Takes a waiting bird whose turn has come.
     pub(super) fn next_waiting(&mut self, limit: usize) -> Option<BirdName> {
         self.waiting.first().filter(|name| self.has_room(name, limit))?;
-        self.waiting.pop_first()
+        self.waiting.pop()
     }
 
     pub(super) fn release(&mut self, name: &BirdName) {
@@ -49,7 +49,7 @@ impl LargeMoves {
 
     pub(super) fn forget_moves(&mut self) {
         self.moving = NameMap::default();
-        self.waiting = NameSet::default();
+        self.waiting = MoveQueue::default();
     }
 
     fn has_room(&self, name: &BirdName, limit: usize) -> bool {

@@ -1,4 +1,4 @@
-//! The order in which birds move to one nest.
+//! The order in which queued birds move.
 
 use std::collections::VecDeque;
 
@@ -29,6 +29,11 @@ impl MoveQueue {
         }
     }
 
+    /// The bird that [`Self::pop`] would return.
+    pub(super) fn first(&self) -> Option<&BirdName> {
+        self.paused_order.front().or_else(|| self.running.first())
+    }
+
     pub(super) fn pop(&mut self) -> Option<BirdName> {
         let paused = self.paused_order.pop_front().inspect(|name| _ = self.paused.remove(name));
         paused.or_else(|| self.running.pop_first())
@@ -36,6 +41,10 @@ impl MoveQueue {
 
     pub(super) fn has_paused(&self, name: &BirdName) -> bool {
         self.paused.contains(name)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     pub(super) fn len(&self) -> usize {
