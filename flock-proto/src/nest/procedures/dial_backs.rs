@@ -5,15 +5,20 @@ use crate::nest::Nest;
 
 impl Nest {
     pub(crate) fn on_dialled_back(&mut self, peer: NestId, result: Result<(), String>) {
-        // A joining nest must know of a failure before this nest confirms its join. A success is published by
-        // `check_dial_backs`, or an overloaded flock would gossip a card for each of its many late dials.
-        let has_failed = result.is_err();
-        self.io.note_dial_back(peer, result);
-        if has_failed {
-            self.publish_undialable();
-        }
+        self.note_dial_back(peer, result);
         self.io.confirm_dial_back(peer);
         self.send_held(peer);
+    }
+
+    /// Publishes a failure at once, because a joining nest must know of it before this nest confirms its join.
+    /// Successes wait for the next second, except for the last one. In an overloaded flock, most dials count as failed
+    /// before they succeed, and a new card for each would add to the load.
+    pub(super) fn note_dial_back(&mut self, peer: NestId, result: Result<(), String>) {
+        let has_failed = result.is_err();
+        self.io.note_dial_back(peer, result);
+        if has_failed || self.io.peers().undialable().is_empty() {
+            self.publish_undialable();
+        }
     }
 
     /// The work of each second.

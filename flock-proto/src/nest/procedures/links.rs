@@ -39,7 +39,7 @@ impl Nest {
             Err(refusal) => return self.refuse_link(peer, dialled, refusal),
         }
         if dialled.as_ref() == Some(&address) {
-            self.io.note_dial_back(id, Ok(()));
+            self.note_dial_back(id, Ok(()));
         }
         for address in dialled.into_iter().chain([address]) {
             self.seeds.on_reached(&mut self.io, address, name.clone());
