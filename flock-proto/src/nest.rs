@@ -85,6 +85,7 @@ pub use crate::nest::io::dial_backs::UndialableNest;
 pub use crate::nest::io::peers::LostNest;
 use crate::nest::leave::Leave;
 use crate::nest::membership::card_gossip::Gossip;
+use crate::nest::membership::card_requests::CardRequests;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::names::Names;
 use crate::nest::membership::reachability::Reachability;
@@ -106,6 +107,7 @@ pub struct Nest {
     stalls: Stalls,
     seeds: Seeds,
     gossip: Gossip,
+    card_requests: CardRequests,
     views: Views,
     leave: Option<Box<Leave>>,
     is_leave_delayed: bool,

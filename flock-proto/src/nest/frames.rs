@@ -3,7 +3,6 @@
 
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;
-use crate::nest::membership::card_gossip::Gossip;
 use crate::wire::{Frame, Header, Seal};
 use crate::{Effect, NestId};
 
@@ -11,8 +10,10 @@ impl Nest {
     pub(super) fn on_frame(&mut self, header: &Header, frame: Frame) {
         let from = header.author;
         match frame {
-            Frame::Heartbeat(heartbeat) => Gossip::on_heartbeat(&mut self.io, from, heartbeat),
-            Frame::CardsWanted(wanted) => Gossip::on_cards_wanted(&mut self.io, from, wanted),
+            Frame::Heartbeat(heartbeat) => {
+                self.card_requests.on_heartbeat(&mut self.io, from, heartbeat)
+            }
+            Frame::CardsWanted(wanted) => self.card_requests.on_request(&mut self.io, from, wanted),
             Frame::Swim(swim) => self.on_swim(from, &swim),
             Frame::Roster(roster) => self.on_roster(from, roster),
             Frame::Probe(probe) => self.probes.on_probe(&mut self.io, from, probe.target),

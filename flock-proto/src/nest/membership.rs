@@ -2,6 +2,7 @@
 //!
 //! - `join.rs`: when a joining nest may come up.
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
+//! - `card_requests.rs`: fetching the cards that gossip has missed.
 //! - `names.rs`: which nest may have a name.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `views.rs`: from the list of members to the view.
@@ -16,6 +17,7 @@
 pub(super) mod admission;
 pub(super) mod builds;
 pub(super) mod card_gossip;
+pub(super) mod card_requests;
 pub(super) mod join;
 pub(super) mod names;
 pub(super) mod reachability;

@@ -7,6 +7,7 @@ use crate::nest::connections::probes::Probes;
 use crate::nest::connections::stalls::Stalls;
 use crate::nest::io::Io;
 use crate::nest::membership::card_gossip::Gossip;
+use crate::nest::membership::card_requests::CardRequests;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::names::Names;
 use crate::nest::membership::reachability::Reachability;
@@ -31,6 +32,7 @@ impl Nest {
             is_leave_delayed: false,
             views: Views::default(),
             gossip: Gossip::default(),
+            card_requests: CardRequests::default(),
             seeds: Seeds::new(now),
             probes: Probes::default(),
             stalls: Stalls::default(),

@@ -121,6 +121,7 @@ impl Nest {
         );
         self.seeds.dial_missing(&mut self.io);
         self.announce_to_unknown_peers();
+        self.card_requests.begin_second(&mut self.io);
         // In this order, changes of both lists share one card.
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.check_dial_backs();

@@ -25,8 +25,6 @@ pub(crate) struct Link {
     /// Until this time, silence doesn't close the link, because this nest has stalled.
     pub(crate) grace_until: Time,
     pub(crate) last_sent: Time,
-    /// When this nest last asked the peer for missing cards.
-    pub(crate) cards_at: Option<Time>,
     pings: Pings,
 }
 
@@ -38,7 +36,6 @@ impl Link {
             last_received: now,
             grace_until: now,
             last_sent: now,
-            cards_at: None,
             pings: Pings::default(),
         }
     }

@@ -2,23 +2,15 @@
 //! and profile.
 //!
 //! A nest sends a change of its own card to all neighbours at once. Changed cards of other nests
-//! are collected for a moment, and then passed on to a few neighbours (gossip). Heartbeats carry a
-//! digest of all cards, so missing cards are noticed: if two digests differ, the nests list the
-//! digest of each card, and send each other the cards that the lists lack. The digests differ on
-//! nearly every link while a hundred nests start, so sending all cards would overload them.
-
-use std::collections::BTreeSet;
-use std::time::Duration;
+//! are collected for a moment, and then passed on to a few neighbours (gossip). `card_requests.rs` fetches
+//! the cards that gossip has missed.
 
 use crate::collections::nest_map::without;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::membership::rebalance::Balance;
-use crate::wire::{Card, CardsWanted, Frame, Heartbeat, Roster};
+use crate::wire::{Card, Frame, Roster};
 use crate::{Answer, NestId, NestName, ReqId};
-
-/// The minimum time between two requests for cards to the same peer.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
@@ -58,36 +50,6 @@ impl Gossip {
         let mut to = io.some_of(missed, count);
         to.extend(io.some_of(others, count));
         io.send_to_all(to, &Frame::Roster(Roster { cards }));
-    }
-
-    pub(crate) fn on_heartbeat(io: &mut Io, from: NestId, heartbeat: Heartbeat) {
-        if heartbeat.cards != io.peers().roster.digest() {
-            Self::ask_for_cards(io, from, false);
-        }
-    }
-
-    fn ask_for_cards(io: &mut Io, peer: NestId, is_answer: bool) {
-        let now = io.now();
-        let Some(link) = io.peers_mut().links.get_mut(&peer) else { return };
-        if link.cards_at.is_none_or(|at| now >= at + AGAIN_AFTER) {
-            link.cards_at = Some(now);
-            let have = io.peers().roster.digests().collect();
-            io.send(peer, &Frame::CardsWanted(CardsWanted { have, is_answer }));
-        }
-    }
-
-    /// Sends the cards that a peer lacks, and asks for those that only the peer has.
-    pub(crate) fn on_cards_wanted(io: &mut Io, from: NestId, wanted: CardsWanted) {
-        let mut theirs = BTreeSet::from_iter(wanted.have);
-        let roster = &io.peers().roster;
-        let lacking = roster.cards().zip(roster.digests()).filter(|(_, own)| !theirs.remove(own));
-        let cards: Vec<Card> = lacking.map(|(card, _)| card.clone()).collect();
-        if !cards.is_empty() {
-            io.send(from, &Frame::Roster(Roster { cards }));
-        }
-        if !theirs.is_empty() && !wanted.is_answer {
-            Self::ask_for_cards(io, from, true);
-        }
     }
 
     /// Publishes a new version of this nest's metadata.
@@ -161,46 +123,5 @@ impl Gossip {
             }
         };
         io.answer(req, answer);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::Config;
-    use crate::nest::membership::card_gossip::*;
-
-    #[test]
-    fn differing_digests_cause_a_request_at_most_once_a_second() {
-        let mut io = Io::with_peers(2, Config::default());
-        let (same, other) = (io.peers().roster.digest(), 1);
-        for (pause, cards, asks) in [
-            (Duration::ZERO, same, false),
-            (Duration::ZERO, other, true),
-            (AGAIN_AFTER / 2, other, false),
-            (AGAIN_AFTER / 2, other, true),
-        ] {
-            io.pass(pause);
-            Gossip::on_heartbeat(&mut io, NestId(1), Heartbeat { cards });
-            let have = io.peers().roster.digests().collect();
-            let request = (NestId(1), Frame::CardsWanted(CardsWanted { have, is_answer: false }));
-            assert_eq!(io.sent(), Vec::from_iter(asks.then_some(request)), "{pause:?} {cards}");
-        }
-    }
-
-    #[test]
-    fn a_peer_gets_only_the_cards_that_it_lacks_and_an_exchange_ends_after_one_request_each() {
-        for (has_news, is_answer, asks) in
-            [(false, false, false), (true, false, true), (true, true, false)]
-        {
-            let mut io = Io::with_peers(2, Config::default());
-            let roster = &io.peers().roster;
-            let cards = roster.cards().take(1).cloned().collect();
-            let all = CardsWanted { have: roster.digests().collect(), is_answer: true };
-            let have = roster.digests().skip(1).chain(has_news.then_some(7)).collect();
-            Gossip::on_cards_wanted(&mut io, NestId(1), CardsWanted { have, is_answer });
-            let mut expected = vec![(NestId(1), Frame::Roster(Roster { cards }))];
-            expected.extend(asks.then_some((NestId(1), Frame::CardsWanted(all))));
-            assert_eq!(io.sent(), expected, "{has_news} {is_answer}");
-        }
     }
 }

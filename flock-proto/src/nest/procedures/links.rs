@@ -48,6 +48,7 @@ impl Nest {
         self.io.peers_mut().note_change();
         self.probes.end(id);
         self.birds.on_link_opened(id);
+        self.card_requests.on_link_opened(id);
         self.probes.answer_probers(&mut self.io, id, false);
         self.drop_earlier_incarnations(id, &name);
         let link = Link::new(peer, self.io.now());
