@@ -4,7 +4,7 @@
 //! of each card. The peer answers with the cards that this list lacks, and asks in turn if the list
 //! has a card that the peer lacks.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use crate::NestId;
 use crate::nest::io::Io;
@@ -16,8 +16,9 @@ const REQUESTS_PER_SECOND: usize = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct CardRequests {
-    /// The peers to ask, each with the request's [`CardsWanted::is_answer`].
-    queue: VecDeque<(NestId, bool)>,
+    /// The peers to ask, each with the request's [`CardsWanted::is_answer`]. The last one goes first,
+    /// because the answers of others have probably settled an older difference.
+    waiting: Vec<(NestId, bool)>,
     /// The peers that were asked in this second.
     asked: Vec<NestId>,
 }
@@ -25,7 +26,7 @@ pub(crate) struct CardRequests {
 impl CardRequests {
     pub(crate) fn on_heartbeat(&mut self, io: &mut Io, from: NestId, heartbeat: Heartbeat) {
         if heartbeat.cards == io.peers().roster.digest() {
-            self.queue.retain(|(peer, _)| *peer != from);
+            self.waiting.retain(|(peer, _)| *peer != from);
         } else {
             self.ask(io, from, false);
         }
@@ -52,23 +53,21 @@ impl CardRequests {
     /// Sends the requests that the limit has held back. Call this once a second.
     pub(crate) fn begin_second(&mut self, io: &mut Io) {
         self.asked.clear();
-        self.queue.retain(|(peer, _)| io.peers().is_linked(*peer));
-        self.send_queued(io);
+        self.send_waiting(io);
     }
 
     fn ask(&mut self, io: &mut Io, peer: NestId, is_answer: bool) {
-        let is_known =
-            self.asked.contains(&peer) || self.queue.iter().any(|(queued, _)| *queued == peer);
-        if !is_known && io.peers().is_linked(peer) {
-            self.queue.push_back((peer, is_answer));
-            self.send_queued(io);
-        }
+        self.waiting.retain(|(other, _)| *other != peer);
+        self.waiting.push((peer, is_answer));
+        self.send_waiting(io);
     }
 
-    fn send_queued(&mut self, io: &mut Io) {
+    fn send_waiting(&mut self, io: &mut Io) {
+        self.waiting.retain(|(peer, _)| io.peers().is_linked(*peer));
         while self.asked.len() < REQUESTS_PER_SECOND
-            && let Some((peer, is_answer)) = self.queue.pop_front()
+            && let Some(at) = self.waiting.iter().rposition(|(peer, _)| !self.asked.contains(peer))
         {
+            let (peer, is_answer) = self.waiting.remove(at);
             self.asked.push(peer);
             let have = io.peers().roster.digests().collect();
             io.send(peer, &Frame::CardsWanted(CardsWanted { have, is_answer }));
@@ -93,7 +92,7 @@ mod tests {
         }
         assert_eq!(asked(&mut io), [1, 2, 3]);
         requests.begin_second(&mut io);
-        assert_eq!(asked(&mut io), [4, 6]);
+        assert_eq!(asked(&mut io), [4, 6, 1]);
     }
 
     #[test]
