@@ -96,8 +96,8 @@ pub struct Counters {
     /// a limit of memory or time was exceeded. Casts to a nest that has died count too, unless that nest had reported
     /// them as handled.
     pub lost_casts: u64,
-    /// Replies that couldn't be sent to other nests, because the waiting messages had used up their memory. Their calls
-    /// time out. Replies to nests that are no longer members don't count.
+    /// Replies that couldn't be sent to other nests, because the link was closed, or because the waiting messages had used
+    /// up their memory. Their calls time out. Replies to nests that are no longer members don't count.
     pub lost_answers: u64,
     /// Calls made on this nest that are still waiting for a reply. While this nest
     /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.

@@ -489,7 +489,7 @@ impl NestActor {
         if answers > logged[1] {
             let count = answers - logged[1];
             warn_of_loss!(
-                "{count} answers were dropped: links to their callers were full ({answers} so far)"
+                "{count} answers were dropped: links to their callers were full or closed ({answers} so far)"
             );
         }
         self.lost = (lost, now + Duration::from_secs(60));

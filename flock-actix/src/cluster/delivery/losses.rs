@@ -102,7 +102,7 @@ impl Losses {
         self.lost_casts.load(Ordering::Relaxed)
     }
 
-    /// How many answers were lost, because the link to their caller was full.
+    /// How many answers were lost, because the link to their caller was full or closed.
     pub(crate) fn lost_answers(&self) -> u64 {
         self.lost_answers.load(Ordering::Relaxed)
     }
@@ -121,7 +121,7 @@ impl Losses {
         self.lost_answers.fetch_add(1, Ordering::Relaxed);
         self.report(
             1,
-            &format!("dropped an answer: too much waits to be sent to the nest {caller}"),
+            &format!("dropped an answer: the link to the nest {caller} is full or closed"),
         );
     }
 
