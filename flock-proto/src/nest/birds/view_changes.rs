@@ -23,6 +23,15 @@ impl Birds {
         }
     }
 
+    /// Whether this nest holds checkpoints of a joining member that the view `next` lacks. Such a member
+    /// has come back with running birds, and has died before it entered the ring. Its checkpoints
+    /// must be recovered as after a change of the ring.
+    pub(crate) fn loses_joining_runner(&self, view: &View, next: &View) -> bool {
+        let joining = view.members().iter().filter(|member| member.state == NestState::Joining);
+        let mut gone = joining.filter(|member| next.member(member.id).is_none());
+        gone.any(|member| self.copies.has_any_of(member.id))
+    }
+
     /// Records which members of the view `before` are gone. They may still run birds, or have
     /// executed requests.
     pub(crate) fn note_disappeared(&mut self, io: &Io, before: &Arc<View>) {

@@ -48,7 +48,8 @@ impl Nest {
     }
 
     pub(crate) fn enter(&mut self, next: View) {
-        let new_ring = next.fingerprint() != self.io.view().fingerprint();
+        let new_ring = next.fingerprint() != self.io.view().fingerprint()
+            || self.birds.loses_joining_runner(self.io.view(), &next);
         if new_ring {
             self.birds.leave_ring();
         }

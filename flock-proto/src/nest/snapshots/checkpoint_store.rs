@@ -87,6 +87,10 @@ impl Copies {
         self.held.contains_key(name)
     }
 
+    pub(crate) fn has_any_of(&self, runner: NestId) -> bool {
+        self.held.values().flatten().any(|held| held.runner == runner)
+    }
+
     /// Stores a copy, and drops the older copies that it replaces.
     pub(crate) fn put(&mut self, name: &BirdName, held: HeldCopy) {
         self.take(name, |old| old.is_replaced_by(&held.snapshot));
