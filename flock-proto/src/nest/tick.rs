@@ -122,7 +122,8 @@ impl Nest {
         self.seeds.dial_missing(&mut self.io);
         self.announce_to_unknown_peers();
         self.card_requests.begin_second(&mut self.io);
-        // In this order, changes of both lists share one card.
+        // `check_dial_backs` may send this nest's card at once. It comes second, so that the same card
+        // carries a changed list of unlinked members.
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.check_dial_backs();
         self.io.notify_suspects(|_| true);

@@ -421,7 +421,7 @@ pub struct CardsWanted {
     /// The digest of each card that the sender has.
     #[serde(deserialize_with = "without_preallocation")]
     pub have: Vec<u64>,
-    /// Whether this request answers one of the receiver, who then doesn't ask again.
+    /// True if the sender asks in reaction to the receiver's request. The receiver then doesn't ask back.
     pub is_answer: bool,
 }
 

@@ -58,7 +58,7 @@ impl Birds {
             Table::Fences => self.fences.renew(io, &mut self.instances, &name, Fence(0)),
             Table::Checkpoints => self.standby.ensure_copy(io, &self.instances, &name),
             Table::Diverted => self.remove_diversion(io, name),
-            // This pass runs every second, and a queued bird gets its turn without it.
+            // Skip birds that are queued to move. The queue has them checked when their turn comes.
             Table::Diverting if self.moves.has_paused(&name) => {}
             Table::OnHold => {
                 self.on_hold.remove(&name);

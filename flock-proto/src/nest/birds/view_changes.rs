@@ -23,9 +23,10 @@ impl Birds {
         }
     }
 
-    /// Whether this nest holds checkpoints of a joining member that the view `next` lacks. Such a member
-    /// has come back with running birds, and has died before it entered the ring. Its checkpoints
-    /// must be recovered as after a change of the ring.
+    /// Whether the view `next` lacks a joining member whose birds' checkpoints this nest holds.
+    ///
+    /// A nest that was wrongly declared dead counts as joining while it returns, and still runs birds.
+    /// If it dies then, the ring stays the same, but those checkpoints must still be recovered.
     pub(crate) fn loses_joining_runner(&self, view: &View, next: &View) -> bool {
         let joining = view.members().iter().filter(|member| member.state == NestState::Joining);
         let mut gone = joining.filter(|member| next.member(member.id).is_none());

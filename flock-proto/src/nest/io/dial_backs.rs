@@ -74,7 +74,7 @@ impl Io {
         match (result, peers.dial_backs.get(&peer)) {
             (_, Some(DialBack::Succeeded)) => {}
             (Ok(()), _) => {
-                // Calls to the peer may have gone through a relay.
+                // After a failed dial, the view routes calls to this peer through a relay. Refresh the view.
                 peers.changed |= peers.dial_back_error(peer).is_some();
                 peers.dial_backs.insert(peer, DialBack::Succeeded);
             }

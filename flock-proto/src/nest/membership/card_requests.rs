@@ -1,8 +1,8 @@
 //! Fetches the cards that gossip has missed.
 //!
-//! Heartbeats carry a digest of all cards. If a peer's digest differs, this nest sends it the digest
-//! of each card. The peer answers with the cards that this list lacks, and asks in turn if the list
-//! has a card that the peer lacks.
+//! Heartbeats carry a digest of all cards. If a peer's digest differs from this nest's, this nest
+//! sends the peer a request that lists its cards, each by a hash. The peer answers with the cards
+//! that aren't listed. If the peer lacks a listed card, it also sends a request of its own.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,8 @@ const REQUESTS_PER_SECOND: usize = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct CardRequests {
-    /// The peers to ask, each with the request's [`CardsWanted::is_answer`]. The last one goes first,
-    /// because the answers of others have probably settled an older difference.
+    /// The peers to ask, each with the request's [`CardsWanted::is_answer`]. The newest entry is asked
+    /// first, because other peers have probably sent the cards for the older entries by now.
     waiting: Vec<(NestId, bool)>,
     /// The peers that were asked in this second.
     asked: Vec<NestId>,
@@ -50,7 +50,7 @@ impl CardRequests {
         self.asked.retain(|asked| *asked != peer);
     }
 
-    /// Sends the requests that the limit has held back. Call this once a second.
+    /// Resets the count for [`REQUESTS_PER_SECOND`], and sends waiting requests. Call this once a second.
     pub(crate) fn begin_second(&mut self, io: &mut Io) {
         self.asked.clear();
         self.send_waiting(io);

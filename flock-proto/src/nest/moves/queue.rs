@@ -5,8 +5,10 @@ use std::collections::VecDeque;
 use crate::BirdName;
 use crate::collections::name_sets::NameSet;
 
-/// Birds that wait for their turn to move. Paused birds go first, the longest waiting one at the
-/// front, because their callers wait too. The other birds keep answering, so their order doesn't matter.
+/// Birds that wait for their turn to move.
+///
+/// A *paused* bird needs another build, and takes no messages until it has moved. Paused birds go
+/// first, in the order of their arrival. The other birds keep answering, so their order doesn't matter.
 #[derive(Debug, Default)]
 pub(super) struct MoveQueue {
     running: NameSet,

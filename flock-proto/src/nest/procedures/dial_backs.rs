@@ -10,9 +10,11 @@ impl Nest {
         self.send_held(peer);
     }
 
-    /// Publishes a failure at once, because a joining nest must know of it before this nest confirms its join.
-    /// Successes wait for the next second, except for the last one. In an overloaded flock, most dials count as failed
-    /// before they succeed, and a new card for each would add to the load.
+    /// Records the result of a dial. A failure is published on this nest's card at once, because a joining nest must
+    /// know of it before this nest confirms its join.
+    ///
+    /// A success is published at once only if no undialable peer remains. Otherwise `check_dial_backs` publishes it
+    /// about a second later. In an overloaded flock, many dials succeed late, and a card for each would add to the load.
     pub(super) fn note_dial_back(&mut self, peer: NestId, result: Result<(), String>) {
         let has_failed = result.is_err();
         self.io.note_dial_back(peer, result);
