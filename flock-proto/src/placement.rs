@@ -21,7 +21,8 @@
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
 //! wrong guess. A rule can't make a bird run twice, on two conditions. It must read only what the
 //! view's fingerprint covers. And between two uniform views, it may move a name only to a nest that has
-//! joined or gained weight, or from one that has left or lost weight, as `Ring::may_gain` assumes.
+//! joined or gained weight, or from one that has left or lost weight, as `Ring::may_gain` and
+//! `View::keeps_names_of` assume.
 //!
 //! All nests must compute the same owners and fingerprints, so a change of either needs a new wire
 //! version. If nests differ in the birds that they can run, requests, seals and hand-overs work

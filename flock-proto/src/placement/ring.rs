@@ -131,6 +131,11 @@ impl Ring {
         self.weights == other.weights
     }
 
+    /// Whether any nest has joined the ring or gained weight since `before`.
+    pub(crate) fn has_grown(&self, before: &Self) -> bool {
+        self.weights.iter().any(|(nest, weight)| *weight > before.weight(*nest))
+    }
+
     pub(crate) fn may_gain(&self, before: &Self, nest: NestId) -> bool {
         let shrank = |(id, weight): (&NestId, &u32)| *id != nest && self.weight(*id) < *weight;
         let grew = self.weight(nest) > before.weight(nest);

@@ -195,6 +195,15 @@ impl View {
         self.ring().owner(hash)
     }
 
+    /// Whether a nest is on the ring, and is sure to own all names that it has owned in `before`.
+    pub fn keeps_names_of(&self, nest: NestId, before: &Self) -> bool {
+        let (ring, old_ring) = (self.ring(), before.ring());
+        self.is_uniform()
+            && before.is_uniform()
+            && ring.weight(nest) >= old_ring.weight(nest).max(1)
+            && !ring.has_grown(old_ring)
+    }
+
     /// A hash of the members that are `Up` or `Leaving`, with their states, weights and profiles.
     pub const fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
@@ -276,6 +285,23 @@ mod tests {
 
     fn owners(view: &View) -> Vec<Option<NestId>> {
         (0..1000_u64).map(|i| view.owner(i.wrapping_mul(0x9e37_79b9_7f4a_7c15))).collect()
+    }
+
+    #[test]
+    fn a_nest_is_said_to_keep_its_names_exactly_if_it_loses_none() {
+        let view = |weights: [u32; 3]| {
+            let members = (1..).zip(weights).map(|(id, it)| member(id, NestState::Up, it, 0));
+            View::new(NestId(1), members.collect())
+        };
+        let before = view([1, 2, 1]);
+        for weights in [[1, 2, 1], [1, 2, 0], [1, 1, 1], [0, 1, 1], [1, 1, 2]] {
+            let after = view(weights);
+            let moves: Vec<_> = owners(&before).into_iter().zip(owners(&after)).collect();
+            for nest in [1, 2].map(NestId) {
+                let loses = moves.iter().any(|(old, new)| *old == Some(nest) && old != new);
+                assert_eq!(after.keeps_names_of(nest, &before), !loses, "{weights:?} {nest:?}");
+            }
+        }
     }
 
     #[test]

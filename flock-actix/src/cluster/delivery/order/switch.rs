@@ -2,7 +2,8 @@
 //!
 //! A name whose owner has changed gets its messages over another link, and these could overtake those that are still on
 //! their way to the old owner. So they wait until that nest has been [flushed](super::flush). Names that keep their
-//! owner don't wait, and neither do those of other old owners.
+//! owner don't wait, and neither do those of other old owners. Two nests that both keep their names don't flush
+//! each other, so a leave costs each remaining nest one flush, however large the flock is.
 
 use std::sync::{Arc, Mutex, Weak};
 
@@ -52,6 +53,15 @@ impl Switch {
         })
     }
 
+    /// Whether `nest` may lose names, or this nest may: its birds then move, and `moving_sender` relies on the flushes.
+    /// The `newest` view counts too, because a later switch doesn't wait for the senders of this one.
+    fn must_flush(&self, nest: NestId, newest: &View) -> bool {
+        let keeps_names = |nest| {
+            [&*self.after, newest].iter().all(|view| view.keeps_names_of(nest, &self.before))
+        };
+        !keeps_names(nest) || !keeps_names(self.before.me())
+    }
+
     pub(super) fn awaits(&self, nest: NestId) -> bool {
         lock(&self.unflushed).contains(&nest)
     }
@@ -94,7 +104,10 @@ impl DataPlane {
             sleep(LOOK_AGAIN).await;
         }
         let mut unflushed = lock(&switch.unflushed).clone();
-        unflushed.retain(|nest| !self.links_to(*nest, None).is_empty());
+        let newest = self.routes.load().view.clone();
+        unflushed.retain(|nest| {
+            !self.links_to(*nest, None).is_empty() && switch.must_flush(*nest, &newest)
+        });
         lock(&switch.unflushed).clone_from(&unflushed);
         self.queues.on_switched();
         for nest in unflushed {
