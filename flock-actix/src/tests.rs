@@ -17,7 +17,7 @@
 //! - `nested_calls`: calls whose handlers call other birds.
 //! - `responses`: each of actix's response types works through a bird's mailbox.
 //! - `remote`: calls between nests.
-//! - `cast_order`: the order of casts when links end.
+//! - `cast_order`: the order of casts when links end, and when a nest leaves.
 
 mod batches;
 mod birds;

@@ -1,6 +1,8 @@
-//! One sender's casts keep their order when links end.
+//! One sender's casts keep their order when links end, and when a nest leaves.
 
-use flock_proto::Why;
+use std::sync::Arc;
+
+use flock_proto::{NestId, NestState, Route, Why};
 
 use crate::engine::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
@@ -64,4 +66,45 @@ async fn a_cast_to_a_bird_that_has_come_here_waits_behind_those_without_a_route(
     bird.do_send(Note(1));
     nests[0].bird::<Probe>(name.as_str()).do_send(Note(2));
     assert_eq!(notes(&bird).await, [0, 1, 2]);
+}
+
+/// Shows nest 3 as leaving in all views, and waits until it has had the last message of each other nest.
+async fn hand_over_on_third(nests: &[Plane]) {
+    for nest in nests {
+        let view = nest.plane.view();
+        let mut members = view.members().to_vec();
+        members[2].state = NestState::Leaving;
+        nest.plane.publish(Arc::new(view.revised(members)));
+    }
+    tokio::time::timeout(PATIENCE, nests[2].plane.hand_over_messages()).await.unwrap();
+}
+
+#[actix::test]
+async fn no_cast_is_forwarded_to_a_nest_that_has_had_its_last_message() {
+    let nests = planes(3, settings());
+    let name = name_of(&nests[0], 1, "order-stale");
+    let bird = nests[0].bird::<Probe>(name.as_str());
+    nests[2].start::<Probe>(name.as_str(), Plan::default()).await;
+    nests[0].answer_wanted(|_| Some(Route::To(NestId(3))));
+    bird.send(Add(0)).await.unwrap();
+    nests[2].stop(name.as_str());
+    nests[2].ended(name.as_str()).await;
+    nests[1].start::<Probe>(name.as_str(), Plan::default()).await;
+    nests[0].answer_wanted(|_| Some(Route::To(NestId(2))));
+
+    hand_over_on_third(&nests).await;
+    let link = nests[0].links.to(3);
+    link.set(Mode::Held);
+    bird.do_send(Note(0));
+    assert_eq!(link.held(), 0);
+    assert_eq!(notes(&bird).await, [0]);
+}
+
+#[actix::test]
+async fn a_leave_flushes_no_nest_that_stays() {
+    let nests = planes(3, settings());
+    let (to_stayer, _to_leaver) = (nests[0].links.to(2), nests[0].links.to(3));
+    to_stayer.set(Mode::Held);
+    hand_over_on_third(&nests).await;
+    assert_eq!(to_stayer.held(), 0);
 }

@@ -60,7 +60,8 @@ impl DataPlane {
         self.table.any(holds) || !self.queues.is_empty()
     }
 
-    /// Tells a leaving nest whether it has had this nest's last message to a bird.
+    /// Tells a leaving nest whether it has had this nest's last message to a bird. It asks only when its birds have
+    /// gone, so the entries that still forward to it are out of date.
     pub(crate) fn on_leaver_asking(self: &Arc<Self>, reply: ReplyTo) {
         let plane = self.clone();
         self.spawn(async move {
@@ -68,8 +69,17 @@ impl DataPlane {
             let state = plane.routes.load().view.member(leaver).map(|member| member.state);
             let is_quiet = state == Some(NestState::Leaving)
                 && !plane.queues.is_switching_from(leaver)
+                && plane.paced(|| plane.stop_forwarding_to(leaver)).await == 0
                 && plane.confirm_links(leaver, STEP_WITHIN).await;
             answer(reply, &is_quiet);
         });
+    }
+
+    /// Closes the gates of the entries that forward to `nest`, and returns their number.
+    fn stop_forwarding_to(&self, nest: NestId) -> usize {
+        let mut entries = self.inactive_entries.entries();
+        entries.retain(|entry| matches!(entry.phase(), BirdPhase::Moved(to) if to.0 == nest));
+        entries.iter().for_each(|entry| entry.close_gate(None));
+        entries.len()
     }
 }
