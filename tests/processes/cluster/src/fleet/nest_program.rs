@@ -93,8 +93,10 @@ pub async fn run() -> Result<()> {
                 flowing.clear();
                 is_feeding = false;
                 let begun = Instant::now();
-                while (sender.awaited() > 0 || feeder.has_open_calls())
-                    && begun.elapsed() < PATIENCE / 2
+                // The feeder's calls end at their deadline. One that stayed open might outlive the last nest
+                // whose build knows its message.
+                while feeder.has_open_calls()
+                    || (sender.awaited() > 0 && begun.elapsed() < PATIENCE / 2)
                 {
                     sleep(PAUSE).await;
                 }

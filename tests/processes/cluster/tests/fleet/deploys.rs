@@ -9,7 +9,7 @@ use flock_tests::fleet::meters::Build;
 use flock_tests::fleet::{Order, Report};
 use harness::Postgres;
 
-use crate::Fleet;
+use crate::{Fleet, TURN};
 
 const NESTS: usize = 3;
 
@@ -27,12 +27,14 @@ const WITH_MESSAGE: &[(&str, Build)] = RESTARTS.split_at(3).1;
 
 #[test]
 fn a_deploy_and_a_rollback_of_2000_birds_lose_nothing() {
+    let _turn = TURN.lock();
     deploy_and_roll_back(2_000, None, WITH_MESSAGE);
 }
 
 #[test]
 fn a_deploy_and_a_rollback_of_2000_durable_birds_lose_nothing() {
     if Postgres::is_installed() {
+        let _turn = TURN.lock();
         deploy_and_roll_back(2_000, Some(&Postgres::start_for_nests().unwrap()), WITH_MESSAGE);
     }
 }
@@ -42,7 +44,7 @@ fn a_deploy_and_a_rollback_of_2000_durable_birds_lose_nothing() {
 #[cfg(not(debug_assertions))]
 mod optimised {
     use super::*;
-    use crate::{LARGE_FLEET, keep_busy};
+    use crate::keep_busy;
 
     #[test]
     #[ignore = "long: ten times the birds, beside busy loops"]
@@ -73,7 +75,7 @@ mod optimised {
     }
 
     fn beside_busy_loops(birds: u32, store: Option<&Postgres>) {
-        let _turn = LARGE_FLEET.lock();
+        let _turn = TURN.lock();
         let _busy = keep_busy(4);
         assert_eq!(deploy_and_roll_back(birds, store, RESTARTS), 0, "a nest was suspected");
     }

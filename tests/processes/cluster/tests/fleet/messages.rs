@@ -6,7 +6,7 @@ use std::{fs, thread};
 use flock_tests::fleet::tally::Faults;
 use flock_tests::fleet::{Order, Way};
 
-use crate::{Fleet, LARGE_FLEET, keep_busy};
+use crate::{Fleet, TURN, keep_busy};
 
 #[test]
 fn a_fleet_of_2000_devices_loses_nothing() {
@@ -16,11 +16,11 @@ fn a_fleet_of_2000_devices_loses_nothing() {
 #[test]
 #[ignore = "long: ten times the devices and the bursts"]
 fn a_fleet_of_20000_devices_loses_nothing() {
-    let _turn = LARGE_FLEET.lock();
     run_fleet(20_000);
 }
 
 fn run_fleet(devices: u32) {
+    let _turn = TURN.lock();
     let mut fleet = Fleet::new(devices);
     (0..3).for_each(|_| fleet.add_nest());
     fleet.order(0, &Order::AwaitNests(3));
