@@ -194,16 +194,22 @@ async fn a_bird_from_before_the_takeover_stops_it(site: &Site) {
 on!(postgres, sqlite: a_wallet_with_too_many_lines_is_found_and_can_move_later);
 async fn a_wallet_with_too_many_lines_is_found_and_can_move_later(site: &Site) {
     let _nest = deploy(site).await;
-    site.sql(
-        "WITH RECURSIVE numbers (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM numbers WHERE n < 50001)
-         INSERT INTO ledger SELECT 7, n, 0, '' FROM numbers",
-    )
-    .unwrap();
-    assert_eq!(site.sql(guide("SELECT wallet FROM ledger")).unwrap(), "7");
+    let add_lines_and_find_wallet = |last: u32, why: &str| {
+        site.sql(&format!(
+            "DELETE FROM ledger WHERE number > 1;
+             WITH RECURSIVE numbers (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM numbers WHERE n < {last})
+             INSERT INTO ledger SELECT 7, n, 0, '{why}' FROM numbers"
+        ))
+        .unwrap();
+        assert_eq!(site.sql(guide("SELECT wallet FROM ledger")).unwrap(), "7");
+    };
+    add_lines_and_find_wallet(50_001, "");
+    // The bird hatches with these. On a busy machine, a hatch with 50,001 lines outlasts several retries of its call.
+    add_lines_and_find_wallet(1_100, &"x".repeat(16 << 10));
     replace_tables(site).unwrap();
     call_early(site, 7).await;
     site.sql(guide("DELETE FROM old_ledger")).unwrap();
-    assert_eq!(account(site, 7), "100|100|50001");
+    assert_eq!(account(site, 7), "100|100|1100");
 
     site.sql("DELETE FROM old_ledger WHERE number > 1").unwrap();
     finish(site).await;

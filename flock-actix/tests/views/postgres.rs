@@ -86,12 +86,18 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
         (hold(site, "SELECT pg_advisory_xact_lock(7)").await, hold(site, "COMMIT").await);
     let guide = std::fs::read_to_string("src/views.rs").unwrap().replace("/// ", "");
     let create_index = guide.lines().find(|line| line.starts_with("CREATE INDEX")).unwrap();
-    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+    // The nest's upkeep may wait for locks, too, so this counts only the queries and the builder.
+    let pid: i32 = builder.query_one("SELECT pg_backend_pid()", &[]).await.unwrap().get(0);
+    let waiting = &format!(
+        "SELECT count(*) FROM pg_locks
+         WHERE NOT granted AND (locktype = 'advisory' AND objid = 7 OR pid = {pid})"
+    );
     let calls = async {
         site.until_sql(waiting, "4").await;
         let calls = async {
             site.until_sql(waiting, "5").await;
-            place_all(&nest, 0..500).await;
+            // Few, because the queries give up after 30 s.
+            place_all(&nest, 0..50).await;
             assert_eq!(site.sql(waiting).unwrap(), "5");
             drop(lock);
         };
