@@ -101,7 +101,7 @@ async fn no_cast_is_forwarded_to_a_nest_that_has_had_its_last_message() {
 }
 
 #[actix::test]
-async fn a_leave_flushes_no_nest_that_stays() {
+async fn the_nests_that_stay_during_a_leave_do_not_flush_each_other() {
     let nests = planes(3, settings());
     let (to_stayer, _to_leaver) = (nests[0].links.to(2), nests[0].links.to(3));
     to_stayer.set(Mode::Held);

@@ -204,7 +204,8 @@ async fn a_wallet_with_too_many_lines_is_found_and_can_move_later(site: &Site) {
         assert_eq!(site.sql(guide("SELECT wallet FROM ledger")).unwrap(), "7");
     };
     add_lines_and_find_wallet(50_001, "");
-    // The bird hatches with these. On a busy machine, a hatch with 50,001 lines outlasts several retries of its call.
+    // The rest of the test exceeds the limit of 16 MiB instead. On a busy machine, a hatch with 50,001 lines would
+    // outlast several retries of its call.
     add_lines_and_find_wallet(1_100, &"x".repeat(16 << 10));
     replace_tables(site).unwrap();
     call_early(site, 7).await;

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nest_is_said_to_keep_its_names_exactly_if_it_loses_none() {
+    fn a_nest_keeps_its_names_unless_it_loses_weight_or_another_gains_some() {
         let view = |weights: [u32; 3]| {
             let members = (1..).zip(weights).map(|(id, it)| member(id, NestState::Up, it, 0));
             View::new(NestId(1), members.collect())

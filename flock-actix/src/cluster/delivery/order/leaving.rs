@@ -60,8 +60,9 @@ impl DataPlane {
         self.table.any(holds) || !self.queues.is_empty()
     }
 
-    /// Tells a leaving nest whether it has had this nest's last message to a bird. It asks only when its birds have
-    /// gone, so the entries that still forward to it are out of date.
+    /// Tells a leaving nest whether it has had this nest's last message to a bird. The leaving nest asks only when
+    /// its birds have gone, so an entry that still forwards there is out of date. If there is any, this nest ends the
+    /// forwarding, answers no, and is asked again.
     pub(crate) fn on_leaver_asking(self: &Arc<Self>, reply: ReplyTo) {
         let plane = self.clone();
         self.spawn(async move {

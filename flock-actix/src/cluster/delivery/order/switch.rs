@@ -2,8 +2,8 @@
 //!
 //! A name whose owner has changed gets its messages over another link, and these could overtake those that are still on
 //! their way to the old owner. So they wait until that nest has been [flushed](super::flush). Names that keep their
-//! owner don't wait, and neither do those of other old owners. Two nests that both keep their names don't flush
-//! each other, so a leave costs each remaining nest one flush, however large the flock is.
+//! owner don't wait, and neither do those of other old owners. In a uniform flock, two nests on the ring skip
+//! the flush if both keep their names. So the nests that stay during a leave flush only the one that leaves.
 
 use std::sync::{Arc, Mutex, Weak};
 
@@ -53,13 +53,15 @@ impl Switch {
         })
     }
 
-    /// Whether `nest` may lose names, or this nest may: its birds then move, and `moving_sender` relies on the flushes.
-    /// The `newest` view counts too, because a later switch doesn't wait for the senders of this one.
-    fn must_flush(&self, nest: NestId, newest: &View) -> bool {
+    /// Returns `false` only if both `peer` and this nest are on the ring, and are sure to keep their names.
+    ///
+    /// If this nest loses names, its birds move, and their casts must be settled first: see `moving_sender`. The `newest`
+    /// view counts too, because a later switch doesn't wait for the threads that still route by `before`.
+    fn must_flush(&self, peer: NestId, newest: &View) -> bool {
         let keeps_names = |nest| {
             [&*self.after, newest].iter().all(|view| view.keeps_names_of(nest, &self.before))
         };
-        !keeps_names(nest) || !keeps_names(self.before.me())
+        !keeps_names(peer) || !keeps_names(self.before.me())
     }
 
     pub(super) fn awaits(&self, nest: NestId) -> bool {

@@ -93,8 +93,8 @@ pub async fn run() -> Result<()> {
                 flowing.clear();
                 is_feeding = false;
                 let begun = Instant::now();
-                // The feeder's calls end at their deadline. One that stayed open might outlive the last nest
-                // whose build knows its message.
+                // All calls of the feeder must end first, because this may be the last nest whose build knows
+                // their message. Their deadline limits the wait.
                 while feeder.has_open_calls()
                     || (sender.awaited() > 0 && begun.elapsed() < PATIENCE / 2)
                 {

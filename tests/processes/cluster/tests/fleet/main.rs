@@ -17,7 +17,7 @@ use flock_tests::fleet::{Order, Report, Way};
 use harness::{PATIENCE, Process, TempDir, reserve_address};
 
 /// Each test holds this while it runs, so that its nests compete only with its own busy loops. The messages flow at a
-/// fixed rate, which takes a whole core in an unoptimised build. With less, the mailboxes would grow without end.
+/// fixed rate, which takes a whole core in an unoptimised build. With less CPU time, the mailboxes would grow without end.
 static TURN: Mutex<()> = Mutex::new(());
 
 /// Starts busy loops. They end when the result is dropped.
