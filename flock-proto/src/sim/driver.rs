@@ -116,7 +116,8 @@ impl World {
                 self.check_eligible(host, &name, &args);
                 let snapshot = snapshot.map(|state| state.bytes);
                 let merges = merges.into_iter().map(|state| state.bytes).collect();
-                let memory = self.on_inheritance(&name, ((host, fence), birth), snapshot, merges);
+                let instance = (self.hosts[host].id().unwrap_or_default(), fence);
+                let memory = self.on_inheritance(&name, (instance, birth), snapshot, merges);
                 self.on_hatch(host, name.clone(), birth, fence, why, &crashes);
                 if let Some(entry) = self.hosts[host].process.table.get_mut(&name) {
                     entry.memory = memory;

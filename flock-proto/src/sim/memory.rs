@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::Fence;
+use crate::{Fence, NestId};
 
-/// Identifies an instance by the host on which it hatched and by its first fencing token.
-pub(super) type HostedInstanceId = (usize, Fence);
+/// Identifies an instance by the incarnation of the nest on which it hatched, and by its first fencing token. The host
+/// wouldn't do: if it restarts during a partition, it may give a new instance a token that it has used before.
+pub(super) type HostedInstanceId = (NestId, Fence);
 
 /// The state of a simulated bird, including what it inherited from earlier instances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -140,14 +141,14 @@ impl Memory {
     }
 }
 
-fn put_instance(bytes: &mut BytesMut, (host, fence): HostedInstanceId) {
-    bytes.put_u32_le(host as u32);
+fn put_instance(bytes: &mut BytesMut, (nest, fence): HostedInstanceId) {
+    bytes.put_u64_le(nest.0);
     bytes.put_u64_le(fence.0);
 }
 
 fn get_instance(bytes: &mut &[u8]) -> Option<HostedInstanceId> {
-    let host = bytes.try_get_u32_le().ok()? as usize;
-    Some((host, Fence(bytes.try_get_u64_le().ok()?)))
+    let nest = NestId(bytes.try_get_u64_le().ok()?);
+    Some((nest, Fence(bytes.try_get_u64_le().ok()?)))
 }
 
 #[cfg(test)]
@@ -156,14 +157,14 @@ mod tests {
 
     #[test]
     fn a_state_is_inherited_completely_and_merged_once() {
-        let mut first = Memory::of((0, Fence(1)));
+        let mut first = Memory::of((NestId(0), Fence(1)));
         first.note(7);
         let read = Memory::decode(&first.encode(None)).expect("a memory");
         assert_eq!(read, first);
-        let mut next = read.passed_on((0, Fence(2)));
+        let mut next = read.passed_on((NestId(0), Fence(2)));
         next.note(8);
         assert_eq!(next.numbers().collect::<Vec<_>>(), [7, 8]);
-        let mut other = Memory::of((0, Fence(3)));
+        let mut other = Memory::of((NestId(0), Fence(3)));
         assert_eq!(other.merge(next.clone()), Taken::Fresh);
         assert_eq!([other.merge(next), other.merge(first)], [Taken::Twice; 2]);
         assert_eq!(other.numbers().count(), 2);
@@ -171,11 +172,11 @@ mod tests {
 
     #[test]
     fn a_state_after_a_restored_checkpoint_is_partly_known() {
-        let mut first = Memory::of((0, Fence(1)));
+        let mut first = Memory::of((NestId(0), Fence(1)));
         first.note(7);
         let read = |bytes: Bytes| Memory::decode(&bytes).expect("a memory");
         let checkpoint = read(first.encode(Some(3)));
-        let mut next = checkpoint.clone().passed_on((1, Fence(2)));
+        let mut next = checkpoint.clone().passed_on((NestId(1), Fence(2)));
         first.note(8);
         let (later, end) = (read(first.encode(Some(4))), read(first.encode(None)));
         assert_eq!(next.merge(checkpoint), Taken::Twice);
