@@ -105,6 +105,8 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
     };
     let (counts, ()) = tokio::join!(join_all((0..20).map(|_| nest.view::<Tag>().count())), calls);
     assert_eq!(counts, vec![Ok(0); 20]);
+    // The planner uses no index for a small table.
+    place_all(&nest, 50..500).await;
     assert!(
         site.sql("ANALYZE; EXPLAIN SELECT * FROM shop_orders WHERE id = 7")
             .unwrap()
