@@ -86,7 +86,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
         (hold(site, "SELECT pg_advisory_xact_lock(7)").await, hold(site, "COMMIT").await);
     let guide = std::fs::read_to_string("src/views.rs").unwrap().replace("/// ", "");
     let create_index = guide.lines().find(|line| line.starts_with("CREATE INDEX")).unwrap();
-    // The nest's upkeep may wait for locks, too, so this counts only the queries and the builder.
+    // Count only the lock waits of the queries and the index build. The nest's background work may wait for locks, too.
     let pid: i32 = builder.query_one("SELECT pg_backend_pid()", &[]).await.unwrap().get(0);
     let waiting = &format!(
         "SELECT count(*) FROM pg_locks
@@ -96,7 +96,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
         site.until_sql(waiting, "4").await;
         let calls = async {
             site.until_sql(waiting, "5").await;
-            // Few, because the queries give up after 30 s.
+            // Place only 50 orders here, because the blocked queries time out after 30 s.
             place_all(&nest, 0..50).await;
             assert_eq!(site.sql(waiting).unwrap(), "5");
             drop(lock);

@@ -6,8 +6,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::{Fence, NestId};
 
-/// Identifies an instance by the incarnation of the nest on which it hatched, and by its first fencing token. The host
-/// wouldn't do: if it restarts during a partition, it may give a new instance a token that it has used before.
+/// Identifies an instance by the incarnation of the nest on which it hatched, and by its first fencing token. A host
+/// and a token aren't unique together, because a host that restarts during a partition may use a token again.
 pub(super) type HostedInstanceId = (NestId, Fence);
 
 /// The state of a simulated bird, including what it inherited from earlier instances.

@@ -53,7 +53,8 @@ impl Switch {
         })
     }
 
-    /// Returns `false` only if both `peer` and this nest are on the ring, and are sure to keep their names.
+    /// Whether this switch must flush `peer`. It skips the flush only if both `peer` and this nest are on the hash
+    /// ring, and neither can lose a bird name to another nest.
     ///
     /// If this nest loses names, its birds move, and their casts must be settled first: see `moving_sender`. The `newest`
     /// view counts too, because a later switch doesn't wait for the threads that still route by `before`.

@@ -93,8 +93,8 @@ pub async fn run() -> Result<()> {
                 flowing.clear();
                 is_feeding = false;
                 let begun = Instant::now();
-                // All calls of the feeder must end first, because this may be the last nest whose build knows
-                // their message. Their deadline limits the wait.
+                // Wait until each `Recharge` call is answered or has timed out. This nest may leave next, and
+                // may be the last one whose build handles that message.
                 while feeder.has_open_calls()
                     || (sender.awaited() > 0 && begun.elapsed() < PATIENCE / 2)
                 {
